@@ -55,7 +55,7 @@ internal static class FunctionCommands
         string name = found.Function.Name;
 
         // Run only the part of the library's code that this function needs, provided that all members support this. All
-        // members must switch together, because they must count the same number of Lua instructions.
+        // members must switch together, because they must count the existing number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
         FunctionLibraries libraries = Scripts.Of(context).Libraries;
         int code = isPart ? libraries.CompiledPartFor(found.Library, name) : libraries.CompiledWhole(found.Library);
@@ -78,9 +78,9 @@ internal static class FunctionCommands
 
         ChargeCompilation(context, args[args.Count - 1].Length);
         byte[] code = args[args.Count - 1].ToArray();
-        if (!replaces && ConsumeRepeatedLoad(context, code) is { } same)
+        if (!replaces && ConsumeRepeatedLoad(context, code) is { } existing)
         {
-            context.Reply.BulkString(Encoding.Latin1.GetBytes(same.Name));
+            context.Reply.BulkString(Encoding.Latin1.GetBytes(existing.Name));
         }
         else if (Scripts.Of(context).Libraries.Load(code, replaces, out string error) is { } library)
         {
@@ -100,11 +100,12 @@ internal static class FunctionCommands
     /// </summary>
     private static FunctionLibrary? ConsumeRepeatedLoad(CommandContext context, byte[] code)
     {
-        if (Scripts.Of(context).Libraries.FindByCode(code) is not { } same)
+        if (Scripts.Of(context).Libraries.FindByCode(code) is not { } existing)
             return null;
 
-        bool? isRepeat = context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name);
-        return isRepeat == true ? same : null;
+        bool? isRepeat =
+            context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, existing.Name);
+        return isRepeat == true ? existing : null;
     }
 
     /// <summary>Reports changed libraries, so that they are propagated to the other shards.</summary>
@@ -147,10 +148,10 @@ internal static class FunctionCommands
             return;
         }
 
-        string[] before = LibraryNames(context);
+        string[] flushedNames = LibraryNames(context);
         Scripts.Of(context).Libraries.Clear();
         context.Reply.Ok();
-        NotifyChanged(context, before);
+        NotifyChanged(context, flushedNames);
     }
 
     private static void Dump(CommandContext context, CommandArgs args)
@@ -175,7 +176,7 @@ internal static class FunctionCommands
             return;
         }
 
-        string[] before = flushes ? LibraryNames(context) : [];
+        string[] flushedNames = flushes ? LibraryNames(context) : [];
         if (!FunctionPayload.TryRead(args[2], context, out List<byte[]> codes, out string error))
         {
             context.Reply.Error(error);
@@ -193,7 +194,7 @@ internal static class FunctionCommands
         }
 
         context.Reply.Ok();
-        NotifyChanged(context, before.Union(
+        NotifyChanged(context, flushedNames.Union(
             codes.Select(code => Scripts.Of(context).Libraries.FindByCode(code)?.Name).OfType<string>()));
     }
 

@@ -29,27 +29,22 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
     private int _depthErrors;
     private long _work;
 
-    /// <summary>
-    /// Whether to stop converting: the reply has exceeded a limit of this class, or the writer has dropped it as too
-    /// long.
-    /// </summary>
-    private readonly bool IsFull =>
-        reply.IsDropped || _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength
-        || (limitsWork && _work > MaxWork);
+    private readonly bool ExceedsLimits =>
+        _depthErrors > MaxDepthErrors || reply.Length - _start > MaxReplyLength || (limitsWork && _work > MaxWork);
 
     /// <summary>Writes the value on top of the stack and pops it.</summary>
     public void Write()
     {
-        Write(0);
-        if (!IsFull || reply.IsDropped)
+        WriteAndPop(depth: 0);
+        if (reply.IsDropped || !ExceedsLimits)
             return;
         reply.Truncate(_start);
         reply.Error("ERR the reply of the script contains itself or is too large"u8);
     }
 
-    private void Write(int depth)
+    private void WriteAndPop(int depth)
     {
-        if (IsFull)
+        if (reply.IsDropped || ExceedsLimits) // the writer drops a reply that is too long for it
         {
             lua.Pop();
             return;
@@ -165,7 +160,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
         int count = 0;
         while (lua.GetRaw(-1, count + 1) != LuaType.Nil)
         {
-            Write(depth);
+            WriteAndPop(depth);
             count++;
         }
 
@@ -181,9 +176,9 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
         lua.PushNil();
         while (lua.Next(-2))
         {
-            lua.PushCopy(-2); // Write pops, but Next needs the key to stay
-            Write(depth); // the key
-            Write(depth); // the value
+            lua.PushCopy(-2); // Next needs the key to stay
+            WriteAndPop(depth); // the key
+            WriteAndPop(depth); // the value
             count++;
         }
 
@@ -200,7 +195,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
         {
             lua.Pop(); // the members are the keys, so drop the value
             lua.PushCopy(-1);
-            Write(depth);
+            WriteAndPop(depth);
             count++;
         }
 
@@ -213,8 +208,9 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
     /// </summary>
     private bool TryWriteVerbatim()
     {
-        // The operator is &, not &&, so that both fields are always pushed.
-        bool hasBoth = lua.GetField(-1, "format"u8) == LuaType.String & lua.GetField(-2, "string"u8) == LuaType.String;
+        LuaType formatType = lua.GetField(-1, "format"u8);
+        LuaType textType = lua.GetField(-2, "string"u8);
+        bool hasBoth = formatType == LuaType.String && textType == LuaType.String;
         if (hasBoth)
         {
             Span<byte> format = stackalloc byte[3];

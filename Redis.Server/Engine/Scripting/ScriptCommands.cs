@@ -6,8 +6,8 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
 /// <remarks>
-/// A call that is known to be read-only runs as a read, without a log entry. In <c>Rows</c>, the predicate after the
-/// handler recognizes calls that are declared read-only, and <c>IsInferredRead</c> those whose source has no write.
+/// A call runs as a read, without a log entry, if it is declared read-only or its source has no write
+/// (<c>IsInferredRead</c>).
 /// The script cache is replicated, so only a log entry (<c>IsApplying</c>) may change it. A read on the leader
 /// (<c>MayWriteBack</c>) that needs such a change runs again as an entry. Any other read leaves the cache unchanged.
 /// </remarks>
@@ -19,7 +19,7 @@ internal static class ScriptCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new ScriptCommand("eval", CommandFlags.Logged | CommandFlags.MayReplicate, Eval,
-            static (scripts, args) =>
+            isDeclaredRead: static (scripts, args) =>
                 ScriptHeader.HasShebang(args[1]) && HasNoWritesFlag(scripts.Cache.FindBySource(args[1])),
             ReadWrite)
         {
@@ -29,14 +29,15 @@ internal static class ScriptCommands
         },
         // The first run of a new script goes through the log, so that every replica caches the script.
         new ScriptCommand("eval_ro", CommandFlags.ReadOnly, EvalReadOnly,
-            static (scripts, args) => scripts.Cache.FindBySource(args[1]) is not null, ReadOnly),
+            isDeclaredRead: static (scripts, args) => scripts.Cache.FindBySource(args[1]) is not null, ReadOnly),
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
-            static (scripts, args) => HasNoWritesFlag(scripts.Cache.Find(args[1])), ReadWrite)
+            isDeclaredRead: static (scripts, args) => HasNoWritesFlag(scripts.Cache.Find(args[1])), ReadWrite)
         {
             Traits = CommandTraits.TakesScriptDigest,
             IsInferredRead = static (scripts, args) => scripts.Cache.Find(args[1]) is { IsInferredReadOnly: true },
         },
-        new ScriptCommand("evalsha_ro", CommandFlags.ReadOnly, EvalShaReadOnly, static (_, _) => true, ReadOnly),
+        new ScriptCommand("evalsha_ro", CommandFlags.ReadOnly, EvalShaReadOnly,
+            isDeclaredRead: static (_, _) => true, ReadOnly),
         new("script", -2, CommandFlags.None, AclCategories.None,
         [
             new("debug", 3, CommandFlags.NoScript, AclCategories.Scripting, Debug),

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Scripting;
@@ -75,6 +76,9 @@ internal sealed class ScriptMonitor(CommandContext context)
 
     private long Milliseconds => Host?.Milliseconds ?? 0;
 
+    [MemberNotNullWhen(true, nameof(_name))]
+    private bool IsScriptRunning => _name is not null;
+
     /// <summary>Whether BUSY replies and the periodic check for SCRIPT KILL are disabled.</summary>
     public bool IsDisabled { get; set; }
 
@@ -125,7 +129,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// </summary>
     public bool OnPoll()
     {
-        if (_name is null || IsDisabled)
+        if (!IsScriptRunning || IsDisabled)
             return true;
         ServeOtherClients();
         if (!_runsOnAllNodes && _isKillRequested) // otherwise the request waits for the next pause
@@ -138,7 +142,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// </summary>
     public bool OnPause()
     {
-        if (_name is null)
+        if (!IsScriptRunning)
             return true;
         if (_runsOnAllNodes)
             LastVerdict = Host!.WaitForVerdict(_entryIndex, ++_decisionCount);
@@ -175,9 +179,9 @@ internal sealed class ScriptMonitor(CommandContext context)
     public void ServeOtherClients(bool isOverdue = false)
     {
         long now = Milliseconds;
-        bool isDue = now - _servedAt >= ServeIntervalMilliseconds
-            && (_busyError is not null || now - _startedAt >= Host?.BusyThreshold);
-        if (Host is null || !(isDue || isOverdue))
+        bool isDue = now - _servedAt >= ServeIntervalMilliseconds && IsBusyAt(now);
+        bool shouldServe = isDue || isOverdue;
+        if (Host is null || !shouldServe)
             return;
         _servedAt = now;
         bool isFirst = _busyError is null;
@@ -188,7 +192,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// <summary>Implements SCRIPT KILL and FUNCTION KILL.</summary>
     public void Kill(RespWriter reply, bool isFunction)
     {
-        if (_name is null)
+        if (!IsScriptRunning)
         {
             reply.Error("NOTBUSY No scripts in execution right now."u8);
         }
@@ -214,7 +218,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// <summary>Writes the running_script field of FUNCTION STATS.</summary>
     public void WriteRunningScript(RespWriter reply)
     {
-        if (_name is null)
+        if (!IsScriptRunning)
         {
             reply.Null();
             return;
@@ -231,4 +235,6 @@ internal sealed class ScriptMonitor(CommandContext context)
         reply.BulkString("duration_ms"u8);
         reply.Integer(Milliseconds - _startedAt);
     }
+
+    private bool IsBusyAt(long now) => _busyError is not null || now - _startedAt >= Host?.BusyThreshold;
 }

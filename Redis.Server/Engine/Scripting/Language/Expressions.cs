@@ -55,7 +55,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     public FunctionScope Scope { get; set; } = new(null, isVariadic: true);
 
     /// <summary>Translates one expression.</summary>
-    public LuaOperand Parse() => Parse(0);
+    public LuaOperand Parse() => Parse(limit: 0);
 
     /// <summary>Translates a comma-separated list of expressions.</summary>
     public void ParseList()
@@ -183,24 +183,31 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         while (tokens.Current.Kind == TokenKind.Symbol
             && Priorities.TryGetValue(tokens.Current.Text, out (int Left, int Right) priority) && priority.Left > limit)
         {
-            bool isConcat = tokens.Current.Is("..");
             if (tokens.Current.Is("%") || (isPortable && tokens.Current.Is("^")))
-            {
                 left = ParseOperatorAsCall(left, line, priority.Right);
-                continue;
-            }
-
-            if (isConcat)
-                WrapLastOperandForConcat(left);
-            CopyToken();
-            LuaOperand right = Parse(priority.Right);
-            if (isConcat)
-                WrapLastOperandForConcat(right);
-            left = new LuaOperand(isConcat ? OperandKind.Concat : OperandKind.Other, start);
+            else if (tokens.Current.Is(".."))
+                left = ParseConcat(left, start, priority.Right);
+            else
+                left = ParsePlainOperator(start, priority.Right);
         }
 
         tokens.Leave();
         return left;
+    }
+
+    private LuaOperand ParseConcat(in LuaOperand left, int start, int limit)
+    {
+        WrapLastOperandForConcat(left);
+        CopyToken();
+        WrapLastOperandForConcat(Parse(limit));
+        return new LuaOperand(OperandKind.Concat, start);
+    }
+
+    private LuaOperand ParsePlainOperator(int start, int limit)
+    {
+        CopyToken();
+        Parse(limit);
+        return new LuaOperand(OperandKind.Other, start);
     }
 
     private LuaOperand ParseUnary(int start)

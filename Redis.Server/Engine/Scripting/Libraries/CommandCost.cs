@@ -24,7 +24,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </remarks>
 internal sealed class CommandCost(CommandContext context)
 {
-    private readonly List<KeyPosition> _keys = [];
+    private readonly List<KeyPosition> _sourceKeys = [];
     private long _stringLengthBefore;
 
     // If set, it counts instead of the initial charge and the work that the handler reports.
@@ -34,13 +34,7 @@ internal sealed class CommandCost(CommandContext context)
     public void Begin(Command command, CommandArgs args)
     {
         _stringLengthBefore = MayGrowString(command) ? BytesOf(context.Keyspace.Peek(args[1])) : 0;
-        if (context.Version < GroupVersion.ActualWork)
-            _fixedCost = WorstCase(command, args);
-        else if (SubtractsItself(command, args))
-            _fixedCost = 0;
-        else
-            _fixedCost = null;
-
+        _fixedCost = FixedCostOf(command, args);
         context.Request.Work = InitialCharge(command, args); // the handler adds the work that it reports
     }
 
@@ -48,11 +42,18 @@ internal sealed class CommandCost(CommandContext context)
     public long End(Command command, CommandArgs args) =>
         (_fixedCost ?? context.Request.Work) + OfStoredResult(command, args);
 
+    private long? FixedCostOf(Command command, CommandArgs args)
+    {
+        if (context.Version < GroupVersion.ActualWork)
+            return WorstCase(command, args);
+        return SubtractsItself(command, args) ? 0 : null;
+    }
+
     private long InitialCharge(Command command, CommandArgs args) => command.Name switch
     {
         "bitop" or "digest" => OfStrings(command, args) * 2,
-        "delex" when args.Count > 3 && IsDigestCondition(args, 2) => OfStrings(command, args),
-        "set" when args.Count > 4 && IsDigestCondition(args, 3) => OfStrings(command, args),
+        "delex" when args.Count > 3 && IsDigestCondition(args, position: 2) => OfStrings(command, args),
+        "set" when args.Count > 4 && IsDigestCondition(args, position: 3) => OfStrings(command, args),
         "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
         "scan" => OfScan(args, firstOption: 2, context.Keyspace.Count),
         "hscan" or "sscan" or "zscan" => OfScan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
@@ -113,21 +114,21 @@ internal sealed class CommandCost(CommandContext context)
         if (command.Name is not ("sdiff" or "sdiffstore" or "zdiff" or "zdiffstore"))
             return false;
         FindSources(command, args);
-        for (int i = 1; i < _keys.Count; i++)
+        for (int i = 1; i < _sourceKeys.Count; i++)
         {
-            if (args[_keys[i].Position].SequenceEqual(args[_keys[0].Position]))
+            if (args[_sourceKeys[i].Position].SequenceEqual(args[_sourceKeys[0].Position]))
                 return true;
         }
 
         return false;
     }
 
-    /// <summary>Fills _keys with the positions of the keys that the command does not overwrite.</summary>
+    /// <summary>Fills _sourceKeys with the positions of the keys that the command does not overwrite.</summary>
     private void FindSources(Command command, CommandArgs args)
     {
-        _keys.Clear();
-        KeyFinder.TryFind(command, args, _keys, context.Version);
-        _keys.RemoveAll(static key => key.Flags.HasFlag(KeyFlags.Overwrite));
+        _sourceKeys.Clear();
+        KeyFinder.TryFind(command, args, _sourceKeys, context.Version);
+        _sourceKeys.RemoveAll(static key => key.Flags.HasFlag(KeyFlags.Overwrite));
     }
 
     /// <summary>The cost of a pass over the bytes of the command's source keys.</summary>
@@ -138,7 +139,7 @@ internal sealed class CommandCost(CommandContext context)
     {
         FindSources(command, args);
         long sum = 0;
-        foreach (KeyPosition key in _keys)
+        foreach (KeyPosition key in _sourceKeys)
             sum += OfValue(context.Keyspace.Peek(args[key.Position]), perElement);
         return sum;
     }
@@ -152,16 +153,16 @@ internal sealed class CommandCost(CommandContext context)
         FindSources(command, args);
         RedisValue walked = default;
         long total = 0;
-        for (int i = 0; i < _keys.Count; i++)
+        for (int i = 0; i < _sourceKeys.Count; i++)
         {
-            RedisValue source = context.Keyspace.Peek(args[_keys[i].Position]);
+            RedisValue source = context.Keyspace.Peek(args[_sourceKeys[i].Position]);
             total += CountOf(source);
             if (i == 0 || (!isDifference && CountOf(source) < CountOf(walked)))
                 walked = source;
         }
 
         // SDIFF changes its algorithm once the lookups exceed twice the number of all elements, so charge no more.
-        long lookups = Math.Min(CountOf(walked) * _keys.Count, total * 2);
+        long lookups = Math.Min(CountOf(walked) * _sourceKeys.Count, total * 2);
         return OfValue(walked, perElement) + lookups * Lookup;
     }
 

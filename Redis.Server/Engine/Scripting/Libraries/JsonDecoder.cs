@@ -72,8 +72,10 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         {
             machine.Spend(LuaArguments.ValueCost);
             char first = SkipSpaceAndPeek();
-            if (first is '{' or '[')
-                PushTable(isArray: first == '[', depth);
+            if (first == '[')
+                PushArray(depth);
+            else if (first == '{')
+                PushObject(depth);
             else if (first == '"')
                 lua.Push(ReadString("value"));
             else if (TrySkip("true"u8) || TrySkip("false"u8))
@@ -86,30 +88,41 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 throw Unexpected("value");
         }
 
-        private void PushTable(bool isArray, int depth)
+        private void BeginTable(int depth)
         {
             _rest = _rest[1..];
             if (depth > LuaArguments.LimitDepth(machine, options.DecodeMaxDepth) || !lua.TryReserve(3))
                 throw new LuaErrorException($"Found too many nested data structures ({depth}) at character {Position}");
             lua.NewTable();
-            if (isArray && options.MarksDecodedArrays)
+        }
+
+        private void PushArray(int depth)
+        {
+            BeginTable(depth);
+            if (options.MarksDecodedArrays)
             {
                 lua.PushReference(options.ArrayMetatable);
                 lua.SetMetatable(-2);
             }
 
-            char closingBracket = isArray ? ']' : '}';
-            for (long index = 1; SkipSpaceAndPeek() != closingBracket; index++)
+            for (long index = 1; SkipSpaceAndPeek() != ']'; index++)
             {
                 if (index > 1)
-                    Skip(',', isArray ? "comma or array end" : "comma or object end");
-                if (isArray)
-                {
-                    PushValue(depth + 1);
-                    lua.SetRaw(-2, index);
-                    continue;
-                }
+                    Skip(',', "comma or array end");
+                PushValue(depth + 1);
+                lua.SetRaw(-2, index);
+            }
 
+            _rest = _rest[1..];
+        }
+
+        private void PushObject(int depth)
+        {
+            BeginTable(depth);
+            for (bool isFirst = true; SkipSpaceAndPeek() != '}'; isFirst = false)
+            {
+                if (!isFirst)
+                    Skip(',', "comma or object end");
                 if (SkipSpaceAndPeek() != '"')
                     throw Unexpected("object key string");
 

@@ -22,7 +22,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         if (lua.Top != 1)
             throw LuaErrorException.Argument(1, "encode", "expected 1 argument");
         _output.Clear();
-        Append(lua, 0);
+        Append(lua, depth: 0);
 
         // Count the work toward the script's instruction limit: one instruction per 16 bytes.
         machine.Charge(lua, _output.Length / 16);
@@ -70,12 +70,16 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         if (depth > LuaArguments.LimitDepth(machine, options.EncodeMaxDepth) || !lua.TryReserve(3))
             throw new LuaErrorException($"Cannot serialise, excessive nesting ({depth})");
         LuaArguments.ChargeTable(machine, lua, _output.Length);
-        bool isMarked = options.SupportsArrayMetatable && IsMarkedAsArray(lua);
-        long length = isMarked ? lua.RawLength(-1) : ArrayLength(lua);
-        if (isMarked)
-            machine.CheckResult(length); // a sparse table's length can far exceed its element count
+        if (options.SupportsArrayMetatable && IsMarkedAsArray(lua))
+        {
+            long rawLength = lua.RawLength(-1);
+            machine.CheckResult(rawLength); // a sparse table's length can far exceed its element count
+            AppendArray(lua, depth, rawLength);
+            return;
+        }
 
-        if (isMarked || length > 0)
+        long length = ArrayLength(lua);
+        if (length > 0)
             AppendArray(lua, depth, length);
         else
             AppendObject(lua, depth);
@@ -134,7 +138,9 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             items++;
         }
 
-        if (options.SparseRatio <= 0 || max <= items * (double)options.SparseRatio || max <= options.SparseSafe)
+        bool isDenseEnough =
+            options.SparseRatio <= 0 || max <= items * (double)options.SparseRatio || max <= options.SparseSafe;
+        if (isDenseEnough)
             return (long)max;
         return options.SparseConvert ? -1 : throw Unsupported("table", "excessively sparse array");
     }

@@ -13,20 +13,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     // What an exponential or trigonometric function counts towards the script's instruction limit (machine.Spend).
     private const int FunctionCost = 10;
 
-    // The parameters of POSIX's srand48 and lrand48, which returns the upper 31 of its 48 bits.
-    private const long Rand48LowSeed = 0x330E;
-    private const long Rand48Multiplier = 0x5DEECE66D;
-    private const long Rand48Increment = 0xB;
-    private const long Rand48Mask = (1L << 48) - 1;
-    private const int Rand48DroppedBits = 17;
-
-    // math.random draws from one of three generators:
-    // - entryRandom, until the script calls math.randomseed;
-    // - after that call, Redis's lrand48, from GroupVersion.ScriptCosts on (machine.IsMetered);
-    // - after that call, _legacyRandom, at earlier group versions.
-    private readonly DeterministicRandom _legacyRandom = new();
-    private bool _isLegacySeeded;
-    private long? _rand48State; // null unless it is seeded
+    private readonly ScriptRandom _random = new(machine, entryRandom);
 
     /// <summary>
     /// The functions from which Prelude.lua builds the libraries that scripts see. "number" serves tonumber, and "bits"
@@ -34,8 +21,8 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     /// </summary>
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("frexp", SplitExponent), ("cosh", CheckedUnary("cosh", Math.Cosh)), ("sinh", CheckedUnary("sinh", Math.Sinh)),
-            ("tanh", CheckedUnary("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),
-            ("bits", LowBits)];
+            ("tanh", CheckedUnary("tanh", Math.Tanh)), ("random", _random.Random), ("randomseed", _random.Seed),
+            ("number", ToNumber), ("bits", LowBits)];
 
     /// <summary>
     /// Functions that give identical results on every platform. They replace the C library's functions once all members
@@ -63,12 +50,8 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     /// </summary>
     public double Canonical(double value) => IsPortable && double.IsNaN(value) ? double.NaN : value;
 
-    /// <summary>Discards the previous script's math.randomseed.</summary>
-    public void Begin()
-    {
-        _isLegacySeeded = false;
-        _rand48State = null;
-    }
+    /// <summary>Call before each script.</summary>
+    public void Begin() => _random.DiscardSeed();
 
     /// <summary>
     /// Implements tonumber for strings, like strtod or, if a base is given, like strtoul (negative values wrap and
@@ -207,63 +190,5 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         const double Magic = 6755399441055744.0; // 2^52 + 2^51
         lua.Push((double)unchecked((uint)BitConverter.DoubleToInt64Bits(Canonical(lua.Number(1)) + Magic)));
         return 1;
-    }
-
-    private int Seed(LuaThread lua)
-    {
-        if (machine.IsMetered)
-        {
-            _rand48State = (long)unchecked((uint)LuaNumbers.Truncate(lua.Number(1))) << 16 | Rand48LowSeed;
-            return 0;
-        }
-
-        _legacyRandom.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
-        _isLegacySeeded = true;
-        return 0;
-    }
-
-    private double Draw()
-    {
-        if (_rand48State is not { } state)
-            return (_isLegacySeeded ? _legacyRandom : entryRandom()).NextDouble();
-        state = unchecked(state * Rand48Multiplier + Rand48Increment) & Rand48Mask;
-        _rand48State = state;
-        return (double)((state >> Rand48DroppedBits) % int.MaxValue) / int.MaxValue;
-    }
-
-    /// <summary>
-    /// Reads a bound of math.random. With Redis's generator the bound is truncated, as in Redis, so that a seed yields
-    /// the same numbers. With the other generators it is rounded down.
-    /// </summary>
-    private double Bound(LuaThread lua, int index)
-    {
-        double bound = LuaArguments.Number(lua, index, "random");
-        return _rand48State is null ? Math.Floor(bound) : Math.Truncate(bound);
-    }
-
-    /// <summary>Implements math.random([m [, n]]).</summary>
-    private int Random(LuaThread lua)
-    {
-        double drawn = Draw();
-        switch (lua.Top)
-        {
-            case 0:
-                lua.Push(drawn);
-                return 1;
-            case 1:
-                double to = Bound(lua, 1);
-                if (to < 1)
-                    throw LuaErrorException.Argument(1, "random", "interval is empty");
-                lua.Push(Math.Floor(drawn * to) + 1);
-                return 1;
-            case 2:
-                double low = Bound(lua, 1), high = Bound(lua, 2);
-                if (low > high)
-                    throw LuaErrorException.Argument(2, "random", "interval is empty");
-                lua.Push(Math.Floor(drawn * (high - low + 1)) + low);
-                return 1;
-            default:
-                throw new LuaErrorException("wrong number of arguments");
-        }
     }
 }

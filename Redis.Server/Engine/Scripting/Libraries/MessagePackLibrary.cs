@@ -30,7 +30,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         for (int i = 1; i <= count; i++)
         {
             lua.PushCopy(i);
-            Append(lua, 0);
+            Append(lua, depth: 0);
             lua.Pop();
         }
 
@@ -83,11 +83,11 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (text.Length < 32)
             WriteByte(0xA0 | text.Length);
         else if (text.Length <= 0xFF)
-            WriteHeader(0xD9, text.Length, 1);
+            WriteHeader(0xD9, text.Length, bytes: 1);
         else if (text.Length <= 0xFFFF)
-            WriteHeader(0xDA, text.Length, 2);
+            WriteHeader(0xDA, text.Length, bytes: 2);
         else
-            WriteHeader(0xDB, text.Length, 4);
+            WriteHeader(0xDB, text.Length, bytes: 4);
         _output.Write(text);
     }
 
@@ -102,9 +102,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
         float single = (float)value;
         if (single == value)
-            WriteHeader(0xCA, BitConverter.SingleToInt32Bits(single), 4);
+            WriteHeader(0xCA, BitConverter.SingleToInt32Bits(single), bytes: 4);
         else
-            WriteHeader(0xCB, BitConverter.DoubleToInt64Bits(math.Canonical(value)), 8);
+            WriteHeader(0xCB, BitConverter.DoubleToInt64Bits(math.Canonical(value)), bytes: 8);
     }
 
     private void AppendInteger(long value)
@@ -115,31 +115,31 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 WriteByte((int)value);
                 break;
             case >= 0 and <= 0xFF:
-                WriteHeader(0xCC, value, 1);
+                WriteHeader(0xCC, value, bytes: 1);
                 break;
             case >= 0 and <= 0xFFFF:
-                WriteHeader(0xCD, value, 2);
+                WriteHeader(0xCD, value, bytes: 2);
                 break;
             case >= 0 and <= 0xFFFFFFFF:
-                WriteHeader(0xCE, value, 4);
+                WriteHeader(0xCE, value, bytes: 4);
                 break;
             case >= 0:
-                WriteHeader(0xCF, value, 8);
+                WriteHeader(0xCF, value, bytes: 8);
                 break;
             case >= -32:
                 WriteByte((int)value);
                 break;
             case >= sbyte.MinValue:
-                WriteHeader(0xD0, value, 1);
+                WriteHeader(0xD0, value, bytes: 1);
                 break;
             case >= short.MinValue:
-                WriteHeader(0xD1, value, 2);
+                WriteHeader(0xD1, value, bytes: 2);
                 break;
             case >= int.MinValue:
-                WriteHeader(0xD2, value, 4);
+                WriteHeader(0xD2, value, bytes: 4);
                 break;
             default:
-                WriteHeader(0xD3, value, 8);
+                WriteHeader(0xD3, value, bytes: 8);
                 break;
         }
     }
@@ -174,9 +174,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (count <= 15)
             WriteByte(0x90 | count);
         else if (count <= 0xFFFF)
-            WriteHeader(0xDC, count, 2);
+            WriteHeader(0xDC, count, bytes: 2);
         else
-            WriteHeader(0xDD, count, 4);
+            WriteHeader(0xDD, count, bytes: 4);
         for (int i = 1; i <= count; i++)
         {
             lua.GetRaw(-1, i);
@@ -190,9 +190,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (count <= 15)
             WriteByte(0x80 | count);
         else if (count <= 0xFFFF)
-            WriteHeader(0xDE, count, 2);
+            WriteHeader(0xDE, count, bytes: 2);
         else
-            WriteHeader(0xDF, count, 4);
+            WriteHeader(0xDF, count, bytes: 4);
         lua.PushNil();
         while (lua.Next(-2))
         {
@@ -206,14 +206,14 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private int UnpackOne(LuaThread lua)
     {
-        long offset = LuaArguments.Integer(lua, 2, "unpack_one", 0);
+        long offset = LuaArguments.Integer(lua, 2, "unpack_one", absent: 0);
         return Unpack(lua, "unpack_one", limit: 1, offset, isAll: false);
     }
 
     private int UnpackLimit(LuaThread lua)
     {
         long limit = LuaNumbers.Truncate(LuaArguments.Number(lua, 2, "unpack_limit"));
-        long offset = LuaArguments.Integer(lua, 3, "unpack_limit", 0);
+        long offset = LuaArguments.Integer(lua, 3, "unpack_limit", absent: 0);
         return Unpack(lua, "unpack_limit", limit, offset, isAll: limit == 0 && offset == 0);
     }
 
@@ -240,7 +240,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         {
             if (!lua.TryReserve(4))
                 throw new LuaErrorException("Too many results to unpack");
-            PushNext(lua, data, ref position, 0);
+            PushNext(lua, data, ref position, depth: 0);
         }
 
         if (isAll)
@@ -353,9 +353,8 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         for (long i = 0; i < count; i++)
         {
             PushNext(lua, data, ref position, depth + 1);
-            bool isValidKey = lua.TypeOf(-1) != LuaType.Nil
-                && !(lua.TypeOf(-1) == LuaType.Number && double.IsNaN(lua.Number(-1)));
-            if (!isValidKey)
+            bool isNaN = lua.TypeOf(-1) == LuaType.Number && double.IsNaN(lua.Number(-1));
+            if (lua.TypeOf(-1) == LuaType.Nil || isNaN)
                 throw new LuaErrorException("Bad data format in input.");
             PushNext(lua, data, ref position, depth + 1);
             machine.SetEntry(lua);

@@ -28,14 +28,14 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private const int ScannedBytesPerInstruction = 64;
 
     // The length of the capture "()".
-    private const int NoText = -1;
+    private const int PositionCaptureLength = -1;
 
     private const int NoMatch = -1;
 
     private readonly ReadOnlySpan<byte> _text = text;
 
     // A zero byte ends a pattern in Lua 5.1.
-    private readonly ReadOnlySpan<byte> _pattern = BeforeZero(machine, pattern);
+    private readonly ReadOnlySpan<byte> _pattern = TruncateAndCharge(machine, pattern);
 
     // Patterns have no alternation, so a path overwrites each capture that an abandoned path has written.
     private CaptureList _captures;
@@ -47,26 +47,26 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     public bool IsAborted { get; private set; }
 
     /// <summary>The number of captures in the last match.</summary>
-    public readonly int Count => _state.Captures;
+    public readonly int Count => _state.CaptureCount;
 
     /// <summary>Matches at exactly <paramref name="start"/>. Returns the end of the match, or -1.</summary>
     [SkipLocalsInit]
     public int MatchAt(int start, int patternStart)
     {
         Unsafe.SkipInit(out ChoiceStack choices);
-        _state = new State { Text = start, Pattern = patternStart };
+        _state = new State { TextIndex = start, PatternIndex = patternStart };
         _choiceCount = 0;
         while (TryChargeStep())
         {
-            PatternItem item = PatternItem.Parse(_pattern[_state.Pattern..]);
+            PatternItem item = PatternItem.Parse(_pattern[_state.PatternIndex..]);
             machine.Spend(item.Length);
             if (item.Kind == PatternItemKind.Accept
-                || (item.Kind == PatternItemKind.EndOfText && _state.Text == _text.Length))
+                || (item.Kind == PatternItemKind.EndOfText && _state.TextIndex == _text.Length))
             {
-                return _state.Text;
+                return _state.TextIndex;
             }
 
-            _state.Pattern += item.Length;
+            _state.PatternIndex += item.Length;
             if (!TryAdvance(item, ref choices) && !TryBacktrack(ref choices))
                 break;
         }
@@ -90,7 +90,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     /// </summary>
     private bool TryAdvance(in PatternItem item, scoped ref ChoiceStack choices)
     {
-        ReadOnlySpan<byte> rest = _text[_state.Text..];
+        ReadOnlySpan<byte> rest = _text[_state.TextIndex..];
         switch (item.Kind)
         {
             case PatternItemKind.One:
@@ -112,15 +112,21 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
                     return false;
                 PushChoice(item, ref choices, first: 0, last: rest.Length);
                 return true;
-            case PatternItemKind.Open or PatternItemKind.Close or PatternItemKind.Position:
-                MarkCapture(item.Kind);
+            case PatternItemKind.Open:
+                AddCapture(_state.TextIndex, length: 0, isOpen: true);
+                return true;
+            case PatternItemKind.Position:
+                AddCapture(_state.TextIndex + 1, PositionCaptureLength, isOpen: false);
+                return true;
+            case PatternItemKind.Close:
+                CloseCapture();
                 return true;
             case PatternItemKind.BackReference:
                 return TryConsume(BackReferenceLength(rest, item.Operand[0] - '1'));
             case PatternItemKind.Balanced: // %bxy: from an x to its matching y
                 return TryConsume(BalancedLength(rest, item.Operand[0], item.Operand[1]));
             case PatternItemKind.Frontier: // %f[set]: between a byte outside the set and one inside it
-                return item.Contains(ByteAt(_state.Text)) && !item.Contains(ByteAt(_state.Text - 1));
+                return item.Contains(ByteAt(_state.TextIndex)) && !item.Contains(ByteAt(_state.TextIndex - 1));
             default:
                 return false;
         }
@@ -133,9 +139,9 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private void PushChoice(in PatternItem item, scoped ref ChoiceStack choices, int first, int last)
     {
         AddComplexity();
-        int limit = _state.Text + last;
-        _state.Text += first;
-        choices[_choiceCount++] = (_state, item.Kind, _state.Pattern - item.Length, limit);
+        int limit = _state.TextIndex + last;
+        _state.TextIndex += first;
+        choices[_choiceCount++] = (_state, item.Kind, _state.PatternIndex - item.Length, limit);
     }
 
     /// <summary>Resumes after the latest repetition that has another length to try.</summary>
@@ -146,15 +152,15 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             (State afterRepetition, PatternItemKind kind, int itemStart, int limit) = choices[_choiceCount - 1];
             _state = afterRepetition;
             bool isLazy = kind == PatternItemKind.Lazy;
-            int itemLength = _state.Pattern - itemStart;
+            int itemLength = _state.PatternIndex - itemStart;
             machine.Spend(isLazy ? itemLength : 1);
-            if (_state.Text == limit)
+            if (_state.TextIndex == limit)
                 continue;
-            if (isLazy && !PatternItem.Parse(_pattern[itemStart..]).Contains(_text[_state.Text]))
+            if (isLazy && !PatternItem.Parse(_pattern[itemStart..]).Contains(_text[_state.TextIndex]))
                 continue;
 
-            _state.Text += isLazy ? 1 : -1; // a lazy repetition grows, and the others shrink
-            choices[_choiceCount - 1].After.Text = _state.Text;
+            _state.TextIndex += isLazy ? 1 : -1; // a lazy repetition grows, and the others shrink
+            choices[_choiceCount - 1].After.TextIndex = _state.TextIndex;
             if (kind != PatternItemKind.Optional)
                 return TryChargeStep();
 
@@ -167,35 +173,26 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         return false;
     }
 
-    /// <summary>Opens or closes a capture, or captures the current position.</summary>
-    private void MarkCapture(PatternItemKind kind)
+    private void AddCapture(int start, int length, bool isOpen)
     {
-        if (kind == PatternItemKind.Close)
-        {
-            if (_state.OpenCaptures == 0)
-                throw new LuaErrorException("invalid pattern capture");
+        if (Count >= MaxCaptures)
+            throw new LuaErrorException("too many captures");
 
-            int innermost = BitOperations.Log2(_state.OpenCaptures);
-            _state.OpenCaptures ^= 1u << innermost;
-            _captures[innermost].Length = _state.Text - _captures[innermost].Start;
-        }
-        else
-        {
-            if (Count >= MaxCaptures)
-                throw new LuaErrorException("too many captures");
+        int index = _state.CaptureCount++;
+        if (isOpen)
+            _state.OpenCaptures |= 1u << index;
+        _captures[index] = (start, length);
+        AddComplexity();
+    }
 
-            int index = _state.Captures++;
-            if (kind == PatternItemKind.Open)
-            {
-                _state.OpenCaptures |= 1u << index;
-                _captures[index] = (Start: _state.Text, Length: 0);
-            }
-            else
-            {
-                _captures[index] = (Start: _state.Text + 1, Length: NoText);
-            }
-        }
+    private void CloseCapture()
+    {
+        if (_state.OpenCaptures == 0)
+            throw new LuaErrorException("invalid pattern capture");
 
+        int innermost = BitOperations.Log2(_state.OpenCaptures);
+        _state.OpenCaptures ^= 1u << innermost;
+        _captures[innermost].Length = _state.TextIndex - _captures[innermost].Start;
         AddComplexity();
     }
 
@@ -209,7 +206,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     /// <summary>Moves past an item's text. A negative length means that the item does not match.</summary>
     private bool TryConsume(int length)
     {
-        _state.Text += length;
+        _state.TextIndex += length;
         return length >= 0;
     }
 
@@ -242,14 +239,14 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         if ((uint)capture >= Count || IsOpen(capture))
             throw new LuaErrorException("invalid capture index");
         (int start, int length) = _captures[capture];
-        int common = length == NoText ? 0 : rest.CommonPrefixLength(_text.Slice(start, length));
+        int common = length == PositionCaptureLength ? 0 : rest.CommonPrefixLength(_text.Slice(start, length));
 
         // Before GroupVersion.ActualWork, the whole capture is charged even if the comparison ends early.
         machine.Spend((machine.ChargesActualWork ? common : length) / ScannedBytesPerInstruction);
         return common == length ? length : NoMatch;
     }
 
-    private static ReadOnlySpan<byte> BeforeZero(LuaMachine machine, ReadOnlySpan<byte> pattern)
+    private static ReadOnlySpan<byte> TruncateAndCharge(LuaMachine machine, ReadOnlySpan<byte> pattern)
     {
         machine.Spend(pattern.Length / ScannedBytesPerInstruction);
         return LuaToReply.TruncateAtNul(pattern);
@@ -280,12 +277,12 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         return unclosed == 0 ? length : NoMatch;
     }
 
-    /// <param name="Text">The position in the text.</param>
-    /// <param name="Pattern">The position of the next item.</param>
-    /// <param name="Captures">How many captures have begun.</param>
+    /// <param name="TextIndex">The position in the text.</param>
+    /// <param name="PatternIndex">The position of the next item.</param>
+    /// <param name="CaptureCount">How many captures have begun.</param>
     /// <param name="OpenCaptures">One bit for each capture that has not ended.</param>
     /// <param name="Complexity">One for each choice, and for each "(", ")" or "()", on the path so far.</param>
-    private record struct State(int Text, int Pattern, int Captures, uint OpenCaptures, int Complexity);
+    private record struct State(int TextIndex, int PatternIndex, int CaptureCount, uint OpenCaptures, int Complexity);
 
     [InlineArray(MaxCaptures)]
     private struct CaptureList

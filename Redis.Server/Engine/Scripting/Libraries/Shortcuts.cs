@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
 /// Fast paths in C# for the usual cases of library functions. The complete functions are written in Lua, in the
-/// "prelude" (Prelude.lua). A shortcut either pushes its result and returns 1, or returns Declined, and its wrapper in
+/// "prelude" (Prelude.lua). A shortcut either pushes its result, or returns Declined, and its wrapper in
 /// Shortcuts.lua then calls the prelude's function. For example, math.max(1, 2) is handled here, and math.max(1, 2, 3)
 /// is declined.
 /// </summary>
@@ -18,7 +18,9 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </remarks>
 internal sealed class Shortcuts(LuaMachine machine)
 {
+    // The number of results that a shortcut has pushed.
     private const int Declined = 0;
+    private const int Handled = 1;
 
     // Longer results are left to the prelude, where the memory limit can stop the script before it allocates.
     private const int MaxLength = 4096;
@@ -70,7 +72,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         ("math.sqrt", static lua => TryNumber(lua, 1, out double x) && x >= 0 ? Return(lua, Math.Sqrt(x)) : Declined),
         ("math.fmod", Remainder),
         ("string.len", static lua => lua.TypeOf(1) == LuaType.String ? Return(lua, lua.Bytes(1).Length) : Declined),
-        ("string.byte", Byte), ("string.char", Character), ("table.remove", RemoveLast),
+        ("string.byte", StringByte), ("string.char", StringChar), ("table.remove", RemoveLast),
     ];
 
     // The next two are not shortcuts, but helpers for the pcall and the coroutines of Shortcuts.lua.
@@ -110,7 +112,7 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static int Return(LuaThread lua, double value)
     {
         lua.Push(value);
-        return 1;
+        return Handled;
     }
 
     private static LuaFunction Binary(Func<double, double, double> function) => lua =>
@@ -149,7 +151,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         return areAllIntegers ? Return(lua, result) : Declined;
     };
 
-    private static int Byte(LuaThread lua)
+    private static int StringByte(LuaThread lua)
     {
         double at = 1;
         bool isSingleByte = lua.Top switch
@@ -162,14 +164,14 @@ internal sealed class Shortcuts(LuaMachine machine)
         return isSingleByte && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : Declined;
     }
 
-    private int Character(LuaThread lua)
+    private int StringChar(LuaThread lua)
     {
-        for (_resultLength = 0; _resultLength < lua.Top; _resultLength++)
+        _resultLength = 0;
+        for (int argument = 1; argument <= lua.Top; argument++)
         {
-            int argument = _resultLength + 1;
             if (_resultLength == MaxLength || !TryNumber(lua, argument, out double code) || code is < 0 or > 255)
                 return Declined;
-            _result[_resultLength] = (byte)code;
+            _result[_resultLength++] = (byte)code;
         }
 
         return ReturnText(lua);
@@ -188,7 +190,7 @@ internal sealed class Shortcuts(LuaMachine machine)
             return Declined; // the wrapper would take false for no result
         lua.PushNil();
         lua.SetRaw(1, last);
-        return 1;
+        return Handled;
     }
 
     /// <summary>
@@ -199,7 +201,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         if (lua.Top != 2 || !HasPlainTable(lua))
             return Declined;
         lua.SetRaw(1, lua.RawLength(1) + 1);
-        return 1;
+        return Handled;
     }
 
     private static int Substring(LuaThread lua)
@@ -217,20 +219,23 @@ internal sealed class Shortcuts(LuaMachine machine)
         if (end - start > MaxLength)
             return Declined;
         lua.Push(text[start..end]);
-        return 1;
+        return Handled;
     }
 
     private int ToText(LuaThread lua)
     {
         if (lua.Top == 1 && lua.TypeOf(1) == LuaType.String)
-            return 1; // the argument is its own result
+            return Handled; // the argument is its own result
         _resultLength = 0;
         return TryWriteValue(lua, 1) ? ReturnText(lua) : Declined;
     }
 
     private int Concat(LuaThread lua)
     {
-        if (lua.Top > 2 || !(lua.IsNoneOrNil(2) || lua.TypeOf(2) == LuaType.String) || !HasPlainTable(lua))
+        if (lua.Top > 2)
+            return Declined;
+        bool hasPlainSeparator = lua.IsNoneOrNil(2) || lua.TypeOf(2) == LuaType.String;
+        if (!hasPlainSeparator || !HasPlainTable(lua))
             return Declined;
         ReadOnlySpan<byte> separator = lua.Bytes(2); // empty unless the argument is a string
         long count = lua.RawLength(1);
@@ -296,8 +301,8 @@ internal sealed class Shortcuts(LuaMachine machine)
     /// <summary>Writes a number for a specification such as %05d, %02x or %.2f, whose length it finds.</summary>
     private bool TryWritePaddedNumber(LuaThread lua, int index, ReadOnlySpan<byte> format, out int length)
     {
-        bool hasZeros = format is [_, (byte)'0', ..];
-        length = hasZeros ? 2 : 1;
+        bool padsWithZeros = format is [_, (byte)'0', ..];
+        length = padsWithZeros ? 2 : 1;
         int width = 0;
         if (format[length..] is [>= (byte)'1' and <= (byte)'9', ..])
             width = format[length++] - '0';
@@ -321,7 +326,7 @@ internal sealed class Shortcuts(LuaMachine machine)
                 return false;
         }
 
-        ReadOnlySpan<byte> padding = hasZeros ? "000000000"u8 : "         "u8;
+        ReadOnlySpan<byte> padding = padsWithZeros ? "000000000"u8 : "         "u8;
         return TryWrite(padding[..Math.Max(width - written, 0)]) && TryWrite(text[..written]);
     }
 
@@ -344,6 +349,6 @@ internal sealed class Shortcuts(LuaMachine machine)
     private int ReturnText(LuaThread lua)
     {
         lua.Push(_result.AsSpan(0, _resultLength));
-        return 1;
+        return Handled;
     }
 }

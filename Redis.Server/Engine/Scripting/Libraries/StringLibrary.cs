@@ -35,7 +35,7 @@ internal sealed class StringLibrary(LuaMachine machine)
     {
         string name = isFind ? "find" : "match";
         ReadOnlySpan<byte> text = LuaArguments.Text(lua, 1, name), pattern = LuaArguments.Text(lua, 2, name);
-        int firstStart = ToOffset(LuaArguments.Integer(lua, 3, name, 1), text.Length);
+        int firstStart = ToOffset(LuaArguments.Integer(lua, 3, name, absent: 1), text.Length);
         machine.Spend(pattern.Length / 32);
 
         // Search for a substring if the fourth argument ("plain") is set or the pattern has no special characters.
@@ -151,7 +151,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         if (lua.TypeOf(3) is not (LuaType.String or LuaType.Number))
             throw LuaErrorException.Argument(3, "gsub", "string/function/table expected");
         ReadOnlySpan<byte> replacement = LuaArguments.Text(lua, 3, "gsub");
-        long limit = LuaArguments.Integer(lua, 4, "gsub", text.Length + 1L);
+        long limit = LuaArguments.Integer(lua, 4, "gsub", absent: text.Length + 1L);
         bool isAnchored = pattern is [(byte)'^', ..];
         PatternMatch match = new(machine, lua, text, pattern);
         _result.Clear();

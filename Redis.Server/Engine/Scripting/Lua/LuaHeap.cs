@@ -228,15 +228,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     /// <summary>
-    /// Returns whether a huge string may be allocated. If a pause is due, the attempts go as follows:
-    /// <code>
-    /// attempt           condition          returns       next attempt
-    /// First             over the limit     false         AfterCollection
-    /// First             verdict: go on     true          First
-    /// First             verdict: stop      false         Refused
-    /// AfterCollection   any                the verdict   First
-    /// Refused           any                false         First
-    /// </code>
+    /// Returns whether a huge string may be allocated, and notes whether Lua will retry a refusal.
     /// </summary>
     private static bool TryAdmitHugeString(State* state, nuint size)
     {
@@ -248,16 +240,23 @@ internal sealed unsafe class LuaHeap : IDisposable
         if (!heap.IsPauseDue())
             return true;
         state->PendingBytes = (long)size;
-
-        // A script that seems to be over its limit may only hold garbage, so Lua must collect before the verdict.
-        bool isGranted = false;
-        if (attempt == Attempt.First && heap.IsOverLimit())
-            state->Attempt = Attempt.AfterCollection;
-        else if (heap.PauseForVerdict())
-            isGranted = true;
-        else if (attempt == Attempt.First)
-            state->Attempt = Attempt.Refused; // Lua retries only a first attempt
+        bool isGranted = attempt == Attempt.First ? heap.DecideFirstAttempt() : heap.PauseForVerdict();
         state->PendingBytes = 0;
         return isGranted;
+    }
+
+    private bool DecideFirstAttempt()
+    {
+        // A script that seems to be over its limit may only hold garbage, so Lua must collect before the verdict.
+        if (IsOverLimit())
+        {
+            _state->Attempt = Attempt.AfterCollection;
+            return false;
+        }
+
+        if (PauseForVerdict())
+            return true;
+        _state->Attempt = Attempt.Refused;
+        return false;
     }
 }
