@@ -61,7 +61,7 @@ internal sealed class MemoryAnnouncer(
     {
         IReadOnlyDictionary<int, long> records = Members.ByNode;
         long wanted = options.Data.MaxMemoryIn(context.Version);
-        long limit = context.Budget.Lower(wanted); // at most what the group can hold
+        long limit = context.Budget.CapMaxMemory(wanted); // at most what the group can hold
         if (_examined == (records, wanted, limit))
             return;
 

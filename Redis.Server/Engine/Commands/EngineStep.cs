@@ -20,7 +20,7 @@ namespace Redis.Server.Engine.Commands;
 /// context.Now             its timestamp   the last entry's timestamp      expiring keys (cluster time)
 /// Databases.Clock         0               the leader's wall clock         LeaderClockNow
 /// LeaderClockNow          its timestamp   the later of those two          TTL, TIME and idle times
-/// Databases.LeaderClock   0               Clock, or 0 to skip the check   the check for keys that expired since Now
+/// Databases.RerunCutoff   0               Clock, or 0 to skip the check   the check for keys that expired since Now
 /// </code>
 /// </remarks>
 internal sealed class EngineStep(CommandContext context)
@@ -84,7 +84,7 @@ internal sealed class EngineStep(CommandContext context)
         || (IsFirstRunOfRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
 
     // False in an entry, and in a read that skips the check for expired keys (see the table above).
-    private bool IsFirstRunOfRead => _databases.LeaderClock > 0;
+    private bool IsFirstRunOfRead => _databases.RerunCutoff > 0;
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
     public DeterministicRandom Random

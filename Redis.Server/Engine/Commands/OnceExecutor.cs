@@ -251,7 +251,7 @@ internal sealed class OnceExecutor(CommandContext context)
 
     private bool MayGrowCapturedReply(long length)
     {
-        if (!context.Budget.MayBuffer(length - SpareBytes, _bufferLimit))
+        if (!context.Budget.TryAnnounceBuffer(length - SpareBytes, _bufferLimit))
             return false;
 
         // This bound holds even without a memory budget. It may differ between nodes, but they store the same, because

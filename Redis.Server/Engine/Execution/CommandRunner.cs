@@ -250,12 +250,12 @@ internal sealed class CommandRunner
             UpdateIsFull(); // a script that does not declare its flags is refused even if it only reads
 
         // This turns on the check for keys that have expired since cluster time, which a repeated read skips.
-        databases.LeaderClock = isByClusterTime ? 0 : now;
+        databases.RerunCutoff = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
         Observers.Channels.Notifications?.BeginRead();
         RunObserved(request, client);
         bool isRunAgain = _context.Step.WillRunAgain;
-        databases.LeaderClock = 0;
+        databases.RerunCutoff = 0;
         databases.Clock = 0;
         Observers.Channels.Notifications?.EndRead(isRunAgain);
         return !isRunAgain;

@@ -78,7 +78,7 @@ internal static class DatabaseCommands
         Keyspace from = context.Keyspace;
         ReadOnlySpan<byte> key = args[1];
         if (!CheckMultipleDatabases(context, "ERR MOVE is not allowed in cluster mode"u8)
-            || !TryParseDatabase(context, args[2], out int database))
+            || !TryParseDatabase(context, args[2], out int database, legacyError: Errors.NotInteger))
         {
             return;
         }
@@ -142,10 +142,10 @@ internal static class DatabaseCommands
     /// <param name="database">The database number.</param>
     /// <param name="legacyError">
     /// The error that earlier releases of this server give for a number that exceeds 32 bits. It is used while the
-    /// cluster has members of such a release, so that all replicas reply alike. Empty means the "not an integer" error.
+    /// cluster has members of such a release, so that all replicas reply alike.
     /// </param>
     private static bool TryParseDatabase(
-        CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> legacyError = default)
+        CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> legacyError)
     {
         database = 0;
         if (!context.TryInteger(argument, out long number))
@@ -153,7 +153,7 @@ internal static class DatabaseCommands
         if (number is < int.MinValue or > int.MaxValue)
         {
             if (context.Version < GroupVersion.Databases)
-                context.Reply.Error(legacyError.IsEmpty ? Errors.NotInteger : legacyError);
+                context.Reply.Error(legacyError);
             else
                 context.Reply.Error(Errors.NotInt32);
             return false;
@@ -180,16 +180,15 @@ internal static class DatabaseCommands
     /// cluster, and before <see cref="GroupVersion.Databases"/>.
     /// </summary>
     /// <remarks>
-    /// A sharded cluster always replies with <paramref name="legacyError"/>. At an old group version, a client is
+    /// A sharded cluster always replies with <paramref name="clusterModeError"/>. At an old group version, a client is
     /// told to upgrade the nodes instead. A script still gets the text that older members give, since it may store it.
     /// </remarks>
-    private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
+    private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> clusterModeError)
     {
-        if (context.Version >= GroupVersion.Databases && context.State.Slots is null)
+        bool isSharded = context.State.Slots is not null;
+        if (context.Version >= GroupVersion.Databases && !isSharded)
             return true;
-        context.Reply.Error(
-            context.Request.RepliesToScript || context.State.Slots is not null
-                ? legacyError : Errors.OnlyFirstDatabase);
+        context.Reply.Error(context.Request.RepliesToScript || isSharded ? clusterModeError : Errors.OnlyFirstDatabase);
         return false;
     }
 
@@ -205,7 +204,7 @@ internal static class DatabaseCommands
             }
             else if (args.Is(i, "db"u8) && i + 1 < args.Count)
             {
-                if (!TryParseDatabase(context, args[++i], out database))
+                if (!TryParseDatabase(context, args[++i], out database, legacyError: Errors.NotInteger))
                     return false;
             }
             else

@@ -103,9 +103,9 @@ internal static class SortCommands
         if (mayStore && source.Object is SortedSetValue { Packed: not null })
             ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
 
-        // A constant BY pattern (one without '*') disables sorting. StoreKeyIndex is 0 without STORE.
+        // A constant BY pattern (one without '*') disables sorting.
         bool mustSort = options.By is not { IsConstant: true };
-        if (!mustSort && source.Type == RedisType.Set && options.StoreKeyIndex != 0)
+        if (!mustSort && source.Type == RedisType.Set && options.HasStore)
         {
             // A set has no defined order, so sort it anyway to make the stored result deterministic.
             mustSort = true;
@@ -118,12 +118,13 @@ internal static class SortCommands
         if (mustSort)
         {
             SortItem[] items = CopyElements(context, source, Range.All, isReversed: false);
-            if (!TrySort(context, options, items, limit))
+            if (!TryAssignWeights(context, options, items))
             {
                 context.Reply.Error("ERR One or more scores can't be converted into double"u8);
                 return;
             }
 
+            SortByWeight(context, options, items, limit);
             wanted = items.AsSpan()[limit];
         }
         else
@@ -134,10 +135,10 @@ internal static class SortCommands
         }
 
         context.Request.Work += (long)wanted.Length * options.Get.Count * 2 * WorkCost.Lookup;
-        if (options.StoreKeyIndex == 0)
-            Reply(context, options, wanted);
-        else
+        if (options.HasStore)
             Store(context, args[options.StoreKeyIndex], options, wanted);
+        else
+            Reply(context, options, wanted);
     }
 
     /// <summary>
@@ -180,12 +181,8 @@ internal static class SortCommands
         return items;
     }
 
-    /// <summary>
-    /// Sorts the items. Equal items normally keep their order. With ALPHA, BY and LIMIT together, Redis uses an
-    /// unstable partial sort, whose order of equal items is reproduced here. Returns false if a numeric sort meets a
-    /// value that is not a number.
-    /// </summary>
-    private static bool TrySort(CommandContext context, SortOptions options, SortItem[] items, Range wanted)
+    /// <summary>Returns false if a numeric sort meets a weight that is not a number.</summary>
+    private static bool TryAssignWeights(CommandContext context, SortOptions options, SortItem[] items)
     {
         bool areAllNumbers = true;
         for (int i = 0; i < items.Length; i++)
@@ -197,8 +194,15 @@ internal static class SortCommands
                 areAllNumbers &= TryParseScore(context, item.Weight, out item.Score);
         }
 
-        if (!areAllNumbers)
-            return false;
+        return areAllNumbers;
+    }
+
+    /// <summary>
+    /// Equal items normally keep their order. With ALPHA, BY and LIMIT together, Redis uses an unstable partial sort,
+    /// whose order of equal items is reproduced here.
+    /// </summary>
+    private static void SortByWeight(CommandContext context, SortOptions options, SortItem[] items, Range wanted)
+    {
         context.Request.Work += WorkPerComparison * items.Length * BitOperations.Log2((uint)items.Length);
         int direction = options.IsDescending ? -1 : 1;
         Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
@@ -214,8 +218,6 @@ internal static class SortCommands
         {
             Array.Sort(items, CompareStable);
         }
-
-        return true;
 
         int CompareStable(SortItem a, SortItem b)
         {
@@ -236,7 +238,7 @@ internal static class SortCommands
             return null;
 
         // Without STORE, Redis compares with strcoll, which stops at a NUL.
-        if (options.IsAlphabetic && options.StoreKeyIndex == 0)
+        if (options.IsAlphabetic && !options.HasStore)
         {
             int end = Array.IndexOf(weight, (byte)0);
             if (end >= 0)

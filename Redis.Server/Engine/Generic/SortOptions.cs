@@ -25,6 +25,8 @@ internal sealed class SortOptions
     /// <summary>The index of STORE's key among the arguments, or 0.</summary>
     public int StoreKeyIndex { get; private set; }
 
+    public bool HasStore => StoreKeyIndex != 0;
+
     /// <summary>Parses the options. Returns null after replying with an error.</summary>
     public static SortOptions? TryRead(CommandContext context, CommandArgs args, bool mayStore)
     {

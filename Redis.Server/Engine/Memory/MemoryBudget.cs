@@ -86,7 +86,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long HardLimit => GroupHeap is > 0 and long memory ? LimitsOf(memory).HardLimit : Unlimited;
 
     /// <summary>The group's maxmemory, lowered to what a majority of the voters can hold. Thread-safe.</summary>
-    public long MaxMemory => Lower(context.Options.MaxMemory);
+    public long MaxMemory => CapMaxMemory(context.Options.MaxMemory);
 
     /// <summary>Whether requests that may add data are refused.</summary>
     public bool IsFull => UsedBytes > MaxMemory && !CanEvict(context.Options.Eviction);
@@ -104,8 +104,13 @@ internal sealed class MemoryBudget(CommandContext context)
     // The heap size from which all members derive the limits; 0 while it is not known, and then there is no hard limit.
     private long GroupHeap => Members.Effective;
 
+    private bool IsHeapUnknown => GroupHeap == 0;
+
+    // Data that is replicated from a Redis or restored from a backup must stay whole.
+    private bool MustKeepAllKeys => context.State is { IsReplica: true } or { WriteGuard.IsReadOnly: true };
+
     /// <summary>Lowers a value of maxmemory to what the group's heap can hold. Thread-safe.</summary>
-    public long Lower(long maxMemory)
+    public long CapMaxMemory(long maxMemory)
     {
         long configured = maxMemory > 0 ? maxMemory : Unlimited;
         long memory = GroupHeap;
@@ -127,11 +132,11 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MeasureBufferLimit()
     {
         UpdateUsedBytes();
-        return GroupHeap == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
+        return IsHeapUnknown ? Unlimited : MeasureAllowances(addsData: false).Heap / BufferCopies;
     }
 
-    /// <summary>Whether a buffer may grow to this length. If so, also notifies the node of the allocation.</summary>
-    public bool MayBuffer(long length, long limit)
+    /// <summary>Announces that a buffer grows to this length. Returns false if that exceeds the limit.</summary>
+    public bool TryAnnounceBuffer(long length, long limit)
     {
         if (length > limit)
             return false;
@@ -141,11 +146,10 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
-    /// Whether a policy has keys to evict, apart from the stream of changes, which is "pinned". Nothing is evicted
-    /// while the data is replicated from a Redis or restored from a backup, because it must stay whole. Thread-safe.
+    /// Whether a policy has keys to evict, apart from the stream of changes, which is "pinned". Thread-safe.
     /// </summary>
     public bool CanEvict(EvictionScope scope) => scope != EvictionScope.None && context.Version >= GroupVersion.Eviction
-        && context.State is { IsReplica: false, WriteGuard: not { IsReadOnly: true } }
+        && !MustKeepAllKeys
         && _databases.CountEvictable(scope) > context.State.Changes.CountPinned(scope);
 
     /// <summary>Whether keys are evicted to make space for a write. Thread-safe.</summary>
@@ -170,7 +174,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// Whether the members have the memory to receive an entry of this length. They must hold the entry before this
     /// budget can refuse it. Thread-safe.
     /// </summary>
-    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || GroupHeap == 0
+    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || IsHeapUnknown
         || (long)length * ArgumentCopies <= UsableHeap - UsedBytes;
 
     /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
@@ -189,7 +193,7 @@ internal sealed class MemoryBudget(CommandContext context)
             return true;
 
         UpdateUsedBytes();
-        (long heapLeft, long dataLeft) = MeasureSpace(addsData: true);
+        (long heapLeft, long dataLeft) = MeasureAllowances(addsData: true);
         long worstCase = ((long)payload.Length * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite);
         if (worstCase <= dataLeft)
         {
@@ -197,11 +201,12 @@ internal sealed class MemoryBudget(CommandContext context)
             return true;
         }
 
-        // The worst case does not fit, so measure the actual arguments. A transaction that adds no data is admitted.
         (admittedBytes, long largestCharge, long newTableBytes) = MeasureArguments(payload, commands);
-        if (admittedBytes == 0)
+        bool addsNoData = admittedBytes == 0;
+        if (addsNoData)
             return true;
-        if (dataLeft < 0 || largestCharge > heapLeft)
+        bool isAtHardLimit = dataLeft < 0;
+        if (isAtHardLimit || largestCharge > heapLeft)
             return false;
 
         // The entry stays in memory beside the data that it adds. Other copies last for one command.
@@ -222,7 +227,7 @@ internal sealed class MemoryBudget(CommandContext context)
         // Keep the events for the stream of changes from piling up during a long script or transaction.
         context.State.Changes.AppendIfMany();
         UpdateUsedBytes();
-        if (GroupHeap == 0)
+        if (IsHeapUnknown)
         {
             context.Run(command, args);
             return;
@@ -230,21 +235,12 @@ internal sealed class MemoryBudget(CommandContext context)
 
         bool addsData = AddsData(command, args);
         long requestBytes = addsData ? RequestBytes(command, args) : 0;
-        (long heapLeft, long dataLeft) = MeasureSpace(addsData);
+        (long heapLeft, long dataLeft) = MeasureAllowances(addsData);
         if (addsData && admittedBytes > 0)
-        {
-            // TryAdmit has accepted the transaction's arguments already, so their bytes are added to both allowances.
-            heapLeft = Math.Max(heapLeft, BytesPerWrite) + requestBytes;
-            dataLeft += admittedBytes;
+            (heapLeft, dataLeft) = RaiseForTransaction(heapLeft, dataLeft, args, requestBytes, admittedBytes);
 
-            // While the heap lasts, the command may store its own arguments even above the hard limit, but no more.
-            bool hasHeapToGoOn = FreeHeap(UsedBytes) >= admittedBytes / 2;
-            if (hasHeapToGoOn)
-                dataLeft = Math.Max(dataLeft, (long)BytesPerWrite + args.TotalLength);
-        }
-
-        // A negative dataLeft means that not even BytesPerWrite fit below the limit.
-        if (requestBytes > heapLeft || dataLeft < 0)
+        bool isAtHardLimit = dataLeft < 0;
+        if (requestBytes > heapLeft || isAtHardLimit)
         {
             context.Reply.Error(Errors.OverHardLimit(context.Version));
             return;
@@ -303,7 +299,7 @@ internal sealed class MemoryBudget(CommandContext context)
 
         // Spare bytes are the gaps between records. They count towards no limit, but take real memory.
         if (UsedBytes + _databases.SpareBytes > HardLimit)
-            _databases.ReleaseSpare(_unannouncedBytes);
+            _databases.RequestDefragmentation(_unannouncedBytes);
 
         context.Observers.OnAllocating(_unannouncedBytes);
         _unannouncedBytes = 0;
@@ -343,7 +339,8 @@ internal sealed class MemoryBudget(CommandContext context)
         int capacity = value.Buffer.Length;
 
         // A long string's next buffer is prepared while the string still grows within its present one.
-        if (capacity >= NextStringBuffer.MinLength && length > value.Length && !asRedis)
+        bool isLongAndGrowing = capacity >= NextStringBuffer.MinLength && length > value.Length;
+        if (isLongAndGrowing && !asRedis)
         {
             if (length <= capacity)
                 NextString.OnGrowing(length, length - value.Length, capacity, _heapLeft / BufferCopies);
@@ -384,7 +381,8 @@ internal sealed class MemoryBudget(CommandContext context)
 
     // This may also repack values, which invalidates those that were looked up. At older group versions it must not,
     // because that would change the replies of MEMORY USAGE, which scripts may have stored.
-    private void UpdateUsedBytes() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
+    private void UpdateUsedBytes() =>
+        _databases.UpdateUsedMemory(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
     private void Deduct(long bytes, long dataBytes)
     {
@@ -393,6 +391,20 @@ internal sealed class MemoryBudget(CommandContext context)
 
         _heapLeft -= bytes;
         _dataLeft -= dataBytes;
+    }
+
+    /// <summary>Raises a command's allowances, because TryAdmit has already accepted its transaction.</summary>
+    private (long Heap, long Data) RaiseForTransaction(
+        long heapLeft, long dataLeft, in CommandArgs args, long requestBytes, long admittedBytes)
+    {
+        heapLeft = Math.Max(heapLeft, BytesPerWrite) + requestBytes;
+        dataLeft += admittedBytes;
+
+        // While the heap lasts, the command may store its own arguments even above the hard limit, but no more.
+        bool hasHeapToGoOn = FreeHeap(UsedBytes) >= admittedBytes / 2;
+        if (hasHeapToGoOn)
+            dataLeft = Math.Max(dataLeft, (long)BytesPerWrite + args.TotalLength);
+        return (heapLeft, dataLeft);
     }
 
     private static long NewBufferBytes(in RedisValue value, int length)
@@ -457,7 +469,7 @@ internal sealed class MemoryBudget(CommandContext context)
     private long FreeHeap(long usedBytes) => Rules.FreeHeap(GroupHeap, usedBytes);
 
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
-    private (long Heap, long Data) MeasureSpace(bool addsData)
+    private (long Heap, long Data) MeasureAllowances(bool addsData)
     {
         // Commands from an upstream Redis may exceed the hard limit. The leader has checked them already, and refusing
         // one would end the replication.

@@ -85,7 +85,7 @@ internal sealed class StoredReplies
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out StoredReply reply)
     {
         reply = default;
-        if (_filter?.MayContain(hash) != true)
+        if (_filter is null || !_filter.MayContain(hash))
             return false;
 
         for (int i = _blocks.Count - 1; i >= 0; i--)
@@ -134,20 +134,9 @@ internal sealed class StoredReplies
         Count -= block.Count;
         AddMemoryBytes(-block.MemoryBytes);
 
-        // The remaining blocks have moved down by one, so adjust the position of the filter rebuild.
-        _rebuiltBlocks--;
-        if (_rebuiltBlocks < 0)
-        {
-            _rebuiltBlocks = 0;
-            _rebuildSlot = 0;
-        }
-
+        AdjustRebuildForRemovedBlock();
         if (_oldestBlock is null)
-        {
-            AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_nextFilter?.MemoryBytes ?? 0));
-            _filter = null;
-            _nextFilter = null;
-        }
+            DropFilters();
     }
 
     /// <summary>Caps the expiry time of all records at <paramref name="time"/>, which must be in the future.</summary>
@@ -207,14 +196,8 @@ internal sealed class StoredReplies
     /// </summary>
     public bool TryLoad(ReadOnlySpan<byte> records)
     {
-        for (ReadOnlySpan<byte> left = records; !left.IsEmpty;)
-        {
-            int length = left.Length < HeaderSize ? 0 : ReadFirst(left).Length;
-            if (length == 0 || length > left.Length)
-                return false;
-
-            left = left[length..];
-        }
+        if (!AreWellFormed(records))
+            return false;
 
         while (!records.IsEmpty)
         {
@@ -241,6 +224,20 @@ internal sealed class StoredReplies
         int tokenBytes = records[TokenLengthAt];
         return replyBytes < 0 || replyBytes > records.Length - HeaderSize - tokenBytes ? default
             : new StoredReply(records[..(HeaderSize + tokenBytes + replyBytes)], LengthOf(tokenBytes, replyBytes));
+    }
+
+    private static bool AreWellFormed(ReadOnlySpan<byte> records)
+    {
+        for (ReadOnlySpan<byte> left = records; !left.IsEmpty;)
+        {
+            int length = left.Length < HeaderSize ? 0 : ReadFirst(left).Length;
+            if (length == 0 || length > left.Length)
+                return false;
+
+            left = left[length..];
+        }
+
+        return true;
     }
 
     private static void WriteRecord(Span<byte> record, in OnceRequest request, ReadOnlySpan<byte> reply, long expiresAt)
@@ -305,6 +302,21 @@ internal sealed class StoredReplies
             _filter = _nextFilter;
             _nextFilter = null;
         }
+    }
+
+    private void AdjustRebuildForRemovedBlock()
+    {
+        if (_rebuiltBlocks > 0)
+            _rebuiltBlocks--;
+        else
+            _rebuildSlot = 0; // the rebuild was within the removed block
+    }
+
+    private void DropFilters()
+    {
+        AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_nextFilter?.MemoryBytes ?? 0));
+        _filter = null;
+        _nextFilter = null;
     }
 
     private void AddMemoryBytes(long bytes) => Volatile.Write(ref _memoryBytes, _memoryBytes + bytes);

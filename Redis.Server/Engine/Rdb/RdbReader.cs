@@ -193,7 +193,9 @@ internal sealed class RdbReader
 
     private void RestoreOrderOfKeptKeys()
     {
-        foreach (LoadedDatabase database in KeepsKeys ? _databases : [])
+        if (!KeepsKeys)
+            return;
+        foreach (LoadedDatabase database in _databases)
             database.RestoreOrder();
     }
 
@@ -289,44 +291,28 @@ internal sealed class RdbReader
         byte[] name = _input.ReadString();
         byte[] value = _input.ReadString();
         if (name.AsSpan().SequenceEqual(RdbFile.FieldExpiriesField))
-        {
             _fieldExpiries.Read(value);
-            return;
-        }
-
-        if (name.AsSpan().SequenceEqual(RdbFile.ActiveTimesField))
-        {
+        else if (name.AsSpan().SequenceEqual(RdbFile.ActiveTimesField))
             _activeTimes.Read(value);
-            return;
-        }
-
-        if (name.AsSpan().SequenceEqual(RdbFile.StreamSupplementField))
-        {
+        else if (name.AsSpan().SequenceEqual(RdbFile.StreamSupplementField))
             _streamSupplement.Read(value);
-            return;
-        }
-
-        if (name.AsSpan().SequenceEqual(RdbFile.SetEncodingFieldName))
-        {
+        else if (name.AsSpan().SequenceEqual(RdbFile.SetEncodingFieldName))
             _setEncoding.MarkNextSet();
-            return;
-        }
-
-        if (name.AsSpan().SequenceEqual(RdbFile.ListFillField))
-        {
-            if (RestoresListFill)
-            {
-                _listFill = int.TryParse(value, CultureInfo.InvariantCulture, out int fill)
-                    ? fill : throw _input.CorruptionError("The node size of a list is not a number");
-            }
-
-            return;
-        }
-
-        if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
+        else if (name.AsSpan().SequenceEqual(RdbFile.ListFillField))
+            RecordListFill(value);
+        else if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
             RecordOutOfOrderKeys(value);
         else
             AddFieldOfFile(name, value);
+    }
+
+    private void RecordListFill(byte[] value)
+    {
+        if (RestoresListFill)
+        {
+            _listFill = int.TryParse(value, CultureInfo.InvariantCulture, out int fill)
+                ? fill : throw _input.CorruptionError("The node size of a list is not a number");
+        }
     }
 
     /// <summary>
@@ -338,10 +324,12 @@ internal sealed class RdbReader
         if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))
             return;
 
-        ReadOnlySpan<byte> pairs = _target is null ? default : value; // only Load needs the order
-        for (; pairs.Length >= 8; pairs = pairs[8..])
+        if (_target is null)
+            return; // only Load needs the order
+
+        for (ReadOnlySpan<byte> pairs = value; pairs.Length >= 8; pairs = pairs[8..])
         {
-            SelectedDatabase().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
+            OpenSelectedDatabase().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
                 BinaryPrimitives.ReadInt32LittleEndian(pairs[4..]));
         }
     }
@@ -400,7 +388,7 @@ internal sealed class RdbReader
         // Skip empty collections, which old versions of Redis could save.
         if (value.IsNone)
             return;
-        keys.Add(SelectedDatabase().OpenForInsert(), key, value, expiry);
+        keys.Add(OpenSelectedDatabase().OpenForInsert(), key, value, expiry);
         Volatile.Write(ref _keysRead, _keysRead + 1);
         KeyRead?.Invoke();
     }
@@ -424,11 +412,11 @@ internal sealed class RdbReader
             return;
         int keys = (int)Math.Min(claimed, (ulong)Math.Min(_keysLeftToPresize, int.MaxValue));
         _keysLeftToPresize -= keys;
-        SelectedDatabase().Reserve(keys);
+        OpenSelectedDatabase().Reserve(keys);
     }
 
     /// <summary>The database that the file has selected.</summary>
-    private LoadedDatabase SelectedDatabase()
+    private LoadedDatabase OpenSelectedDatabase()
     {
         if (_databaseNumber >= (ulong)DatabaseLimit)
             throw new RdbUnsupportedException($"It has keys in database {_databaseNumber}, and this server has {DatabaseLimit} databases: see the option databases");
@@ -437,8 +425,10 @@ internal sealed class RdbReader
 
         // Move the database to the end of the list, where the check above finds it next time.
         LoadedDatabase? database = _databases.Find(one => one.Number == _databaseNumber);
-        _databases.Remove(database!); // does nothing if none was found
-        database ??= new LoadedDatabase(_target![(int)_databaseNumber]);
+        if (database is null)
+            database = new LoadedDatabase(_target![(int)_databaseNumber]);
+        else
+            _databases.Remove(database);
         _databases.Add(database);
         return database;
     }

@@ -39,7 +39,7 @@ internal sealed class SnapshotView : IDisposable
     private readonly RdbOutput _output;
 
     // Buffers the keys that are saved early while _output is in the middle of a large value.
-    private readonly RdbOutput _earlyOutput;
+    private readonly RdbOutput _earlyBuffer;
 
     // The walk's writer also writes all large collections, and keeps its place in one. So early keys need their own.
     private readonly RdbValueWriter _walkWriter;
@@ -53,8 +53,8 @@ internal sealed class SnapshotView : IDisposable
     private int _sectionIndex;
     private int _defaultListFill; // list-max-listpack-size; a list that was created with another value records its own
 
-    // The database last selected in the file. One field serves both _output and _earlyOutput, because the content of
-    // _earlyOutput is later appended to _output.
+    // The database last selected in the file. One field serves both _output and _earlyBuffer, because the content of
+    // _earlyBuffer is later appended to _output.
     private SnapshotSection? _selectedSection;
     private bool _isReleased;
     private bool _hasWrittenRejectionMarker;
@@ -73,7 +73,14 @@ internal sealed class SnapshotView : IDisposable
         _storedReplies = databases.StoredReplies.Blocks();
         _sink = sink;
         _output = new RdbOutput(compress, sink, ChunkSize);
-        _earlyOutput = new RdbOutput(compress);
+        _earlyBuffer = new RdbOutput(compress);
+    }
+
+    private enum WalkResult
+    {
+        Saved,
+        AlreadySaved,
+        EndOfSection,
     }
 
     /// <summary>Whether everything is in the sink.</summary>
@@ -143,7 +150,7 @@ internal sealed class SnapshotView : IDisposable
             }
             else if (_frozenKeys.TryDequeue(out FrozenKey? frozen))
             {
-                BeginFrozen(frozen);
+                BeginLargeValue(frozen);
             }
             else if (IsWalkFinished && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
             {
@@ -154,10 +161,9 @@ internal sealed class SnapshotView : IDisposable
                 Finish();
                 return true;
             }
-            else
+            else if (WalkNextKey(_sections[_sectionIndex]) == WalkResult.AlreadySaved)
             {
-                // A skipped key writes nothing, so its cost lowers the limit instead.
-                limit -= SaveNextKey(_sections[_sectionIndex]);
+                limit -= SkipCost;
             }
         }
 
@@ -178,23 +184,21 @@ internal sealed class SnapshotView : IDisposable
             Abort();
     }
 
-    /// <summary>
-    /// Saves the next key of a database. Returns <see cref="SkipCost"/> if the key was already saved, and otherwise 0.
-    /// </summary>
-    private int SaveNextKey(SnapshotSection section)
+    private WalkResult WalkNextKey(SnapshotSection section)
     {
         int index = section.Next++;
         if (index >= section.Keys.Count)
         {
             _sectionIndex++;
+            return WalkResult.EndOfSection;
         }
-        else if (section.IsSaved(index))
+
+        if (section.IsSaved(index))
+            return WalkResult.AlreadySaved;
+
+        if (FreezeIfLarge(section, index, isEarly: false) is { } large)
         {
-            return SkipCost;
-        }
-        else if (FreezeIfLarge(section, index, isInOrder: true) is { } large)
-        {
-            BeginFrozen(large);
+            BeginLargeValue(large);
         }
         else
         {
@@ -202,26 +206,26 @@ internal sealed class SnapshotView : IDisposable
             WriteKey(section, index, _walkWriter, _output);
         }
 
-        return 0;
+        return WalkResult.Saved;
     }
 
     /// <summary>Saves a key that is about to change before the walk has reached it.</summary>
     private void SaveEarly(SnapshotSection section, int index)
     {
-        if (FreezeIfLarge(section, index, isInOrder: false) is { } frozen)
+        if (FreezeIfLarge(section, index, isEarly: true) is { } frozen)
         {
             _frozenKeys.Enqueue(frozen);
             return;
         }
 
         // A key cannot be written in the middle of a large value, so it is buffered until the large value is complete.
-        RdbOutput output = IsWritingLargeValue ? _earlyOutput : _output;
+        RdbOutput output = IsWritingLargeValue ? _earlyBuffer : _output;
         SelectDatabase(section, output);
         section.RecordOutOfOrder(index, output);
         long start = output.Count;
         WriteKey(section, index, _earlyWriter, output);
         long keyBytes = output.Count - start;
-        if (_earlyOutput.Written.Length > UnpacedEarlyBytes && !_sink.IsFull)
+        if (_earlyBuffer.Written.Length > UnpacedEarlyBytes && !_sink.IsFull)
             ContinueLargeValue(limit: _output.Count + (keyBytes * EarlyPace));
     }
 
@@ -263,36 +267,35 @@ internal sealed class SnapshotView : IDisposable
                 return;
         }
 
-        _output.Raw(_earlyOutput.Written);
-        _earlyOutput.Clear();
+        _output.Raw(_earlyBuffer.Written);
+        _earlyBuffer.Clear();
     }
 
     /// <summary>Freezes a large value and marks its key as saved. Returns null if the value is not large.</summary>
-    private FrozenKey? FreezeIfLarge(SnapshotSection section, int index, bool isInOrder)
+    private FrozenKey? FreezeIfLarge(SnapshotSection section, int index, bool isEarly)
     {
         // A small value that is packed with its key yields the default here.
         RedisValue value = section.Keys.OutOfLineValueAt(index);
         FrozenString? longString = value.FreezeString(); // null unless the value is a long string
         if (longString is not null)
             _frozenStrings.Add(longString);
-        else if (HoldsNoLargeCollection(value))
+        else if (!IsLargeCollection(value))
             return null;
 
         section.MarkSaved(index);
         RedisValue frozen = value.Object is { } collection ? new RedisValue(collection.Freeze()) : default;
-        int originalIndex = isInOrder ? -1 : index;
         return new FrozenKey(
-            section, originalIndex, section.Keys.KeyAt(index).ToArray(), frozen, longString, section.ExpiryOf(index));
+            section, index, isEarly, section.Keys.KeyAt(index).ToArray(), frozen, longString, section.ExpiryOf(index));
     }
 
-    private static bool HoldsNoLargeCollection(in RedisValue value) =>
-        value.Object is not { } collection || collection.MemoryBytes <= LargeValueBytes;
+    private static bool IsLargeCollection(in RedisValue value) =>
+        value.Object is { MemoryBytes: > LargeValueBytes };
 
-    private void BeginFrozen(FrozenKey key)
+    private void BeginLargeValue(FrozenKey key)
     {
         SelectDatabase(key.Section, _output);
-        if (key.OriginalIndex >= 0)
-            key.Section.RecordOutOfOrder(key.OriginalIndex, _output);
+        if (key.IsEarly)
+            key.Section.RecordOutOfOrder(key.Index, _output);
         if (key.Text is { } text)
         {
             RdbFile.WriteKey(_output, key.Name, RdbType.String, key.Expiry);
@@ -387,18 +390,18 @@ internal sealed class SnapshotView : IDisposable
         _frozenStrings.Clear();
         _databases.EndSnapshot(_frozenStrings);
         _output.Dispose();
-        _earlyOutput.Dispose();
+        _earlyBuffer.Dispose();
     }
 
     /// <summary>A key with a large value that is frozen and waits to be written.</summary>
     /// <param name="Section">The key's database.</param>
-    /// <param name="OriginalIndex">
-    /// The key's original index, or -1 if the walk reached it and it is written in order.
-    /// </param>
+    /// <param name="Index">The key's index in its table when it was frozen.</param>
+    /// <param name="IsEarly">Whether it was frozen before the walk reached it.</param>
     /// <param name="Name">The key's name.</param>
     /// <param name="Value">The frozen collection, or none for a string.</param>
     /// <param name="Text">The frozen string, or null for a collection.</param>
     /// <param name="Expiry">The expiry time, or -1 for none.</param>
     private sealed record FrozenKey(
-        SnapshotSection Section, int OriginalIndex, byte[] Name, RedisValue Value, FrozenString? Text, long Expiry);
+        SnapshotSection Section, int Index, bool IsEarly, byte[] Name, RedisValue Value, FrozenString? Text,
+        long Expiry);
 }

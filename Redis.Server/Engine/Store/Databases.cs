@@ -15,7 +15,7 @@ namespace Redis.Server.Engine.Store;
 /// Now            cluster time                    the time that a log entry sees
 /// ExpiryCutoff   Now, unless SuspendExpiry ran   treating expired keys as absent
 /// Clock          the leader's clock, in a read   TTL and access times
-/// LeaderClock    Clock, in a read's first run    deciding that the read must run again
+/// RerunCutoff    Clock, in a read's first run    deciding that the read must run again
 /// </code>
 /// For example, at Now = 100 and Clock = 130, a read finds a key that expires at 120, and sets SawExpiredKey. Its reply
 /// is discarded, a new entry advances Now, and the second run finds the key absent.
@@ -59,7 +59,7 @@ internal sealed class Databases
             int index = Math.Min(number, used.Length - 1);
             if (used[index].Number == number)
                 return used[index]; // fast path: databases are usually numbered without gaps
-            index = IndexOf(number);
+            index = LowerBound(number);
             if (index < used.Length && used[index].Number == number)
                 return used[index];
             return Create(number, index, used);
@@ -80,7 +80,7 @@ internal sealed class Databases
     /// <summary>Returns a database, unless it has never been used.</summary>
     public Keyspace? Find(int number)
     {
-        int index = IndexOf(number);
+        int index = LowerBound(number);
         bool exists = index < _keyspaces.Length && _keyspaces[index].Number == number;
         return exists ? _keyspaces[index] : null;
     }
@@ -126,10 +126,10 @@ internal sealed class Databases
     /// <summary>
     /// The cutoff for <see cref="SawExpiredKey"/>: <see cref="Clock"/> during the first run of a read; otherwise 0.
     /// </summary>
-    public long LeaderClock { get; set; }
+    public long RerunCutoff { get; set; }
 
     /// <summary>
-    /// Whether the current read found a key that has expired by <see cref="LeaderClock"/> but not yet by
+    /// Whether the current read found a key that has expired by <see cref="RerunCutoff"/> but not yet by
     /// <see cref="Now"/>. The read then runs a second time, after a new log entry has advanced Now.
     /// </summary>
     public bool SawExpiredKey { get; set; }
@@ -208,7 +208,7 @@ internal sealed class Databases
 
     /// <summary>
     /// The <see cref="CountedSize"/> of all keys, values, tables and stored replies, as of the last entry or
-    /// <see cref="Settle"/>. May be read from any thread.
+    /// <see cref="UpdateUsedMemory"/>. May be read from any thread.
     /// </summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.CountedBytes;
 
@@ -243,8 +243,7 @@ internal sealed class Databases
     {
         get
         {
-            foreach (Keyspace keyspace in _modifiedKeyspaces)
-                _expiryTree.Set(keyspace.Position, keyspace.EarliestExpiry);
+            RefreshExpiryTree();
             return Math.Min(_expiryTree.Earliest, StoredReplies.EarliestExpiry);
         }
     }
@@ -321,7 +320,7 @@ internal sealed class Databases
     /// <paramref name="mayRepack"/> is set, it also runs <see cref="EndEntry"/> early. Values that the caller has
     /// looked up are then invalid.
     /// </summary>
-    public void Settle(bool mayRepack)
+    public void UpdateUsedMemory(bool mayRepack)
     {
         if (_modifiedKeyspaces.Count == 0)
             return;
@@ -366,7 +365,7 @@ internal sealed class Databases
     /// Lets the next <see cref="EndEntry"/> release about this many spare bytes by defragmenting. By itself, a key
     /// table defragments only fast enough for its own new records, and not for large values or other databases.
     /// </summary>
-    public void ReleaseSpare(long bytes) => _bytesToDefragment += bytes * KeyTable.DefragmentPace;
+    public void RequestDefragmentation(long bytes) => _bytesToDefragment += bytes * KeyTable.DefragmentPace;
 
     private void DefragmentAsRequested()
     {
@@ -485,7 +484,7 @@ internal sealed class Databases
     }
 
     /// <summary>Returns a database's index in the array, or the index at which to insert it.</summary>
-    private int IndexOf(int number)
+    private int LowerBound(int number)
     {
         Keyspace[] used = _keyspaces;
         int low = 0;
@@ -507,6 +506,12 @@ internal sealed class Databases
     {
         _expiryTree.Set(keyspace.Position, keyspace.EarliestExpiry);
         Volatile.Write(ref _usedMemory, _usedMemory + keyspace.TakeMemoryChange());
+    }
+
+    private void RefreshExpiryTree()
+    {
+        foreach (Keyspace keyspace in _modifiedKeyspaces)
+            _expiryTree.Set(keyspace.Position, keyspace.EarliestExpiry);
     }
 
     private IReadOnlyList<IKeyspaceObserver> Observers => Observer switch

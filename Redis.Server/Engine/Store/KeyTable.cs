@@ -82,7 +82,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>An estimate of the memory that <see cref="EndEntry"/> would free.</summary>
     public long GarbageBytes => _records.FreedBytes + ((long)_modifiedSlots.Count * GarbagePerModifiedSlot);
 
-    private int NextIndex => Count;
+    private int IndexOfNewKey => Count;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => IndexOf(key, HashOf(key));
@@ -131,7 +131,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         KeyEntry entry = default;
         int reserved = valueSizeHint <= RecordHeader.MaxBytes ? valueSizeHint : 0;
         if (!TryAddRecord(ref entry, key, RecordKind.None, tag: 0, reserved))
-            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), NextIndex);
+            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), IndexOfNewKey);
         return Add(entry, hash);
     }
 
@@ -150,7 +150,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
         else
         {
-            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, NextIndex);
+            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, IndexOfNewKey);
             entry.OutOfLineIndex = slot;
             UpdateNominalBytes(ref _outOfLine[slot]);
         }
@@ -381,19 +381,20 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             RecordKind.Integer =>
                 RedisValue.FromInteger(PackedValue.ReadInteger(block.AsSpan(start, header.ValueLength))),
             RecordKind.None => default,
-            RecordKind.LongText or RecordKind.FlatHash => OpenLong(block, header, start),
+            RecordKind.LongText or RecordKind.FlatHash => ValueInLongRecord(block, header, start),
             _ => new RedisValue(PackedValue.Open(header.Kind, header.Tag, block, start, header.ValueCapacity)),
         };
     }
 
-    private static RedisValue OpenLong(byte[] block, RecordHeader header, int start)
+    private static RedisValue ValueInLongRecord(byte[] block, RecordHeader header, int start)
     {
         // The value begins with a prefix: the length of a string, or the shape and size of a hash's table.
-        const int skip = RecordHeader.PrefixSize;
+        const int prefixSize = RecordHeader.PrefixSize;
         long prefix = MemoryMarshal.Read<long>(block.AsSpan(start));
         return header.Kind == RecordKind.LongText
-            ? RedisValue.InLongRecord(block, start + skip, (int)prefix, header.ValueLength - skip)
-            : new(HashValue.FromFlat(new ListPack(block, start + skip, header.ValueCapacity - skip), prefix));
+            ? RedisValue.InLongRecord(block, start + prefixSize, (int)prefix, header.ValueLength - prefixSize)
+            : new(HashValue.FromFlat(
+                new ListPack(block, start + prefixSize, header.ValueCapacity - prefixSize), prefix));
     }
 
     /// <summary>A short record has no nominal size, and gives 0.</summary>
@@ -487,21 +488,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     private bool TrySetRecord(ref KeyEntry entry, PackedValue packed)
     {
-        uint former = entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Record : entry.Record;
-        if (former != RecordArena.NullAddress)
-        {
-            RecordHeader header = _records.HeaderAt(former);
-            RecordHeader wanted = new(packed.Kind, packed.Tag, header.NameLength, packed.Length);
-            if (wanted.Units == header.Units) // the same allocated size, so overwrite the record in place
-            {
-                if (wanted.Bits != header.Bits)
-                    _records.SetHeader(former, wanted);
-                packed.CopyTo(_records.ValueAt(former));
-                if (entry.IsOutOfLine)
-                    MoveBackToRecord(ref entry, former);
-                return true;
-            }
-        }
+        if (TryOverwriteRecord(ref entry, packed))
+            return true;
 
         KeyEntry changed = entry;
         if (!TryAddRecord(ref changed, NameOf(in entry), packed.Kind, packed.Tag, packed.Length))
@@ -512,6 +500,26 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         else
             _records.Free(entry.Record);
         entry = changed;
+        return true;
+    }
+
+    /// <summary>Returns false unless the key has a record of exactly the size that the value needs.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool TryOverwriteRecord(ref KeyEntry entry, PackedValue packed)
+    {
+        uint record = entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Record : entry.Record;
+        if (record == RecordArena.NullAddress)
+            return false;
+        RecordHeader header = _records.HeaderAt(record);
+        RecordHeader wanted = new(packed.Kind, packed.Tag, header.NameLength, packed.Length);
+        if (wanted.Units != header.Units)
+            return false;
+
+        if (wanted.Bits != header.Bits)
+            _records.SetHeader(record, wanted);
+        packed.CopyTo(_records.ValueAt(record));
+        if (entry.IsOutOfLine)
+            MoveBackToRecord(ref entry, record);
         return true;
     }
 
@@ -573,15 +581,16 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (shrinks)
             item.Value.Object?.TrimExcess();
 
-        // The value stays in its slot. Copy the name there too, so that the former record can be freed.
         if (item.Name is null)
-        {
-            item.Name = _records.NameAt(item.Record).ToArray();
-            _records.Free(item.Record);
-            item.Record = RecordArena.NullAddress;
-        }
-
+            MoveNameToSlot(ref item);
         UpdateNominalBytes(ref item);
+    }
+
+    private void MoveNameToSlot(ref OutOfLineValue item)
+    {
+        item.Name = _records.NameAt(item.Record).ToArray();
+        _records.Free(item.Record);
+        item.Record = RecordArena.NullAddress;
     }
 
     private static void UpdateNominalBytes(ref OutOfLineValue item) =>

@@ -25,7 +25,7 @@ namespace Redis.Server.Engine.Store;
 /// <code>
 /// Now            cluster time: the leader's timestamp in the current or last log entry
 /// ExpiryCutoff   keys that expire earlier are absent; Now, but long.MinValue for a command of an upstream Redis
-/// LeaderClock    the leader's present time during the first run of a read, otherwise 0; see CheckExpired
+/// RerunCutoff    the leader's present time during the first run of a read, otherwise 0; see CheckExpired
 /// </code>
 /// </remarks>
 internal sealed class Keyspace : IFieldExpiryObserver
@@ -790,7 +790,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         if (expiry < _databases.ExpiryCutoff)
             return true;
-        _databases.SawExpiredKey |= expiry < _databases.LeaderClock;
+        _databases.SawExpiredKey |= expiry < _databases.RerunCutoff;
         return false;
     }
 
@@ -800,7 +800,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
             return false;
 
         // As for a key, repeat the read if the first field has expired by the leader's clock, but not by cluster time.
-        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
+        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.RerunCutoff
             && value.EarliestExpiry >= _databases.Now;
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }

@@ -144,7 +144,7 @@ internal sealed class Evictor
     {
         long excess = _context.Budget.UsedBytes - TlsDataLimit;
         if (excess > 0)
-            _context.Databases.ReleaseSpare(excess);
+            _context.Databases.RequestDefragmentation(excess);
     }
 
     private void OnResolved(ProposalFate fate, EntryId entry)

@@ -42,7 +42,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public long UsedMemory => context.Budget.UsedBytes;
 
     /// <summary>The limit in effect: maxmemory, capped at what a majority of voters can hold. Thread-safe.</summary>
-    public long MaxMemory => context.Budget.Lower(options.Data.MaxMemoryIn(context.Version));
+    public long MaxMemory => context.Budget.CapMaxMemory(options.Data.MaxMemoryIn(context.Version));
 
     /// <summary>
     /// The size of the data at which writes are refused; 0 if there is no limit. While keys can be evicted, the data

@@ -133,7 +133,7 @@ internal sealed class BlockingCommands
             EndWithReply(due, static reply => reply.NullArray());
         }
 
-        foreach (BlockedClient client in _clients.GetWaitersToWake(_context.Now))
+        foreach (BlockedClient client in _clients.CheckWakeTimers(_context.Now))
         {
             CommandArgs args = ParseCommandOf(client);
             Command command = _context.Table.Find(args[0])!;

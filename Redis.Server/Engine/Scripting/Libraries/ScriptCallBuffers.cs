@@ -29,7 +29,7 @@ internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext conte
         bool isRead = !context.Step.IsApplying;
         Reply.CanBeDropped = isRead;
         _request.CanBeDropped = isRead;
-        Reply.MayGrowTo ??= length => context.Budget.MayBuffer(length - SpareBytes, MaxLength);
+        Reply.MayGrowTo ??= length => context.Budget.TryAnnounceBuffer(length - SpareBytes, MaxLength);
         _request.MayGrowTo = Reply.MayGrowTo;
     }
 

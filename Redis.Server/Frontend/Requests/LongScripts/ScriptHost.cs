@@ -139,11 +139,11 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         context.Select(envelope.Database);
         RespWriter reply = context.Reply;
         CurrentRequest script = context.Request;
-        long leaderClock = databases.LeaderClock;
+        long rerunCutoff = databases.RerunCutoff;
         bool sawExpiredKey = databases.SawExpiredKey;
         context.Reply = _reply;
         context.Request = new CurrentRequest { Watches = watches };
-        databases.LeaderClock = 0;
+        databases.RerunCutoff = 0;
         databases.SawExpiredKey = false;
         try
         {
@@ -154,7 +154,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
             context.Select(database);
             context.Reply = reply;
             context.Request = script;
-            databases.LeaderClock = leaderClock;
+            databases.RerunCutoff = rerunCutoff;
             databases.SawExpiredKey = sawExpiredKey;
         }
     }
