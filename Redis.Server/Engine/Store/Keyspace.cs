@@ -34,6 +34,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     // other empty databases they have created.
     private const int EmptyBytes = 512;
     private const int ExpiryBytes = 16;
+    private const int NoExpirySlot = 0;
 
     private readonly Databases _databases;
     private KeyTable _keys = new();
@@ -43,7 +44,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private DigestSection? _digest;
     private WatchTable? _watched;
     private long _reportedMemory;
-    private bool _isModified;
+    private bool _isRegisteredForEndEntry;
 
     public Keyspace(Databases databases, int number)
     {
@@ -278,7 +279,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public long ExpiryOf(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out _);
-        return Unsafe.IsNullRef(ref entry) || entry.ExpirySlot == 0 ? -1 : _expiries.TimeOf(entry.ExpirySlot);
+        bool hasExpiry = !Unsafe.IsNullRef(ref entry) && entry.ExpirySlot != NoExpirySlot;
+        return hasExpiry ? _expiries.TimeOf(entry.ExpirySlot) : -1;
     }
 
     /// <summary>Sets the expiry of an existing key, in Unix milliseconds.</summary>
@@ -368,7 +370,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         int index = _keys.TryAdd(key, value);
         if (index < 0)
             return false;
-        MarkModified();
+        RegisterForEndEntry();
         ref KeyEntry added = ref _keys.EntryAt(index);
         added.Usage = _databases.AccessSeconds;
         added.SnapshotEpoch = SnapshotEpoch;
@@ -404,8 +406,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.RecentChanges.OnDatabaseReplaced();
         _watched?.OnSwapping(other);
         other._watched?.OnSwapping(this);
-        MarkModified();
-        other.MarkModified();
+        RegisterForEndEntry();
+        other.RegisterForEndEntry();
         (_keys, other._keys) = (other._keys, _keys);
         (_expiries, other._expiries) = (other._expiries, _expiries);
         (_expiringHashes, other._expiringHashes) = (other._expiringHashes, _expiringHashes);
@@ -514,7 +516,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public long ExpiryAt(int index)
     {
         int slot = _keys.EntryAt(index).ExpirySlot;
-        return slot == 0 ? -1 : _expiries.TimeOf(slot);
+        return slot == NoExpirySlot ? -1 : _expiries.TimeOf(slot);
     }
 
     /// <summary>Whether the key at an index has expired and so appears absent to readers.</summary>
@@ -571,7 +573,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public bool Evict(ReadOnlySpan<byte> key, bool needsExpiry)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
-        if (Unsafe.IsNullRef(ref entry) || (needsExpiry && entry.ExpirySlot == 0))
+        if (Unsafe.IsNullRef(ref entry) || (needsExpiry && entry.ExpirySlot == NoExpirySlot))
             return false;
         if (CheckExpired(in entry, index))
         {
@@ -612,7 +614,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         ActivelyExpired = default;
     }
 
-    /// <summary>One step of SCAN: see <see cref="HashTable{TItem}.Scan"/>.</summary>
+    /// <summary>One step of SCAN: see <see cref="HashTableScan.Scan"/>.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _keys.Scan(cursor, found);
 
     /// <summary>One step of SCAN with the cursor values that release 0.1.0 of this server uses.</summary>
@@ -646,7 +648,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void EndEntry()
     {
         _keys.EndEntry();
-        _isModified = false;
+        _isRegisteredForEndEntry = false;
     }
 
     /// <summary>Returns the change in <see cref="UsedMemory"/> since the last call.</summary>
@@ -698,7 +700,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         for (int i = 0; i < _keys.Count; i++)
         {
             int slot = _keys.EntryAt(i).ExpirySlot;
-            if (slot != 0)
+            if (slot != NoExpirySlot)
                 _expiries.UpdateKeyIndex(slot, i);
         }
 
@@ -707,7 +709,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     private void Clear()
     {
-        MarkModified();
+        RegisterForEndEntry();
         _databases.RecentChanges.OnDatabaseReplaced();
         _watched?.OnFlushed();
         // A snapshot in progress keeps the old tables, which are now immutable.
@@ -740,11 +742,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         ref KeyEntry found = ref _keys.EntryAt(index);
         if (isNew)
         {
-            found.Usage = _databases.InitialUsage;
-            MarkModified();
-            found.SnapshotEpoch = SnapshotEpoch;
-            Slots?.OnKeyAdded(index, key);
-            _databases.Observer?.OnEvent(Number, EventClass.New, "new"u8, key);
+            OnKeyAdded(ref found, index, key);
             return index;
         }
 
@@ -753,9 +751,18 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.Blocked.OnKeyDeleting(Number, key, _keys.OutOfLineValueAt(index));
         if (_databases.Observer is not null)
             NotifyReplaced(key, _keys.ValueAt(index).Type, type);
-        if (found.ExpirySlot != 0 && !keepExpiry)
+        if (found.ExpirySlot != NoExpirySlot && !keepExpiry)
             _expiries.Remove(index);
         return index;
+    }
+
+    private void OnKeyAdded(ref KeyEntry entry, int index, ReadOnlySpan<byte> key)
+    {
+        entry.Usage = _databases.InitialUsage;
+        RegisterForEndEntry();
+        entry.SnapshotEpoch = SnapshotEpoch;
+        Slots?.OnKeyAdded(index, key);
+        _databases.Observer?.OnEvent(Number, EventClass.New, "new"u8, key);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -784,7 +791,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private bool CheckExpired(in KeyEntry entry, int index) =>
         CheckKeyExpired(entry.ExpirySlot) || (_expiringHashes.Count > 0 && CheckAllFieldsExpired(index));
 
-    private bool CheckKeyExpired(int expirySlot) => expirySlot != 0 && CheckPast(_expiries.TimeOf(expirySlot));
+    private bool CheckKeyExpired(int expirySlot) =>
+        expirySlot != NoExpirySlot && CheckPast(_expiries.TimeOf(expirySlot));
 
     private bool CheckPast(long expiry)
     {
@@ -837,7 +845,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         // A hash also expires when all its fields have. If a write finds such a hash before ExpireFields does, the
         // "hexpired" event for those fields must be published here.
-        bool isDueToFields = slot == 0 || _expiries.TimeOf(slot) >= _databases.Now;
+        bool isDueToFields = slot == NoExpirySlot || _expiries.TimeOf(slot) >= _databases.Now;
         if (isDueToFields && _keys.OutOfLineValueAt(index).Object is HashValue hash)
             _databases.Observer?.OnAllFieldsExpiring(hash);
 
@@ -859,7 +867,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         BeforeModify(index);
         // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
         BeforeModify(last);
-        if (_keys.EntryAt(index).ExpirySlot != 0)
+        if (_keys.EntryAt(index).ExpirySlot != NoExpirySlot)
             _expiries.Remove(index);
         _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(index), _keys.OutOfLineValueAt(index));
         Slots?.OnKeyRemoving(index);
@@ -875,18 +883,18 @@ internal sealed class Keyspace : IFieldExpiryObserver
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void BeforeModify(int index)
     {
-        MarkModified();
+        RegisterForEndEntry();
         if (_snapshot != null && _keys.EntryAt(index).SnapshotEpoch != SnapshotEpoch)
             _snapshot.Save(index);
         _digest?.Add(index);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void MarkModified()
+    private void RegisterForEndEntry()
     {
-        if (_isModified)
+        if (_isRegisteredForEndEntry)
             return;
-        _isModified = true;
+        _isRegisteredForEndEntry = true;
         _databases.MarkModified(this);
     }
 }

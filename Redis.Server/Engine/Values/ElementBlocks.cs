@@ -83,14 +83,14 @@ internal sealed class ElementBlocks
 
     public ReadOnlySpan<byte> KeyAt(long address)
     {
-        int offset = (int)address;
-        return Read(_blocks[address >> 32].Bytes!, ref offset);
+        int offset = OffsetOf(address);
+        return Read(_blocks[BlockIndexOf(address)].Bytes!, ref offset);
     }
 
     public Span<byte> TextAt(long address)
     {
-        byte[] bytes = _blocks[address >> 32].Bytes!;
-        int offset = (int)address;
+        byte[] bytes = _blocks[BlockIndexOf(address)].Bytes!;
+        int offset = OffsetOf(address);
         Read(bytes, ref offset); // skips the key
         return Read(bytes, ref offset);
     }
@@ -104,7 +104,7 @@ internal sealed class ElementBlocks
         int size = checked(SizeOf(key) + SizeOf(text));
         int index = size > MaxSharedBytes ? AddBlock(size) : SharedBlockFor(size);
         ref Block block = ref _blocks[index];
-        long address = ((long)index << 32) + block.Length;
+        long address = AddressOf(index, block.Length);
         Append(ref block, key);
         Append(ref block, text);
         LiveBytes += size;
@@ -114,7 +114,8 @@ internal sealed class ElementBlocks
     /// <summary>Frees an element. Its address stays valid until <see cref="ReleaseEmptied"/>.</summary>
     public void Free(long address)
     {
-        int index = (int)(address >> 32), size = SizeAt(address);
+        int index = BlockIndexOf(address);
+        int size = SizeAt(address);
         _blocks[index].FreedBytes += size;
         FreedBytes += size;
         LiveBytes -= size;
@@ -152,7 +153,7 @@ internal sealed class ElementBlocks
         while (block.FreedBytes == 0 || IsLessFreedThanAverage(block));
         if (_lastEvacuated == _current)
             CloseCurrent();
-        long start = (long)_lastEvacuated << 32;
+        long start = AddressOf(_lastEvacuated, offset: 0);
         return (start, start + block.Length);
     }
 
@@ -165,6 +166,12 @@ internal sealed class ElementBlocks
 
     /// <summary>Returns a copy for reading, which shares the blocks and keeps all present addresses valid.</summary>
     public ElementBlocks Freeze() => new() { _blocks = _blocks[.._indexCount] };
+
+    private static long AddressOf(int blockIndex, int offset) => ((long)blockIndex << 32) + offset;
+
+    private static int BlockIndexOf(long address) => (int)(address >> 32);
+
+    private static int OffsetOf(long address) => (int)address;
 
     private static int SizeOf(ReadOnlySpan<byte> part) =>
         part.Length + (part.Length < LongLength ? 1 : 1 + sizeof(int));

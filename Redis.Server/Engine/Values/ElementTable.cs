@@ -119,19 +119,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         Blocks.ReleaseEmptied();
         while (Blocks.FreedBytes > MaxFreedBytes)
         {
-            // Choose a block with many freed bytes, and move its live elements out, so that it can be released.
-            (long start, long end) = Blocks.BeginEvacuation();
-            for (long at = start; at < end; at += Blocks.SizeAt(at))
-            {
-                // An element is live only if the entry of its key still points to it.
-                int index = IndexOf(Blocks.KeyAt(at));
-                if (index < 0 || AddressAt(index) != at)
-                    continue;
-                ref Element<TValue> element = ref ElementForWrite(index);
-                Reappend(ref element, Blocks.TextAt(at));
-                onMoved?.Invoke(element.Value, element.Address);
-            }
-
+            EvacuateBlock(onMoved);
             Blocks.ReleaseEmptied();
         }
     }
@@ -152,6 +140,22 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     /// more saving. A live table ignores this.
     /// </summary>
     public void MarkRead(int count) => _frozen?.MarkRead(count);
+
+    /// <summary>Moves the live elements out of a block with many freed bytes, so that it can be released.</summary>
+    private void EvacuateBlock(Action<TValue, long>? onMoved)
+    {
+        (long start, long end) = Blocks.BeginEvacuation();
+        for (long at = start; at < end; at += Blocks.SizeAt(at))
+        {
+            // An element is live only if the entry of its key still points to it.
+            int index = IndexOf(Blocks.KeyAt(at));
+            if (index < 0 || AddressAt(index) != at)
+                continue;
+            ref Element<TValue> element = ref ElementForWrite(index);
+            Reappend(ref element, Blocks.TextAt(at));
+            onMoved?.Invoke(element.Value, element.Address);
+        }
+    }
 
     private Element<TValue> ElementAt(int index) => _frozen == null ? At(index).Item : _frozen[index];
 

@@ -39,10 +39,10 @@ internal sealed class RecordArena
 
     // An evacuation keeps up to this many emptied blocks for reuse. Without reuse, it would create as much garbage as
     // there is data.
-    private const int MaxEmptiedBlocks = 32;
+    private const int MaxSpareBlocks = 32;
 
     // _pendingFrees is trimmed if it has grown beyond this capacity.
-    private const int MaxRetainedCapacity = 16 * 1024;
+    private const int MaxPendingFreesCapacity = 16 * 1024;
 
     private readonly int _maxBlocks;
     private readonly uint[] _freeLists = new uint[RecordHeader.MaxUnits + 1]; // free list heads, by size in units
@@ -52,7 +52,7 @@ internal sealed class RecordArena
     private readonly List<uint> _pendingFrees = new(8);
     private readonly Queue<int> _blocksToEvacuate = new();
     private readonly Stack<int> _unusedBlockIndexes = new();
-    private readonly Stack<byte[]> _emptiedBlocks = new();
+    private readonly Stack<byte[]> _spareBlocks = new();
     private byte[]?[] _blocks = [];
     private bool[] _awaitsEvacuation = [];
     private int _blockCount;
@@ -175,7 +175,7 @@ internal sealed class RecordArena
 
         AddedBytes = FreedBytes = 0;
         _pendingFrees.Clear();
-        if (_pendingFrees.Capacity > MaxRetainedCapacity)
+        if (_pendingFrees.Capacity > MaxPendingFreesCapacity)
             _pendingFrees.TrimExcess();
     }
 
@@ -251,9 +251,9 @@ internal sealed class RecordArena
     {
         bool wasLast = _blocksToEvacuate.Count == 0;
         if (wasLast)
-            _emptiedBlocks.Clear();
-        else if (units == BlockUnits && _emptiedBlocks.Count < MaxEmptiedBlocks)
-            _emptiedBlocks.Push(_blocks[block]!);
+            _spareBlocks.Clear();
+        else if (units == BlockUnits && _spareBlocks.Count < MaxSpareBlocks)
+            _spareBlocks.Push(_blocks[block]!);
 
         _blocks[block] = null;
         _awaitsEvacuation[block] = false;
@@ -333,7 +333,7 @@ internal sealed class RecordArena
             }
         }
 
-        if (size == BlockUnits && _emptiedBlocks.TryPop(out byte[]? emptied))
+        if (size == BlockUnits && _spareBlocks.TryPop(out byte[]? emptied))
             _blocks[block] = emptied;
         else
             _blocks[block] = GC.AllocateUninitializedArray<byte>(size * Unit);
@@ -359,25 +359,29 @@ internal sealed class RecordArena
     /// <summary>Allocates from the smallest free range that is larger than the request.</summary>
     private bool TrySplit(int units, out uint address)
     {
-        // Find the lowest set bit of _hasFree above the requested size.
-        int minUnits = units + 1;
-        int word = minUnits / 64;
-        ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (minUnits & 63)) : 0;
-        while (bits == 0 && ++word < _hasFree.Length)
-            bits = _hasFree[word];
-        if (bits == 0)
+        if (!TryFindFreeSize(minUnits: units + 1, out int found))
         {
             address = NullAddress;
             return false;
         }
 
-        int found = (word * 64) + BitOperations.TrailingZeroCount(bits);
         address = _freeLists[found];
         PopFreeRange(address, found);
         uint rest = address + (uint)units;
         SetHeader(rest, RecordHeader.ForFreeRange(found - units));
         PushFreeRange(rest, found - units);
         return true;
+    }
+
+    /// <summary>Finds the smallest size, from minUnits on, whose free list is not empty.</summary>
+    private bool TryFindFreeSize(int minUnits, out int units)
+    {
+        int word = minUnits / 64;
+        ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (minUnits & 63)) : 0;
+        while (bits == 0 && ++word < _hasFree.Length)
+            bits = _hasFree[word];
+        units = (word * 64) + BitOperations.TrailingZeroCount(bits);
+        return bits != 0;
     }
 
     /// <summary>Pushes a range onto its free list. The address of the next range is stored after the header.</summary>

@@ -20,6 +20,8 @@ namespace Redis.Server.Engine.Values;
 internal sealed class HashValue : RedisObject
 {
     private const int MaxFlatFields = 64;
+    private const int MaxFlatBytes = RecordHeader.MaxLongBytes;
+    private const int ElementsPerField = 2; // the name and the value
     private const int ObjectBytes = 56;
     private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1; // 1 for the end byte
 
@@ -53,7 +55,7 @@ internal sealed class HashValue : RedisObject
         : _expiry == null ? "listpack"
         : "listpackex";
 
-    public override int Count => _table?.Count ?? _pack.Count / 2;
+    public override int Count => _table?.Count ?? _pack.Count / ElementsPerField;
 
     public override long MemoryBytes
     {
@@ -96,12 +98,11 @@ internal sealed class HashValue : RedisObject
     private bool IsFlat => _shape.Buckets != 0;
 
     // Whether CountedBytes uses the formula for a flat hash. Unlike IsFlat, this depends only on the contents.
-    // MaxLongBytes is the flat form's limit of 8 KB.
     private bool CountsAsFlat =>
-        _expiry == null && Count <= MaxFlatFields && PaddedTextBytes <= RecordHeader.MaxLongBytes;
+        _expiry == null && Count <= MaxFlatFields && PaddedTextBytes <= MaxFlatBytes;
 
     // _elementBytes without the arrays' headers: the lengths of the fields and values, each rounded up to 8 bytes.
-    private long PaddedTextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
+    private long PaddedTextBytes => _elementBytes - (ElementsPerField * Count * HeapSize.Array(0));
 
     // A hash in a record has no object, so a flat one stores this number before its listpack: _elementBytes in the high
     // half, and _shape in the low half.
@@ -199,19 +200,7 @@ internal sealed class HashValue : RedisObject
         ClearExpiry(field);
         if (IsFlat)
             return RemoveFlat(field);
-        if (_table == null)
-        {
-            int position = Find(field);
-            _pack.RemoveRange(position, 2); // does nothing if the field was not found
-            return position != ListPack.None;
-        }
-        int index = _table.IndexOf(field);
-        if (index < 0)
-            return false;
-        _elementBytes -= HeapSize.Array(_table.KeyAt(index).Length) + HeapSize.Array(_table.TextAt(index).Length);
-        _table.RemoveAt(index);
-        _table.Compact();
-        return true;
+        return _table == null ? RemoveFromListPack(field) : RemoveFromTable(_table, field);
     }
 
     /// <summary>Sets the expiry of an existing field.</summary>
@@ -264,7 +253,7 @@ internal sealed class HashValue : RedisObject
                 PackedElement.FromBytes(_table.TextAt(index)));
         }
 
-        int position = _pack.Seek(index * 2);
+        int position = _pack.Seek(index * ElementsPerField);
         return new HashField(_pack[position], _pack[_pack.Next(position)]);
     }
 
@@ -412,7 +401,7 @@ internal sealed class HashValue : RedisObject
     {
         const int maxExtraBytesPerField = 6; // in a listpack, compared with the table's blocks
         return CountsAsFlat
-            && FlatHeaderBytes + table.Blocks.LiveBytes + (maxExtraBytesPerField * Count) <= RecordHeader.MaxLongBytes;
+            && FlatHeaderBytes + table.Blocks.LiveBytes + (maxExtraBytesPerField * Count) <= MaxFlatBytes;
     }
 
     /// <summary>
@@ -424,7 +413,7 @@ internal sealed class HashValue : RedisObject
 
     private bool SetInFlatOrTable(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
     {
-        if ((long)field.Length + value.Length > RecordHeader.MaxLongBytes)
+        if ((long)field.Length + value.Length > MaxFlatBytes)
             Unflatten();
         if (_table == null)
             return SetFlat(field, value);
@@ -458,7 +447,7 @@ internal sealed class HashValue : RedisObject
             _pack.Replace(stored, PackedElement.FromBytes(value));
         }
 
-        if (Count > MaxFlatFields || _pack.Size > RecordHeader.MaxLongBytes)
+        if (Count > MaxFlatFields || _pack.Size > MaxFlatBytes)
             Unflatten();
         return position == ListPack.None;
     }
@@ -473,6 +462,24 @@ internal sealed class HashValue : RedisObject
         ListPackCodec.Write(space, text, size);
     }
 
+    private bool RemoveFromListPack(ReadOnlySpan<byte> field)
+    {
+        int position = Find(field);
+        _pack.RemoveRange(position, ElementsPerField); // does nothing if the field was not found
+        return position != ListPack.None;
+    }
+
+    private bool RemoveFromTable(ElementTable<byte> table, ReadOnlySpan<byte> field)
+    {
+        int index = table.IndexOf(field);
+        if (index < 0)
+            return false;
+        _elementBytes -= HeapSize.Array(table.KeyAt(index).Length) + HeapSize.Array(table.TextAt(index).Length);
+        table.RemoveAt(index);
+        table.Compact();
+        return true;
+    }
+
     private bool RemoveFlat(ReadOnlySpan<byte> field)
     {
         int position = Find(field);
@@ -480,7 +487,7 @@ internal sealed class HashValue : RedisObject
             return false;
         _elementBytes -= HeapSize.Array(field.Length) + HeapSize.Array(_pack[_pack.Next(position)].Text.Length);
         // As in a table, the last field fills the gap.
-        int following = _pack.RemoveRange(position, 2);
+        int following = _pack.RemoveRange(position, ElementsPerField);
         if (following != ListPack.None)
             _pack.MoveTail(_pack.Previous(_pack.Last), position);
         _shape = _shape.AfterRemove(Count);
@@ -500,7 +507,7 @@ internal sealed class HashValue : RedisObject
         // The cursor keeps the old listpack, while this object becomes an empty flat hash and is filled again. Even an
         // empty table has buckets, so TableShape.Empty makes IsFlat true.
         long size = (long)_pack.Size + addedBytes + spareBytes;
-        _pack = ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes));
+        _pack = ListPack.Create((int)Math.Min(size, MaxFlatBytes));
         _shape = TableShape.Empty;
         if (_expiry != null)
             Unflatten();

@@ -144,16 +144,20 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     public long TrimExcess(long streamBytes)
     {
         // UnusedBytes is only an upper bound, so it is measured and checked again before anything is copied.
-        if (UnusedBytes <= streamBytes / 8)
+        if (!HasMuchUnusedSpace(streamBytes))
             return 0;
 
         Dictionary<byte[], long> unused = MeasureUnusedByBlock();
         UnusedBytes = unused.Values.Sum() + (_spareBlock?.Length ?? 0);
         if (_currentBlock is not null && !unused.ContainsKey(_currentBlock))
             _currentBlock = null; // all its nodes are gone
-        if (UnusedBytes <= streamBytes / 8)
-            return 0;
+        return HasMuchUnusedSpace(streamBytes) ? VacateSparseBlocks(unused) : 0;
+    }
 
+    private bool HasMuchUnusedSpace(long streamBytes) => UnusedBytes > streamBytes / 8;
+
+    private long VacateSparseBlocks(Dictionary<byte[], long> unused)
+    {
         long memoryChange = 0;
         for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
         {
@@ -198,17 +202,9 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// </summary>
     private long VacateBlockIfNearlyEmpty(StreamId id, in StreamNode removed, long streamBytes)
     {
-        // Find the adjacent nodes in the same block: from "first" up to, but excluding, "end". The removed id is gone,
-        // so Seek finds its successor. IsNone is true for a position beyond either end of the table.
         byte[] block = removed.Pack.BackingArray;
-        IdPosition first = nodes.Seek(id);
-        while (IsIn(block, nodes.Previous(first)))
-            first = nodes.Previous(first);
+        (IdPosition first, IdPosition end, int liveBytes) = FindNeighboursIn(block, id);
         IdPosition before = nodes.Previous(first);
-        IdPosition end = first;
-        int liveBytes = 0;
-        for (; IsIn(block, end); end = nodes.Next(end))
-            liveBytes += nodes.ValueAt(end).Pack.Capacity;
 
         // Keep the block if more than a quarter of it is in use. Keep a long stream's first block until that block is
         // empty, because its nodes will be trimmed soon anyway.
@@ -228,6 +224,20 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (isUnreferenced && AllowsSpareBlock(streamBytes))
             _spareBlock = block;
         return memoryChange;
+    }
+
+    /// <summary>Finds the consecutive nodes around a removed one that lie in its block. End is exclusive.</summary>
+    private (IdPosition First, IdPosition End, int LiveBytes) FindNeighboursIn(byte[] block, StreamId removedId)
+    {
+        IdPosition first = nodes.Seek(removedId); // finds its successor
+        while (IsIn(block, nodes.Previous(first)))
+            first = nodes.Previous(first);
+        IdPosition end = first;
+        int liveBytes = 0;
+        for (; IsIn(block, end); end = nodes.Next(end))
+            liveBytes += nodes.ValueAt(end).Pack.Capacity;
+
+        return (first, end, liveBytes);
     }
 
     /// <summary>For each block that holds a node, the bytes that belong to no node.</summary>

@@ -167,23 +167,7 @@ internal struct StreamNode
 
         while (at != ListPack.None)
         {
-            // An entry: its flags, the two halves of its id, its fields and values, and the number of these elements.
-            if (!TryReadNumber(pack, ref at, out long flags) || !TryReadNumber(pack, ref at, out _)
-                || !TryReadNumber(pack, ref at, out _))
-            {
-                return false;
-            }
-
-            long elements = fields;
-            if ((flags & SameFields) == 0)
-            {
-                if (!TryReadNumber(pack, ref at, out long fieldCount) || fieldCount is < 0 or > int.MaxValue)
-                    return false;
-                elements = 2 * fieldCount;
-            }
-
-            long expected = FixedElements + elements + ((flags & SameFields) == 0 ? 1 : 0);
-            if (!TrySkip(pack, ref at, elements) || !TryReadNumber(pack, ref at, out long count) || count != expected)
+            if (!TrySkipEntry(pack, ref at, masterFields: fields, out long flags))
                 return false;
             if ((flags & Deleted) == 0)
                 entries--;
@@ -192,6 +176,29 @@ internal struct StreamNode
         }
 
         return entries == 0 && deleted == 0;
+    }
+
+    /// <summary>Moves past one entry. Returns false if it is malformed.</summary>
+    private static bool TrySkipEntry(ListPack pack, ref int at, long masterFields, out long flags)
+    {
+        if (!TryReadNumber(pack, ref at, out flags))
+            return false;
+        bool hasId = TryReadNumber(pack, ref at, out _) && TryReadNumber(pack, ref at, out _);
+        if (!hasId)
+            return false;
+
+        int headerElements = FixedElements;
+        long dataElements = masterFields;
+        if ((flags & SameFields) == 0)
+        {
+            if (!TryReadNumber(pack, ref at, out long fieldCount) || fieldCount is < 0 or > int.MaxValue)
+                return false;
+            headerElements++;
+            dataElements = 2 * fieldCount;
+        }
+
+        return TrySkip(pack, ref at, dataElements)
+            && TryReadNumber(pack, ref at, out long elements) && elements == headerElements + dataElements;
     }
 
     private static bool TryReadNumber(ListPack pack, ref int at, out long number)

@@ -295,8 +295,8 @@ internal sealed class StreamValue : RedisObject
         if (id == LastId || (_count == 0 && id < LastId))
             return EntriesAdded;
         // If no entry was deleted from the middle, the count is also known for the first entry's id and all lower ids.
-        bool hasNoGaps = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
-        if (id > LastId || !hasNoGaps || id > FirstId)
+        bool mayHaveGaps = MaxDeletedId != StreamId.Min && MaxDeletedId >= FirstId;
+        if (id > LastId || mayHaveGaps || id > FirstId)
             return StreamGroup.UnknownCount;
         if (id == FirstId)
             return EntriesAdded - _count + 1;
@@ -332,7 +332,7 @@ internal sealed class StreamValue : RedisObject
     public bool TryLoadNode(StreamId id, ListPack pack)
     {
         StreamNode node = new(pack, _nodes.Generation);
-        Account(node, sign: 1);
+        AddSizeOf(node);
         _count += node.Entries;
         return _nodes.TryAdd(id, node);
     }
@@ -349,11 +349,12 @@ internal sealed class StreamValue : RedisObject
     {
         _blocks.SavesMemory = true;
 
-        // This runs after every change, so it must rarely copy. It continues only if the excess is over a fifth of the
-        // counted size, and has grown by over a sixteenth of that size since the last attempt.
+        // This runs after every change, so it must rarely copy.
         long excess = ExcessBytes;
         _keptExcess = Math.Min(_keptExcess, excess);
-        if (excess <= Math.Max(CountedBytes / 5, _keptExcess + (CountedBytes / 16)))
+        bool isLarge = excess > CountedBytes / 5;
+        bool hasGrown = excess > _keptExcess + (CountedBytes / 16);
+        if (!isLarge || !hasGrown)
             return;
 
         long sizeChangeOfNodes = _blocks.TrimExcess(_nodeBytes);
@@ -379,90 +380,18 @@ internal sealed class StreamValue : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        AddEntries(ref digest, StreamId.Min, int.MaxValue, out _);
-        AddMetadata(ref digest);
+        StreamDigest.AddEntries(ref digest, this, StreamId.Min, int.MaxValue, out _);
+        StreamDigest.AddMetadata(ref digest, this);
     }
 
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
-        const int partLength = 256;
+        const int entriesPerStep = 256;
         StreamId? next = StreamId.Min;
         while (next is { } first)
-            yield return AddEntries(ref digest.Value, first, partLength, out next);
+            yield return StreamDigest.AddEntries(ref digest.Value, this, first, entriesPerStep, out next);
 
-        AddMetadata(ref digest.Value);
-    }
-
-    /// <summary>
-    /// Adds up to <paramref name="count"/> entries to the digest, and returns about how many bytes were hashed.
-    /// <paramref name="next"/> is the id at which to continue; null at the end.
-    /// </summary>
-    private int AddEntries(ref Digest digest, StreamId first, int count, out StreamId? next)
-    {
-        long bytes = 0;
-        StreamCursor cursor = Range(first, StreamId.Max);
-        for (; count > 0 && cursor.MoveNext(); count--)
-        {
-            Add(ref digest, cursor.Id);
-            digest.Add(cursor.FieldCount);
-            while (cursor.MoveNextField())
-                bytes += (long)digest.Add(cursor.Field) + digest.Add(cursor.Value) + Digest.ItemCost;
-        }
-
-        next = count == 0 && cursor.Id.TryNext(out StreamId following) ? following : null;
-        return int.CreateSaturating(bytes);
-    }
-
-    private void AddMetadata(ref Digest digest)
-    {
-        Add(ref digest, LastId);
-        Add(ref digest, MaxDeletedId);
-        digest.Add(EntriesAdded);
-        foreach (StreamGroup group in _groups)
-            Add(ref digest, group);
-        if (Producers is not null)
-            Add(ref digest, Producers);
-    }
-
-    private static void Add(ref Digest digest, StreamProducers producers)
-    {
-        digest.Add(producers.Duration);
-        digest.Add(producers.MaxSize);
-        digest.Add(producers.Added);
-        digest.Add(producers.Duplicates);
-        for (IdPosition at = producers.All.First; !producers.All.IsNone(at); at = producers.All.Next(at))
-        {
-            Add(ref digest, producers.All.IdAt(at));
-            digest.Add(producers.All.ValueAt(at).Producer);
-            digest.Add(producers.All.ValueAt(at).Id);
-        }
-    }
-
-    private static void Add(ref Digest digest, StreamGroup group)
-    {
-        digest.Add(group.Name);
-        Add(ref digest, group.LastDeliveredId);
-        digest.Add(group.EntriesRead);
-        foreach (StreamConsumer consumer in group.Consumers)
-        {
-            digest.Add(consumer.Name);
-            digest.Add(consumer.SeenTime);
-            digest.Add(consumer.ActiveTime);
-        }
-
-        for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
-        {
-            Add(ref digest, cursor.Current.Id);
-            digest.Add(cursor.Current.ConsumerName);
-            digest.Add(cursor.Current.DeliveryTime);
-            digest.Add(cursor.Current.DeliveryCount);
-        }
-    }
-
-    private static void Add(ref Digest digest, StreamId id)
-    {
-        digest.Add(unchecked((long)id.Milliseconds));
-        digest.Add(unchecked((long)id.Sequence));
+        StreamDigest.AddMetadata(ref digest.Value, this);
     }
 
     /// <summary>
@@ -472,7 +401,7 @@ internal sealed class StreamValue : RedisObject
     private ref StreamNode BeginNodeChange(IdPosition place)
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
-        Account(node, sign: -1);
+        SubtractSizeOf(node);
 
         // Each copy of the stream raises the table's generation, so a node of an earlier generation may be shared.
         if (!node.IsUnshared(_nodes.Generation))
@@ -484,7 +413,7 @@ internal sealed class StreamValue : RedisObject
         return ref node;
     }
 
-    private void EndNodeChange(in StreamNode node) => Account(node, sign: 1);
+    private void EndNodeChange(in StreamNode node) => AddSizeOf(node);
 
     private void AddNode(StreamId id, CommandArgs pairs)
     {
@@ -497,7 +426,7 @@ internal sealed class StreamValue : RedisObject
 
         ListPack pack = _nodes.Count > 0 ? _blocks.AllocateNode(pairs.TotalLength, _nodeBytes) : ListPack.Create();
         StreamNode node = StreamNode.CreateWithMasterEntry(pairs, _nodes.Generation, pack);
-        Account(node, sign: 1);
+        AddSizeOf(node);
         _nodes.TryAdd(id, node);
     }
 
@@ -505,7 +434,7 @@ internal sealed class StreamValue : RedisObject
     {
         StreamId id = _nodes.IdAt(place);
         StreamNode removed = _nodes.ValueAt(place);
-        Account(removed, sign: -1);
+        SubtractSizeOf(removed);
         _nodes.RemoveAt(place);
 
         // To free a nearly empty array, the allocator may move the other nodes in it, which can change their capacity.
@@ -514,11 +443,16 @@ internal sealed class StreamValue : RedisObject
         _removedNodeCount++;
     }
 
-    /// <summary>Adds a node to the stream's sizes, or subtracts it if <paramref name="sign"/> is -1.</summary>
-    private void Account(in StreamNode node, int sign)
+    private void AddSizeOf(in StreamNode node)
     {
-        _nodeBytes += sign * node.MemoryBytes;
-        _countedNodeBytes += sign * ((long)node.Pack.Size + CountedNodeBytes);
+        _nodeBytes += node.MemoryBytes;
+        _countedNodeBytes += (long)node.Pack.Size + CountedNodeBytes;
+    }
+
+    private void SubtractSizeOf(in StreamNode node)
+    {
+        _nodeBytes -= node.MemoryBytes;
+        _countedNodeBytes -= (long)node.Pack.Size + CountedNodeBytes;
     }
 
     /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
