@@ -34,12 +34,16 @@ internal readonly record struct BitField(bool IsSigned, int Width)
         bool isUnder = !isOver && Underflows(value, increment);
         long sum = unchecked(value + increment);
         if (!isOver && !isUnder)
+        {
             result = sum;
-        else if (overflow == BitFieldOverflow.Saturate)
+            return true;
+        }
+
+        if (overflow == BitFieldOverflow.Saturate)
             result = isOver ? Max : Min;
         else
             result = Narrow((ulong)sum);
-        return (!isOver && !isUnder) || overflow != BitFieldOverflow.Fail;
+        return overflow != BitFieldOverflow.Fail;
     }
 
     private bool Overflows(long value, long increment)

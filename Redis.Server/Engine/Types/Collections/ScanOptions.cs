@@ -44,38 +44,15 @@ internal readonly ref struct ScanOptions
             && TryParseOptions(context, args, position + 1, scannedType, cursor, out options);
     }
 
-    /// <summary>
-    /// Parses a cursor. Returns false after replying with an error. Like Redis's string2ull, this accepts leading
-    /// spaces and a sign.
-    /// </summary>
+    /// <summary>Parses a cursor. Returns false after replying with an error.</summary>
     public static bool TryParseCursor(CommandContext context, ReadOnlySpan<byte> text, out ulong cursor)
     {
-        cursor = 0;
-        bool isInt64 = Numbers.TryParseInteger(text, out long number);
-
-        // Scripts in old log entries follow Redis 7.0, which accepts an empty or negative cursor, but no spaces.
-        bool isRedis70 = context.Reply.UsesRedis70Format;
-        ReadOnlySpan<byte> digits = isRedis70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
-        bool hasMinusSign = digits.Length > 0 && digits[0] == '-';
-        if (digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+')
-            digits = digits[1..];
-        // string2ull rejects a well-formed negative integer. Other texts with a minus sign, such as " -1", reach its
-        // strtoull fallback, which negates them modulo 2^64.
-        bool isNegativeInt64 = isInt64 && number < 0;
-        bool isValid = isRedis70
-            ? text.IsEmpty || digits.Length > 0
-            : digits.Length > 0 && !isNegativeInt64;
-        foreach (byte b in digits)
-        {
-            ulong digit = (ulong)(b - '0');
-            isValid = isValid && digit <= 9 && cursor <= (ulong.MaxValue - digit) / 10; // no overflow
-            cursor = unchecked(cursor * 10 + digit);
-        }
-
+        // Scripts in old log entries follow Redis 7.0.
+        bool isValid = context.Reply.UsesRedis70Format
+            ? TryParseRedis70Cursor(text, out cursor)
+            : TryParseCurrentCursor(text, out cursor);
         if (!isValid)
             context.Reply.Error("ERR invalid cursor"u8);
-        else if (hasMinusSign)
-            cursor = 0 - cursor;
         return isValid;
     }
 
@@ -88,11 +65,12 @@ internal readonly ref struct ScanOptions
         out ScanOptions options)
     {
         options = new ScanOptions { Cursor = cursor, Count = 10 };
-        for (int i = first; i < args.Count; i += args.Is(i, "novalues"u8) ? 1 : 2)
+        for (int i = first; i < args.Count; i++)
         {
-            if (i + 1 < args.Count && args.Is(i, "count"u8))
+            bool hasOperand = i + 1 < args.Count;
+            if (hasOperand && args.Is(i, "count"u8))
             {
-                if (!context.TryInteger(args[i + 1], out long count))
+                if (!context.TryInteger(args[++i], out long count))
                     return false;
                 if (count < 1)
                 {
@@ -102,14 +80,14 @@ internal readonly ref struct ScanOptions
 
                 options = options with { Count = count };
             }
-            else if (i + 1 < args.Count && args.Is(i, "match"u8))
+            else if (hasOperand && args.Is(i, "match"u8))
             {
-                ReadOnlySpan<byte> pattern = args[i + 1];
+                ReadOnlySpan<byte> pattern = args[++i];
                 options = options with { Pattern = pattern, HasPattern = !pattern.SequenceEqual("*"u8) };
             }
-            else if (i + 1 < args.Count && scannedType == RedisType.None && args.Is(i, "type"u8))
+            else if (hasOperand && scannedType == RedisType.None && args.Is(i, "type"u8))
             {
-                options = options with { TypeName = args[i + 1], HasType = true };
+                options = options with { TypeName = args[++i], HasType = true };
             }
             else if (args.Is(i, "novalues"u8) && !context.Reply.UsesRedis70Format)
             {
@@ -128,6 +106,43 @@ internal readonly ref struct ScanOptions
             }
         }
 
+        return true;
+    }
+
+    private static bool TryParseRedis70Cursor(ReadOnlySpan<byte> text, out ulong cursor)
+    {
+        cursor = 0;
+        return text.IsEmpty || TryParseSignAndDigits(text, out cursor);
+    }
+
+    /// <summary>Like Redis's string2ull, this rejects "-1", but accepts irregular forms such as " -1".</summary>
+    private static bool TryParseCurrentCursor(ReadOnlySpan<byte> text, out ulong cursor)
+    {
+        cursor = 0;
+        if (Numbers.TryParseInteger(text, out long number) && number < 0)
+            return false;
+        return TryParseSignAndDigits(text.TrimStart(" \t\n\v\f\r"u8), out cursor);
+    }
+
+    /// <summary>As in C's strtoull, the sign is optional, and a minus negates the value modulo 2^64.</summary>
+    private static bool TryParseSignAndDigits(ReadOnlySpan<byte> text, out ulong value)
+    {
+        value = 0;
+        bool isNegative = text.StartsWith("-"u8);
+        ReadOnlySpan<byte> digits = isNegative || text.StartsWith("+"u8) ? text[1..] : text;
+        if (digits.IsEmpty)
+            return false;
+
+        foreach (byte character in digits)
+        {
+            ulong digit = (ulong)(character - '0');
+            if (digit > 9 || value > (ulong.MaxValue - digit) / 10)
+                return false;
+            value = (value * 10) + digit;
+        }
+
+        if (isNegative)
+            value = 0 - value;
         return true;
     }
 }

@@ -16,6 +16,13 @@ internal enum GeoQueryKind
     SearchStore,
 }
 
+internal enum GeoOrder
+{
+    Unsorted,
+    NearestFirst,
+    FarthestFirst,
+}
+
 /// <summary>The parsed arguments of a GEOSEARCH or GEORADIUS command.</summary>
 internal ref struct GeoQuery
 {
@@ -28,10 +35,8 @@ internal ref struct GeoQuery
     private double _radius;
     private double _width;
     private double _height;
-    private bool _isFromMember;
-    private bool _isFromPoint;
-    private bool _isCircle;
-    private bool _isBox;
+    private CentreOption _centreOption;
+    private ShapeOption _shapeOption;
     private GeoPolygon? _polygon;
 
     private GeoQuery(CommandContext context, CommandArgs args, GeoQueryKind kind, SortedSetValue? source)
@@ -42,8 +47,24 @@ internal ref struct GeoQuery
         _source = source;
     }
 
+    private enum CentreOption
+    {
+        None,
+        FromMember,
+        FromLonLat,
+    }
+
+    private enum ShapeOption
+    {
+        None,
+        ByRadius,
+        ByBox,
+    }
+
     /// <summary>The index of the destination key among the arguments; 0 if the results are not stored.</summary>
     public int StoreKeyIndex { get; private set; }
+
+    public readonly bool IsStored => StoreKeyIndex != 0;
 
     /// <summary>Whether the results are stored with their distances instead of their positions.</summary>
     public bool StoresDistance { get; private set; }
@@ -57,13 +78,14 @@ internal ref struct GeoQuery
     /// <summary>The maximum number of results, or 0 for no limit.</summary>
     public long Count { get; private set; }
 
+    public readonly bool HasCount => Count != 0;
+
     /// <summary>
     /// ANY: whether the search stops at the first <see cref="Count"/> matches instead of finding the nearest.
     /// </summary>
     public bool IsAny { get; private set; }
 
-    /// <summary>The sort order: 1 for nearest first, -1 for farthest first, 0 for unsorted.</summary>
-    public int Order { get; private set; }
+    public GeoOrder Order { get; private set; }
 
     /// <summary>The length of the distance unit in metres.</summary>
     public double Unit { get; private set; }
@@ -74,7 +96,7 @@ internal ref struct GeoQuery
         {
             if (_polygon is not null)
                 return GeoShape.FromPolygon(_polygon);
-            if (_isBox)
+            if (_shapeOption == ShapeOption.ByBox)
                 return GeoShape.Rectangle(_centre, _width * Unit, _height * Unit);
             return GeoShape.Circle(_centre, _radius * Unit);
         }
@@ -94,8 +116,8 @@ internal ref struct GeoQuery
             return false;
 
         // COUNT without ANY means the nearest results, so it implies ASC.
-        if (query.Count != 0 && query.Order == 0 && !query.IsAny)
-            query.Order = 1;
+        if (query.HasCount && query.Order == GeoOrder.Unsorted && !query.IsAny)
+            query.Order = GeoOrder.NearestFirst;
         return true;
     }
 
@@ -112,11 +134,11 @@ internal ref struct GeoQuery
                 return true;
             case GeoQueryKind.Radius or GeoQueryKind.RadiusReadOnly: // key longitude latitude radius unit
                 _next = 6;
-                return GeoArguments.TryParsePoint(_context, _args, 2, out _centre) && TryReadRadius(4);
+                return GeoArguments.TryParsePoint(_context, _args, 2, out _centre) && TryReadRadius(at: 4);
             default: // key member radius unit
                 _next = 5;
                 // If the key is absent, the member and radius are not validated.
-                return _source == null || (TryFindMember(2) && TryReadRadius(3));
+                return _source == null || (TryFindMember(at: 2) && TryReadRadius(at: 3));
         }
     }
 
@@ -149,9 +171,9 @@ internal ref struct GeoQuery
         else if (_kind == GeoQueryKind.SearchStore && Ascii.EqualsIgnoreCase(word, "storedist"u8))
             StoresDistance = true;
         else if (Ascii.EqualsIgnoreCase(word, "asc"u8))
-            Order = 1;
+            Order = GeoOrder.NearestFirst;
         else if (Ascii.EqualsIgnoreCase(word, "desc"u8))
-            Order = -1;
+            Order = GeoOrder.FarthestFirst;
         else
             return false;
         return true;
@@ -193,32 +215,32 @@ internal ref struct GeoQuery
     private bool TryReadCentreOrShape()
     {
         int firstOperand = _next + 1;
-        bool hasCentreOrShape = _isFromMember || _isFromPoint || _isCircle || _isBox;
+        bool hasCentreOrShape = _centreOption != CentreOption.None || _shapeOption != ShapeOption.None;
         bool allowsPolygon = !hasCentreOrShape && _context.Version >= GroupVersion.Redis88Details;
         if (allowsPolygon && TakeOption("bypolygon"u8, operands: 1))
             return TryReadPolygon(firstOperand);
 
-        if (!_isFromPoint && TakeOption("frommember"u8, operands: 1))
+        if (_centreOption != CentreOption.FromLonLat && TakeOption("frommember"u8, operands: 1))
         {
-            _isFromMember = true;
+            _centreOption = CentreOption.FromMember;
             return _source == null || TryFindMember(firstOperand);
         }
 
-        if (!_isFromMember && TakeOption("fromlonlat"u8, operands: 2))
+        if (_centreOption != CentreOption.FromMember && TakeOption("fromlonlat"u8, operands: 2))
         {
-            _isFromPoint = true;
+            _centreOption = CentreOption.FromLonLat;
             return GeoArguments.TryParsePoint(_context, _args, firstOperand, out _centre);
         }
 
-        if (!_isBox && TakeOption("byradius"u8, operands: 2))
+        if (_shapeOption != ShapeOption.ByBox && TakeOption("byradius"u8, operands: 2))
         {
-            _isCircle = true;
+            _shapeOption = ShapeOption.ByRadius;
             return TryReadRadius(firstOperand);
         }
 
-        if (!_isCircle && TakeOption("bybox"u8, operands: 3))
+        if (_shapeOption != ShapeOption.ByRadius && TakeOption("bybox"u8, operands: 3))
         {
-            _isBox = true;
+            _shapeOption = ShapeOption.ByBox;
             return TryReadBox(firstOperand);
         }
 
@@ -289,18 +311,18 @@ internal ref struct GeoQuery
 
     private readonly bool TryCheckCombination()
     {
-        if (StoreKeyIndex != 0 && (WithDistance || WithHash || WithPoint))
+        if (IsStored && (WithDistance || WithHash || WithPoint))
         {
             return Fail(_kind == GeoQueryKind.SearchStore
                 ? "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options"u8
                 : "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options"u8);
         }
 
-        if (IsSearch && !_isFromMember && !_isFromPoint && _polygon is null)
+        if (IsSearch && _centreOption == CentreOption.None && _polygon is null)
             return FailWithCommandName("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for "u8);
-        if (IsSearch && !_isCircle && !_isBox && _polygon is null)
+        if (IsSearch && _shapeOption == ShapeOption.None && _polygon is null)
             return FailWithCommandName("ERR exactly one of BYRADIUS and BYBOX can be specified for "u8);
-        if (IsAny && Count == 0)
+        if (IsAny && !HasCount)
             return Fail("ERR the ANY argument requires COUNT argument"u8);
         return true;
     }

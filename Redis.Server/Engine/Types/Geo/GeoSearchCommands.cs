@@ -78,12 +78,11 @@ internal static class GeoSearchCommands
         }
 
         List<GeoMatch> matches = source == null ? [] : Search(context, source, query);
-        // In the query, a Count, Order or StoreKeyIndex of 0 means that the option was not given.
-        int count = (int)Math.Min(matches.Count, query.Count == 0 ? int.MaxValue : query.Count);
-        if (query.Order != 0)
+        int count = (int)Math.Min(matches.Count, query.HasCount ? query.Count : int.MaxValue);
+        if (query.Order != GeoOrder.Unsorted)
             Sort(matches, query.Order, count, context.Version);
         ReadOnlySpan<GeoMatch> wanted = CollectionsMarshal.AsSpan(matches)[..count];
-        if (query.StoreKeyIndex == 0)
+        if (!query.IsStored)
             Reply(context, query, wanted);
         else
             Store(context, args[query.StoreKeyIndex], query, wanted, kind);
@@ -139,13 +138,13 @@ internal static class GeoSearchCommands
     }
 
     /// <summary>
-    /// Sorts by distance; <paramref name="order"/> is 1 for nearest first and -1 for farthest first. Equal distances
-    /// normally keep the order in which they were found. But if COUNT cuts the result short, Redis uses an unstable
-    /// partial sort. This method reproduces that sort in order to select the same members as Redis, provided that all
-    /// nodes of the Raft group support it.
+    /// Sorts by distance. Equal distances normally keep the order in which they were found. But if COUNT cuts the
+    /// result short, Redis uses an unstable partial sort. This method reproduces that sort in order to select the same
+    /// members as Redis, provided that all nodes of the Raft group support it.
     /// </summary>
-    private static void Sort(List<GeoMatch> matches, int order, int wanted, int groupVersion)
+    private static void Sort(List<GeoMatch> matches, GeoOrder order, int wanted, int groupVersion)
     {
+        int sign = order == GeoOrder.NearestFirst ? 1 : -1;
         Span<GeoMatch> unsorted = CollectionsMarshal.AsSpan(matches);
         for (int i = 0; i < unsorted.Length; i++)
             unsorted[i] = unsorted[i] with { DiscoveryOrder = i };
@@ -154,7 +153,7 @@ internal static class GeoSearchCommands
         else
             matches.Sort(CompareStable);
 
-        int Compare(GeoMatch a, GeoMatch b) => order * a.Distance.CompareTo(b.Distance);
+        int Compare(GeoMatch a, GeoMatch b) => sign * a.Distance.CompareTo(b.Distance);
 
         int CompareStable(GeoMatch a, GeoMatch b)
         {

@@ -69,15 +69,8 @@ internal readonly record struct GeoShape
     public bool Contains(GeoPoint point, out double distance)
     {
         distance = 0;
-        if (!_isCircle)
-        {
-            double northward = EarthRadius * Math.Abs(Radians(Centre.Latitude) - Radians(point.Latitude));
-            if (northward > _height / 2
-                || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude), Trigonometry) > _width / 2)
-            {
-                return false;
-            }
-        }
+        if (!_isCircle && IsOutsideRectangle(point))
+            return false;
 
         distance = Distance(Centre, point, Trigonometry);
         if (Polygon is not null)
@@ -105,20 +98,27 @@ internal readonly record struct GeoShape
 
         // A neighbour is needed only if the shape reaches that edge of the centre's cell. As in Redis, all neighbours
         // are searched at the coarsest step.
-        bool north = step < 2 || box.North <= bounds.North;
-        bool south = step < 2 || box.South >= bounds.South;
-        bool east = step < 2 || box.East <= bounds.East;
-        bool west = step < 2 || box.West >= bounds.West;
+        bool needsNorth = step < 2 || box.North <= bounds.North;
+        bool needsSouth = step < 2 || box.South >= bounds.South;
+        bool needsEast = step < 2 || box.East <= bounds.East;
+        bool needsWest = step < 2 || box.West >= bounds.West;
         cells[0] = cell;
-        cells[1] = Neighbour(cell, 0, 1, north);
-        cells[2] = Neighbour(cell, 0, -1, south);
-        cells[3] = Neighbour(cell, 1, 0, east);
-        cells[4] = Neighbour(cell, -1, 0, west);
-        cells[5] = Neighbour(cell, 1, 1, north && east);
-        cells[6] = Neighbour(cell, -1, 1, north && west);
-        cells[7] = Neighbour(cell, 1, -1, south && east);
-        cells[8] = Neighbour(cell, -1, -1, south && west);
+        cells[1] = Neighbour(cell, east: 0, north: 1, needsNorth);
+        cells[2] = Neighbour(cell, east: 0, north: -1, needsSouth);
+        cells[3] = Neighbour(cell, east: 1, north: 0, needsEast);
+        cells[4] = Neighbour(cell, east: -1, north: 0, needsWest);
+        cells[5] = Neighbour(cell, east: 1, north: 1, needsNorth && needsEast);
+        cells[6] = Neighbour(cell, east: -1, north: 1, needsNorth && needsWest);
+        cells[7] = Neighbour(cell, east: 1, north: -1, needsSouth && needsEast);
+        cells[8] = Neighbour(cell, east: -1, north: -1, needsSouth && needsWest);
         return cells;
+    }
+
+    private bool IsOutsideRectangle(GeoPoint point)
+    {
+        double northward = EarthRadius * Math.Abs(Radians(Centre.Latitude) - Radians(point.Latitude));
+        return northward > _height / 2
+            || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude), Trigonometry) > _width / 2;
     }
 
     private static GeoHash Neighbour(GeoHash cell, int east, int north, bool isWanted) =>

@@ -65,7 +65,7 @@ internal static class HashFieldCommands
         if (!HashAccess.TryWrite(context, args, out HashValue? hash))
             return;
         bool persists = args.Is(2, "persist"u8);
-        bool expires = IsExpiry(context, args, 2, out long from, out long unit);
+        bool expires = TryReadExpiryUnit(context, args, 2, out long from, out long unit);
         long time = 0;
         if (expires && !HashExpiryCommands.TryParseTime(context, args, 3, from, unit, out time))
             return;
@@ -115,7 +115,7 @@ internal static class HashFieldCommands
             return;
         }
 
-        if (!IsMet(context, found, args, options))
+        if (!IsConditionMet(context, found, args, options))
         {
             context.Reply.Integer(0);
             return;
@@ -154,7 +154,7 @@ internal static class HashFieldCommands
     }
 
     /// <summary>Whether HSETEX's condition holds: FNX (none of the fields exists) or FXX (all exist).</summary>
-    private static bool IsMet(CommandContext context, HashValue? hash, CommandArgs args, SetOptions options)
+    private static bool IsConditionMet(CommandContext context, HashValue? hash, CommandArgs args, SetOptions options)
     {
         if (options.Condition == Condition.None)
             return true;
@@ -174,7 +174,8 @@ internal static class HashFieldCommands
     /// Whether argument <paramref name="at"/> is EX, PX, EXAT or PXAT, which sets an expiry. The expiry in Unix
     /// milliseconds is then <paramref name="from"/> plus the option's value times <paramref name="unit"/>.
     /// </summary>
-    private static bool IsExpiry(CommandContext context, CommandArgs args, int at, out long from, out long unit)
+    private static bool TryReadExpiryUnit(
+        CommandContext context, CommandArgs args, int at, out long from, out long unit)
     {
         bool isAbsolute = args.Is(at, "exat"u8) || args.Is(at, "pxat"u8);
         from = isAbsolute ? 0 : context.Now;
@@ -211,7 +212,7 @@ internal static class HashFieldCommands
                     return Fail(context, SecondExpiryOption);
                 options = options with { KeepsExpiry = true };
             }
-            else if (IsExpiry(context, args, index, out long from, out long unit))
+            else if (TryReadExpiryUnit(context, args, index, out long from, out long unit))
             {
                 if (hasExpiryOption)
                     return Fail(context, SecondExpiryOption);

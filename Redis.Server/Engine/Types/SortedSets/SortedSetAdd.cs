@@ -22,7 +22,7 @@ internal static class SortedSetAdd
     private enum Outcome
     {
         /// <summary>NX, XX, GT or LT prevented the change.</summary>
-        Nothing,
+        Skipped,
 
         /// <summary>The member already had this score.</summary>
         Unchanged,
@@ -39,7 +39,7 @@ internal static class SortedSetAdd
     private static void Add(CommandContext context, CommandArgs args, Options options)
     {
         int first = 2; // the position of the first score, after the options
-        while (first < args.Count && TryOption(args, first, ref options))
+        while (first < args.Count && TryReadOption(args, first, ref options))
             first++;
         if (!TryValidateOptions(context, options, args.Count - first) || !TryValidateScores(context, args, first)
             || !context.TryWrite(args[1], out SortedSetValue? set))
@@ -51,7 +51,7 @@ internal static class SortedSetAdd
         {
             if (options.HasFlag(Options.OnlyExisting))
             {
-                ReplyNothing(context, options);
+                ReplySkipped(context, options);
                 return;
             }
             set = SortedSetValue.Create(context.Options, 1, args[first + 1].Length);
@@ -64,7 +64,7 @@ internal static class SortedSetAdd
     {
         int added = 0, updated = 0;
         double score = 0;
-        Outcome outcome = Outcome.Nothing;
+        Outcome outcome = Outcome.Skipped;
         for (int index = first; index < args.Count && outcome != Outcome.NotANumber; index += 2)
         {
             _ = Numbers.TryParseDouble(args[index], out score);
@@ -76,7 +76,7 @@ internal static class SortedSetAdd
             context.Reply.Error("ERR resulting score is not a number (NaN)"u8);
         else if (!options.HasFlag(Options.Increment))
             context.Reply.Integer(options.HasFlag(Options.CountChanged) ? added + updated : added);
-        else if (outcome == Outcome.Nothing)
+        else if (outcome == Outcome.Skipped)
             context.Reply.Null();
         else
             context.Reply.Double(score);
@@ -94,12 +94,12 @@ internal static class SortedSetAdd
         if (!set.TryGetScore(member, out double current))
         {
             if (options.HasFlag(Options.OnlyExisting))
-                return Outcome.Nothing;
+                return Outcome.Skipped;
             set.Set(member, score, context.Options);
             return Outcome.Added;
         }
         if (options.HasFlag(Options.OnlyNew))
-            return Outcome.Nothing;
+            return Outcome.Skipped;
         if (options.HasFlag(Options.Increment))
             score += current;
         if (double.IsNaN(score))
@@ -107,7 +107,7 @@ internal static class SortedSetAdd
         if ((options.HasFlag(Options.OnlyLess) && score >= current)
             || (options.HasFlag(Options.OnlyGreater) && score <= current))
         {
-            return Outcome.Nothing;
+            return Outcome.Skipped;
         }
 
         if (score == current)
@@ -116,7 +116,7 @@ internal static class SortedSetAdd
         return Outcome.Updated;
     }
 
-    private static bool TryOption(CommandArgs args, int index, ref Options options)
+    private static bool TryReadOption(CommandArgs args, int index, ref Options options)
     {
         Options option = args.Is(index, "nx"u8) ? Options.OnlyNew
             : args.Is(index, "xx"u8) ? Options.OnlyExisting
@@ -131,12 +131,12 @@ internal static class SortedSetAdd
 
     private static bool TryValidateOptions(CommandContext context, Options options, int arguments)
     {
-        const Options Either = Options.OnlyNew | Options.OnlyExisting;
+        const Options NxAndXx = Options.OnlyNew | Options.OnlyExisting;
         Options exclusive = options & (Options.OnlyNew | Options.OnlyGreater | Options.OnlyLess);
         ReadOnlySpan<byte> error = default;
         if (arguments % 2 != 0 || arguments == 0)
             error = Errors.Syntax;
-        else if ((options & Either) == Either)
+        else if ((options & NxAndXx) == NxAndXx)
             error = "ERR XX and NX options at the same time are not compatible"u8;
         else if (int.PopCount((int)exclusive) > 1)
             error = "ERR GT, LT, and/or NX options at the same time are not compatible"u8;
@@ -159,7 +159,7 @@ internal static class SortedSetAdd
         return true;
     }
 
-    private static void ReplyNothing(CommandContext context, Options options)
+    private static void ReplySkipped(CommandContext context, Options options)
     {
         if (options.HasFlag(Options.Increment))
             context.Reply.Null();

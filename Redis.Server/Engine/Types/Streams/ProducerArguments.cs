@@ -32,28 +32,22 @@ internal ref struct ProducerArguments
     /// </summary>
     public ReadOnlySpan<byte> LegacyId { get; private set; }
 
-    /// <summary>
-    /// Parses the option at <paramref name="index"/> and advances past it. Returns false if the argument is not one of
-    /// these options. If the option is invalid, replies with an error, sets <paramref name="hasFailed"/> and returns
-    /// false.
-    /// </summary>
-    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool hasFailed)
+    /// <summary>Parses the option at <paramref name="index"/>, and advances past it.</summary>
+    public OptionResult ReadOption(CommandContext context, CommandArgs args, ref int index)
     {
-        hasFailed = false;
         bool isAutomatic = args.Is(index, "idmpauto"u8);
         int operands = isAutomatic ? 1 : 2;
         if (context.Version < GroupVersion.Redis88)
-            return false;
+            return OptionResult.Unrecognized;
         if (!isAutomatic && !args.Is(index, "idmp"u8))
-            return false;
+            return OptionResult.Unrecognized;
         if (index + operands >= args.Count)
-            return false;
+            return OptionResult.Unrecognized;
 
-        hasFailed = true;
         if (IsSpecified)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO specified multiple times"u8);
-            return false;
+            return OptionResult.Failed;
         }
 
         IsSpecified = true;
@@ -65,18 +59,17 @@ internal ref struct ProducerArguments
             context.Reply.Error(isAutomatic
                 ? "ERR syntax error, IDMPAUTO requires a non-empty producer ID"u8
                 : "ERR syntax error, IDMP requires a non-empty producer ID"u8);
-            return false;
+            return OptionResult.Failed;
         }
 
         if (Id.IsEmpty && !isAutomatic)
         {
             context.Reply.Error("ERR syntax error, IDMP requires a non-empty idempotent ID"u8);
-            return false;
+            return OptionResult.Failed;
         }
 
         index += 1 + operands;
-        hasFailed = false;
-        return true;
+        return OptionResult.Parsed;
     }
 
     /// <summary>

@@ -11,62 +11,67 @@ namespace Redis.Server.Engine.Types;
 internal static class StreamAdd
 {
     /// <summary>How much of the new entry's id the client gave.</summary>
-    private enum Given
+    private enum IdForm
     {
         /// <summary>"*": the whole id is generated.</summary>
-        Nothing,
+        Auto,
 
         /// <summary>"ms-*": the sequence is generated.</summary>
-        Milliseconds,
+        AutoSequence,
 
         /// <summary>"ms-seq": the id is explicit.</summary>
-        All,
+        Explicit,
     }
 
     public static void XAdd(CommandContext context, CommandArgs args)
     {
-        StreamTrimArguments options = default;
+        StreamTrimArguments trim = default;
         Addition addition = default;
-
-        // Parse the options, up to the id. TryRead returns true if it consumed an option, and sets hasFailed after an
-        // error reply.
-        int at = 2;
-        while (at < args.Count && args[at] is not [(byte)'*'])
-        {
-            if (options.TryRead(context, args, ref at, out bool hasFailed))
-                continue;
-            if (hasFailed)
-                return;
-            if (addition.Producer.TryRead(context, args, ref at, out hasFailed))
-                continue;
-            if (hasFailed)
-                return;
-            if (!args.Is(at, "nomkstream"u8))
-                break;
-            addition.NoMkStream = true;
-            at++;
-        }
-
-        if (at < args.Count && !TryId(context, args[at], out addition.Id, out addition.Given))
+        if (!TryReadOptions(context, args, ref trim, ref addition, out int idIndex))
+            return;
+        if (idIndex < args.Count && !TryParseId(context, args[idIndex], out addition.Id, out addition.IdForm))
             return;
 
         // Only an upstream Redis that this cluster replicates from may combine IDMP with an explicit id.
-        if (addition.Producer.IsSpecified && addition.Given != Given.Nothing && !context.Request.IsFromSource)
+        if (addition.Producer.IsSpecified && addition.IdForm != IdForm.Auto && !context.Request.IsFromSource)
         {
             context.Reply.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs"u8);
             return;
         }
 
-        if (!options.TryFinish(context, out StreamTrim rule))
+        if (!trim.TryFinish(context, out StreamTrim rule))
             return;
-        addition.Trim = options.IsSpecified ? rule : null;
-        int fieldsAndValues = args.Count - at - 1;
+        addition.Trim = trim.IsSpecified ? rule : null;
+        int fieldsAndValues = args.Count - idIndex - 1;
         if (fieldsAndValues < 2 || fieldsAndValues % 2 != 0)
             context.Reply.Error("ERR wrong number of arguments for 'xadd' command"u8);
-        else if (addition.Given == Given.All && addition.Id == StreamId.Min)
+        else if (addition.IdForm == IdForm.Explicit && addition.Id == StreamId.Min)
             context.Reply.Error("ERR The ID specified in XADD must be greater than 0-0"u8);
         else if (context.TryWrite(args[1], out StreamValue? stream))
-            Add(context, args[1], stream, args.From(at + 1), addition);
+            Add(context, args[1], stream, args.From(idIndex + 1), addition);
+    }
+
+    /// <summary>Parses the options that precede the id. Returns false after replying with an error.</summary>
+    private static bool TryReadOptions(
+        CommandContext context, CommandArgs args, ref StreamTrimArguments trim, ref Addition addition, out int next)
+    {
+        next = 2;
+        while (next < args.Count && args[next] is not [(byte)'*'])
+        {
+            OptionResult result = trim.ReadOption(context, args, ref next);
+            if (result == OptionResult.Unrecognized)
+                result = addition.Producer.ReadOption(context, args, ref next);
+            if (result == OptionResult.Failed)
+                return false;
+            if (result == OptionResult.Parsed)
+                continue;
+            if (!args.Is(next, "nomkstream"u8))
+                break;
+            addition.NoMkStream = true;
+            next++;
+        }
+
+        return true;
     }
 
     private static void Add(
@@ -80,10 +85,14 @@ internal static class StreamAdd
 
         // For IDMPAUTO, derive the idempotency id from the fields and values.
         addition.Producer.Complete(pairs, context.Version);
-        if (addition.Producer.IsSpecified && addition.Given == Given.Nothing
-            && TryReplyDuplicate(context, stream?.Producers, addition.Producer))
+        if (addition.Producer.IsSpecified && addition.IdForm == IdForm.Auto)
         {
-            return;
+            if (TryReplyDuplicate(context, stream?.Producers, addition.Producer))
+                return;
+
+            // An upstream Redis replaces "*" with the real id whenever it adds an entry, so here it has added none.
+            if (context.Request.IsFromSource)
+                return;
         }
 
         StreamId last = stream?.LastId ?? StreamId.Min;
@@ -94,7 +103,7 @@ internal static class StreamAdd
         }
 
         StreamId id = addition.Id;
-        if (!TryCompleteId(ref id, addition.Given, last, context.Now))
+        if (!TryCompleteId(ref id, addition.IdForm, last, context.Now))
         {
             context.Reply.Error("ERR The ID specified in XADD is equal or smaller than the target stream top item"u8);
             return;
@@ -122,19 +131,12 @@ internal static class StreamAdd
         context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, key);
     }
 
-    /// <summary>
-    /// Returns whether an XADD with IDMP or IDMPAUTO and the entry id "*" repeats an earlier one. If the stream still
-    /// knows the earlier entry, replies with its id.
-    /// </summary>
-    /// <remarks>
-    /// An upstream Redis (IsFromSource) replaces "*" with the real id whenever it adds an entry. If its command still
-    /// has "*", it has added nothing. So this server must add nothing either, even if it finds no earlier entry.
-    /// </remarks>
+    /// <summary>If the stream knows the idempotency id, replies with the id of the earlier entry.</summary>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)
     {
         if (producers is null)
-            return context.Request.IsFromSource;
+            return false;
         bool exists = producers.TryFind(producer.Name, producer.Id, context.Now, out StreamId earlier);
 
         // LegacyId is the IDMPAUTO id as release 0.2.0 computed it, which the stream may still hold.
@@ -146,18 +148,18 @@ internal static class StreamAdd
             context.Reply.StreamId(earlier);
         }
 
-        return exists || context.Request.IsFromSource;
+        return exists;
     }
 
-    private static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out Given given)
+    private static bool TryParseId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out IdForm form)
     {
         id = default;
-        given = Given.Nothing;
+        form = IdForm.Auto;
         if (text is [(byte)'*'])
             return true;
 
-        given = text.EndsWith("-*"u8) ? Given.Milliseconds : Given.All;
-        if (given == Given.Milliseconds && !text[..^2].Contains((byte)'-'))
+        form = text.EndsWith("-*"u8) ? IdForm.AutoSequence : IdForm.Explicit;
+        if (form == IdForm.AutoSequence && !text[..^2].Contains((byte)'-'))
             return StreamArguments.TryId(context, text[..^2], out id);
 
         // This also rejects "ms-seq-*".
@@ -168,13 +170,13 @@ internal static class StreamAdd
     /// Generates the parts of the id that the client left out. Returns false if the id is not greater than the stream's
     /// last id.
     /// </summary>
-    private static bool TryCompleteId(ref StreamId id, Given given, StreamId last, long now)
+    private static bool TryCompleteId(ref StreamId id, IdForm form, StreamId last, long now)
     {
-        if (given == Given.Nothing && (ulong)now > last.Milliseconds)
+        if (form == IdForm.Auto && (ulong)now > last.Milliseconds)
             id = new StreamId((ulong)now, 0);
-        else if (given == Given.Nothing)
+        else if (form == IdForm.Auto)
             last.TryNext(out id);
-        else if (given == Given.Milliseconds && id.Milliseconds == last.Milliseconds && last.Sequence < ulong.MaxValue)
+        else if (form == IdForm.AutoSequence && id.Milliseconds == last.Milliseconds && last.Sequence < ulong.MaxValue)
             id = last with { Sequence = last.Sequence + 1 };
         return id > last;
     }
@@ -183,7 +185,7 @@ internal static class StreamAdd
     private ref struct Addition
     {
         public StreamId Id;
-        public Given Given;
+        public IdForm IdForm;
         public bool NoMkStream;
         public StreamTrim? Trim;
         public ProducerArguments Producer;

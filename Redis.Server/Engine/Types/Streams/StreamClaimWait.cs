@@ -29,7 +29,7 @@ internal static class StreamClaimWait
                 continue;
             if (context.Databases[database].Peek(args[read.FirstKey + i]).Object is not StreamValue stream)
                 continue;
-            if (stream.FindGroup(args[read.Group]) is not { } group)
+            if (stream.FindGroup(args[read.GroupIndex]) is not { } group)
                 continue;
 
             // Without a minimum idle time, this finds the pending entry that is next to be claimed.

@@ -106,9 +106,10 @@ internal static class StreamCommands
         StreamTrimArguments options = default;
         for (int i = 2; i < args.Count;)
         {
-            if (options.TryRead(context, args, ref i, out bool hasFailed))
+            OptionResult result = options.ReadOption(context, args, ref i);
+            if (result == OptionResult.Parsed)
                 continue;
-            if (!hasFailed)
+            if (result == OptionResult.Unrecognized)
                 context.Reply.Error(Errors.Syntax);
             return;
         }

@@ -117,10 +117,10 @@ internal static class StreamReadCommands
             if (!context.TryWrite(key, out stream))
                 return;
             context.Keyspace.RecordLookup(key, isFound: stream is not null);
-            group = stream?.FindGroup(args[read.Group]);
+            group = stream?.FindGroup(args[read.GroupIndex]);
             if (group is null)
             {
-                context.Reply.NoGroup(key, args[read.Group], " in XREADGROUP with GROUP option"u8);
+                context.Reply.NoGroup(key, args[read.GroupIndex], " in XREADGROUP with GROUP option"u8);
                 return;
             }
 
@@ -128,7 +128,7 @@ internal static class StreamReadCommands
                 return;
         }
 
-        ReadOnlySpan<byte> consumerName = args[read.Group + 1];
+        ReadOnlySpan<byte> consumerName = args[read.GroupIndex + 1];
 
         // The consumer may have to be created in each stream.
         context.Budget.Charge((long)read.KeyCount * (CountedSize.Table + consumerName.Length));
@@ -146,7 +146,7 @@ internal static class StreamReadCommands
             if (read.KeyCount > 1)
             {
                 context.TryWrite(key, out stream);
-                group = stream!.FindGroup(args[read.Group]);
+                group = stream!.FindGroup(args[read.GroupIndex]);
             }
 
             TryParseGroupReadId(context, args[read.FirstId + i], out StreamId after, out bool isHistory);

@@ -7,48 +7,54 @@ namespace Redis.Server.Engine.Types;
 /// <summary>The options that XADD and XTRIM share: MAXLEN, MINID, LIMIT, KEEPREF, DELREF and ACKED.</summary>
 internal struct StreamTrimArguments
 {
+    private const long NoLimit = 0;
     private const long MaxDefaultLimit = 1_000_000;
     private const long DefaultLimitInNodes = 100;
     private const long DefaultLimitWithUnboundedNodes = 10_000;
 
-    private long _length;
+    private long _maxLength;
     private StreamId _minId;
-    private bool _isById;
+    private Strategy _strategy;
     private bool _isApproximate;
     private long _limit;
     private bool _hasLimit;
     private StreamReferences _references;
     private bool _hasReferences;
 
-    /// <summary>Whether there is MAXLEN or MINID.</summary>
-    public bool IsSpecified { get; private set; }
-
-    /// <summary>
-    /// Parses the option at <paramref name="index"/> and advances past it. Returns false if the argument is not a trim
-    /// option. Also returns false for an invalid option, after replying with an error and setting
-    /// <paramref name="hasFailed"/>.
-    /// </summary>
-    public bool TryRead(CommandContext context, CommandArgs args, ref int index, out bool hasFailed)
+    private enum Strategy
     {
-        hasFailed = false;
+        None,
+        MaxLength,
+        MinId,
+    }
+
+    /// <summary>Whether there is MAXLEN or MINID.</summary>
+    public readonly bool IsSpecified => _strategy != Strategy.None;
+
+    /// <summary>Parses the option at <paramref name="index"/>, and advances past it.</summary>
+    public OptionResult ReadOption(CommandContext context, CommandArgs args, ref int index)
+    {
         if (!_hasReferences && context.Version >= GroupVersion.Redis88
             && StreamDeletion.TryParse(args, index, out _references))
         {
             index++;
             _hasReferences = true;
-            return true;
+            return OptionResult.Parsed;
         }
 
         if (index + 1 == args.Count)
-            return false;
-        bool isLength = args.Is(index, "maxlen"u8);
-        if (isLength || args.Is(index, "minid"u8))
-            hasFailed = !TryReadRule(context, args, ref index, isLength);
+            return OptionResult.Unrecognized;
+
+        bool isValid;
+        if (args.Is(index, "maxlen"u8))
+            isValid = TryReadThreshold(context, args, ref index, Strategy.MaxLength);
+        else if (args.Is(index, "minid"u8))
+            isValid = TryReadThreshold(context, args, ref index, Strategy.MinId);
         else if (args.Is(index, "limit"u8))
-            hasFailed = !TryReadLimit(context, args, ref index);
+            isValid = TryReadLimit(context, args, ref index);
         else
-            return false;
-        return !hasFailed;
+            return OptionResult.Unrecognized;
+        return isValid ? OptionResult.Parsed : OptionResult.Failed;
     }
 
     /// <summary>
@@ -68,25 +74,19 @@ internal struct StreamTrimArguments
         // An upstream Redis master (the "source" that this cluster replicates from) rewrites an approximate trim as an
         // exact one ("="), but leaves LIMIT in the command. The rewritten threshold already reflects that limit, so
         // LIMIT is accepted and ignored.
-        bool ignoresLimit = context.Request.IsFromSource && !_isApproximate;
-        if (_hasLimit && !_isApproximate && !ignoresLimit)
+        if (_hasLimit && !_isApproximate && !context.Request.IsFromSource)
         {
             context.Reply.Error("ERR syntax error, LIMIT cannot be used without the special ~ option"u8);
             return false;
         }
 
-        // 0 means no limit. Only an approximate trim without LIMIT gets the default.
-        long limit;
-        if (ignoresLimit)
-            limit = 0;
-        else if (_hasLimit || !_isApproximate)
-            limit = _limit;
-        else
-            limit = DefaultLimit(context.Options);
+        long limit = NoLimit;
+        if (_isApproximate)
+            limit = _hasLimit ? _limit : DefaultLimit(context.Options);
 
-        StreamTrim threshold = _isById
+        StreamTrim threshold = _strategy == Strategy.MinId
             ? StreamTrim.ById(_minId, _isApproximate, limit)
-            : StreamTrim.ByLength(_length, _isApproximate, limit);
+            : StreamTrim.ByLength(_maxLength, _isApproximate, limit);
         rule = threshold with { References = _references };
         return true;
     }
@@ -101,7 +101,7 @@ internal struct StreamTrimArguments
         return Math.Min(options.StreamNodeMaxEntries, MaxDefaultLimit / DefaultLimitInNodes) * DefaultLimitInNodes;
     }
 
-    private bool TryReadRule(CommandContext context, CommandArgs args, ref int index, bool isLength)
+    private bool TryReadThreshold(CommandContext context, CommandArgs args, ref int index, Strategy strategy)
     {
         if (IsSpecified)
         {
@@ -112,13 +112,12 @@ internal struct StreamTrimArguments
         index++;
         if (index + 1 < args.Count && args[index] is [(byte)'~'] or [(byte)'='])
             _isApproximate = args[index++] is [(byte)'~'];
-        IsSpecified = true;
-        _isById = !isLength;
-        if (!isLength)
+        _strategy = strategy;
+        if (strategy == Strategy.MinId)
             return StreamArguments.TryId(context, args[index++], out _minId);
-        if (!context.TryInteger(args[index++], out _length))
+        if (!context.TryInteger(args[index++], out _maxLength))
             return false;
-        if (_length >= 0)
+        if (_maxLength >= 0)
             return true;
         context.Reply.Error("ERR The MAXLEN argument must be >= 0."u8);
         return false;

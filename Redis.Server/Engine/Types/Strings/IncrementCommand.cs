@@ -32,9 +32,9 @@ internal static class IncrementCommand
 
     private static void AddInteger(CommandContext context, ReadOnlySpan<byte> key, in IncrementOptions options)
     {
-        if (!options.TryBounds(context, out long lowest, out long highest)
+        if (!options.TryParseBounds(context, out long lowest, out long highest)
             || !options.TryGetExpiry(context, out long expiresAt)
-            || !context.TryWriteString(key, out RedisValue old, out int entry))
+            || !context.TryWriteString(key, out RedisValue old, out int keyIndex))
         {
             return;
         }
@@ -50,7 +50,7 @@ internal static class IncrementCommand
         Int128 result = Int128.Clamp(wanted, lowest, highest);
         if (result != wanted && !options.Saturates)
         {
-            ReplyIntegers(context, value, 0);
+            ReplyIntegers(context, value, applied: 0);
             return;
         }
 
@@ -61,15 +61,15 @@ internal static class IncrementCommand
             return;
         }
 
-        Store(context, key, entry, RedisValue.FromInteger((long)result), "incrby"u8, options, expiresAt);
+        Store(context, key, keyIndex, RedisValue.FromInteger((long)result), "incrby"u8, options, expiresAt);
         ReplyIntegers(context, (long)result, (long)applied);
     }
 
     private static void AddFloat(CommandContext context, ReadOnlySpan<byte> key, in IncrementOptions options)
     {
-        if (!options.TryBounds(context, out LongDouble lowest, out LongDouble highest)
+        if (!options.TryParseBounds(context, out LongDouble lowest, out LongDouble highest)
             || !options.TryGetExpiry(context, out long expiresAt)
-            || !context.TryWriteString(key, out RedisValue old, out int entry))
+            || !context.TryWriteString(key, out RedisValue old, out int keyIndex))
         {
             return;
         }
@@ -94,7 +94,7 @@ internal static class IncrementCommand
         bool isAbove = isFinite ? result.CompareTo(highest) > 0 : options.Float.Sign > 0;
         if ((isBelow || isAbove) && !options.Saturates)
         {
-            ReplyFloats(context, value, default);
+            ReplyFloats(context, value, applied: default);
             return;
         }
 
@@ -108,16 +108,16 @@ internal static class IncrementCommand
             return;
         }
 
-        Store(context, key, entry, RedisValue.FromBytes(Encoding.ASCII.GetBytes(result.ToString())), "incrbyfloat"u8,
-            options, expiresAt);
+        Store(context, key, keyIndex, RedisValue.FromBytes(Encoding.ASCII.GetBytes(result.ToString())),
+            "incrbyfloat"u8, options, expiresAt);
         ReplyFloats(context, result, applied);
     }
 
     /// <summary>
-    /// Stores the new value and updates the expiry. <paramref name="entry"/> is the key's position in the key table, or
-    /// negative for a new key. An absolute expiry that has already passed deletes the key instead.
+    /// Stores the new value and updates the expiry. <paramref name="keyIndex"/> is negative for a new key.
+    /// An absolute expiry that has already passed deletes the key instead.
     /// </summary>
-    private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, RedisValue value,
+    private static void Store(CommandContext context, ReadOnlySpan<byte> key, int keyIndex, RedisValue value,
         ReadOnlySpan<byte> eventName, in IncrementOptions options, long expiresAt)
     {
         Keyspace keyspace = context.Keyspace;
@@ -128,16 +128,16 @@ internal static class IncrementCommand
             return;
         }
 
-        if (entry < 0)
+        if (keyIndex < 0)
             keyspace.Set(key, value);
         else
-            keyspace.Store(entry, value);
+            keyspace.Store(keyIndex, value);
         keyspace.SignalModified(key, EventClass.String, eventName);
         if (options.Persists && keyspace.ClearExpiry(key))
         {
             keyspace.Notify(EventClass.Generic, "persist"u8, key);
         }
-        else if (options.HasExpiry && !(options.OnlyWithoutExpiry && keyspace.ExpiryOf(key) >= 0))
+        else if (options.HasExpiry && (!options.OnlyWithoutExpiry || keyspace.ExpiryOf(key) < 0))
         {
             keyspace.SetExpiry(key, expiresAt);
             keyspace.Notify(EventClass.Generic, "expire"u8, key);

@@ -42,25 +42,22 @@ internal ref struct IncrementOptions
         options = new IncrementOptions { Integer = 1 };
         for (int i = 2; i < args.Count; i++)
         {
-            if (options.TryFlag(args, i))
+            if (options.TryReadFlag(args, i))
                 continue;
-            bool hasFailed = false;
-            if (i + 1 < args.Count && options.TryOperand(context, args, i, out hasFailed))
-            {
-                i++;
-                continue;
-            }
-
-            if (!hasFailed)
+            bool hasOperand = i + 1 < args.Count;
+            OptionResult result = hasOperand ? options.ReadWithOperand(context, args, i) : OptionResult.Unrecognized;
+            if (result == OptionResult.Unrecognized)
                 context.Reply.Error(Errors.Syntax);
-            return false;
+            if (result != OptionResult.Parsed)
+                return false;
+            i++;
         }
 
         return true;
     }
 
     /// <summary>Parses LBOUND and UBOUND as integers. Returns false after replying with an error.</summary>
-    public readonly bool TryBounds(CommandContext context, out long lowest, out long highest)
+    public readonly bool TryParseBounds(CommandContext context, out long lowest, out long highest)
     {
         lowest = long.MinValue;
         highest = long.MaxValue;
@@ -74,13 +71,13 @@ internal ref struct IncrementOptions
     }
 
     /// <summary>Parses LBOUND and UBOUND as floats. Returns false after replying with an error.</summary>
-    public readonly bool TryBounds(CommandContext context, out LongDouble lowest, out LongDouble highest)
+    public readonly bool TryParseBounds(CommandContext context, out LongDouble lowest, out LongDouble highest)
     {
         lowest = LongDouble.MaxValue.Negated;
         highest = LongDouble.MaxValue;
-        if (_hasLowest && !TryFloat(context, _lowest, out lowest, "ERR LBOUND is not a valid float"u8))
+        if (_hasLowest && !TryParseFloat(context, _lowest, out lowest, "ERR LBOUND is not a valid float"u8))
             return false;
-        if (_hasHighest && !TryFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
+        if (_hasHighest && !TryParseFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
             return false;
         return TryCheckOrder(context, lowest.CompareTo(highest) <= 0);
     }
@@ -103,7 +100,7 @@ internal ref struct IncrementOptions
         return isOrdered;
     }
 
-    private static bool TryFloat(CommandContext context, ReadOnlySpan<byte> text, out LongDouble value,
+    private static bool TryParseFloat(CommandContext context, ReadOnlySpan<byte> text, out LongDouble value,
         ReadOnlySpan<byte> error)
     {
         if (LongDouble.TryParse(text, out value))
@@ -116,7 +113,7 @@ internal ref struct IncrementOptions
     /// Parses an option without an operand. Returns false if the argument is not such an option, or is not allowed
     /// here.
     /// </summary>
-    private bool TryFlag(CommandArgs args, int i)
+    private bool TryReadFlag(CommandArgs args, int i)
     {
         if (!Saturates && args.Is(i, "saturate"u8))
             Saturates = true;
@@ -129,41 +126,35 @@ internal ref struct IncrementOptions
         return true;
     }
 
-    /// <summary>
-    /// Parses an option with an operand. Returns false if the option is unknown or not allowed here. Also returns false
-    /// after replying with an error, and then sets <paramref name="hasFailed"/>.
-    /// </summary>
-    private bool TryOperand(CommandContext context, CommandArgs args, int i, out bool hasFailed)
+    private OptionResult ReadWithOperand(CommandContext context, CommandArgs args, int i)
     {
-        hasFailed = false;
         ReadOnlySpan<byte> operand = args[i + 1];
         if (!_hasIncrement && (args.Is(i, "byint"u8) || args.Is(i, "byfloat"u8)))
         {
             _hasIncrement = true;
             IsFloat = args.Is(i, "byfloat"u8);
-            hasFailed = !TryIncrement(context, operand);
-            return !hasFailed;
+            return TryReadIncrement(context, operand) ? OptionResult.Parsed : OptionResult.Failed;
         }
 
         if (!_hasLowest && args.Is(i, "lbound"u8))
         {
             _lowest = operand;
             _hasLowest = true;
-            return true;
+            return OptionResult.Parsed;
         }
 
         if (!_hasHighest && args.Is(i, "ubound"u8))
         {
             _highest = operand;
             _hasHighest = true;
-            return true;
+            return OptionResult.Parsed;
         }
 
         bool isSeconds = args.Is(i, "ex"u8) || args.Is(i, "exat"u8);
         bool isAbsolute = args.Is(i, "exat"u8) || args.Is(i, "pxat"u8);
         bool isExpiry = isSeconds || isAbsolute || args.Is(i, "px"u8);
         if (HasExpiry || Persists || !isExpiry)
-            return false;
+            return OptionResult.Unrecognized;
         _expiry = new ExpiryArgument
         {
             IsSpecified = true,
@@ -171,10 +162,10 @@ internal ref struct IncrementOptions
             IsSeconds = isSeconds,
             IsAbsolute = isAbsolute
         };
-        return true;
+        return OptionResult.Parsed;
     }
 
-    private bool TryIncrement(CommandContext context, ReadOnlySpan<byte> operand)
+    private bool TryReadIncrement(CommandContext context, ReadOnlySpan<byte> operand)
     {
         if (!IsFloat)
         {
@@ -184,7 +175,7 @@ internal ref struct IncrementOptions
             return isInteger;
         }
 
-        if (!TryFloat(context, operand, out LongDouble increment, "ERR Increment is not a valid float"u8))
+        if (!TryParseFloat(context, operand, out LongDouble increment, "ERR Increment is not a valid float"u8))
             return false;
         Float = increment;
         if (increment.IsInfinite)
