@@ -65,7 +65,7 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         {
             // If draining takes long, close the clients whose requests are held back, so that they try another node.
             if (Elapsed() > options.ElectionTimeout)
-                clients.CloseIdle(onlyHeldBack: true);
+                clients.ClosePaused();
 
             // Keep waiting for a pop even without a majority. On a busy machine, this node's links may be down for a
             // moment while the other nodes commit the pop, and its element is lost unless the reply is sent.
@@ -79,7 +79,7 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         long last = LastIndex;
         await Platform.Delay(QuietTime).ConfigureAwait(false);
         listener.Dispose();
-        clients.CloseIdle(onlyHeldBack: false);
+        clients.CloseIdle();
 
         // Phase 5: stay while entries still arrive. Nodes that are stopping at the same time need this node to commit
         // their last entries.

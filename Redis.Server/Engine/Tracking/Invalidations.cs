@@ -28,9 +28,8 @@ namespace Redis.Server.Engine.Tracking;
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
-    // These bound one call to Trim: the bytes that it evicts (a few thousand keys), and the items that it examines.
-    private const int TrimBytes = 128 * 1024;
-    private const int SweptItems = 8192;
+    private const int EvictedBytesPerTrim = 128 * 1024;
+    private const int SweptItemsPerTrim = 8192;
 
     private readonly TrackingTable _table = new();
     private readonly BroadcastPrefixes _prefixes = new();
@@ -48,12 +47,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>The reusable buffer for outgoing messages.</summary>
     private RespWriter Message { get; } = new();
 
-    private Action<TrackingSession, byte[]> OnChanged => field ??= (session, key) =>
-    {
-        bool isSuppressed = session.Has(TrackingModes.NoLoop) && session.Client == RunningClient;
-        if (!isSuppressed)
-            SendOrDefer(session, key);
-    };
+    // These two delegates are cached, so that an invalidation allocates none.
+    private Action<TrackingSession, byte[]> OnChanged => field ??= SendUnlessNoLoop;
 
     // NOLOOP does not apply: the client did not change the key, and cannot know that it is no longer tracked.
     private Action<TrackingSession, byte[]> OnEvicted => field ??= SendOrDefer;
@@ -193,8 +188,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// </summary>
     public void Trim()
     {
-        _table.Sweep(SweptItems);
-        EvictExcess(downToBytes: _table.Bytes - TrimBytes);
+        _table.Sweep(SweptItemsPerTrim);
+        EvictExcess(downToBytes: _table.Bytes - EvictedBytesPerTrim);
     }
 
     public void OnModified(ReadOnlySpan<byte> key)
@@ -259,8 +254,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// Sends an invalidation to a REDIRECT target whose tracking client is at another node. Null keys invalidate
     /// everything, and that null is written in the tracking client's RESP version.
     /// </summary>
-    public void SendRedirected(ISubscriber target, IReadOnlyList<byte[]>? keys, int versionOfNull) =>
-        Push(target, isRedirected: true, keys, versionOfNull, beforeReply: false);
+    public void SendRedirected(ISubscriber target, IReadOnlyList<byte[]>? keys, int trackerProtocol) =>
+        Push(target, isRedirected: true, keys, trackerProtocol, beforeReply: false);
 
     /// <summary>Notifies a client that its REDIRECT target is gone.</summary>
     public void BreakRedirect(TrackingSession session)
@@ -280,6 +275,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     {
         while (_table.KeyCount > _maxKeys || (_table.Bytes > downToBytes && IsOverLimit))
             _table.Evict(OnEvicted);
+    }
+
+    private void SendUnlessNoLoop(TrackingSession session, byte[] key)
+    {
+        bool isSuppressed = session.Has(TrackingModes.NoLoop) && session.Client == RunningClient;
+        if (!isSuppressed)
+            SendOrDefer(session, key);
     }
 
     private void SendOrDefer(TrackingSession session, byte[]? key)
@@ -306,7 +308,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     private void Push(
-        ISubscriber receiver, bool isRedirected, IReadOnlyList<byte[]>? keys, int versionOfNull, bool beforeReply)
+        ISubscriber receiver, bool isRedirected, IReadOnlyList<byte[]>? keys, int trackerProtocol, bool beforeReply)
     {
         Message.Clear();
         Message.Version = receiver.ProtocolVersion;
@@ -326,15 +328,15 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             return; // RESP2 has no push messages
         }
 
-        WriteKeys(keys, versionOfNull);
+        WriteKeys(keys, trackerProtocol);
         receiver.Push(Message.Written, beforeReply);
     }
 
-    private void WriteKeys(IReadOnlyList<byte[]>? keys, int versionOfNull)
+    private void WriteKeys(IReadOnlyList<byte[]>? keys, int trackerProtocol)
     {
         if (keys is null)
         {
-            Message.Version = versionOfNull; // as in Redis, use the tracking client's version
+            Message.Version = trackerProtocol; // as in Redis
             Message.Null();
             return;
         }

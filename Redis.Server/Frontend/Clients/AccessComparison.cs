@@ -29,7 +29,7 @@ internal sealed class AccessComparison(
 
     // By node id: the differences that the last poll found, and those among them that the poll before found too.
     private Dictionary<int, string> _lastDifferences = [];
-    private Dictionary<int, string> _reportedDifferences = [];
+    private Dictionary<int, string> _confirmedDifferences = [];
     private int[] _missedLastPoll = [];
 
     // The peers that require a password, by node id, each with a digest (hash) of its users and passwords. Null if this
@@ -53,8 +53,8 @@ internal sealed class AccessComparison(
         if (_stricterPeers is not { } peers || !peers.TryGetValue(group.State.Leader, out AuthConfigSummary? leader))
             return null; // the leader is no stricter than this node
 
-        bool requiresPasswordHere = !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword;
-        if (requiresPasswordHere)
+        bool isOpenHere = users.AllowsAnonymous && login.User.Rights.NeedsNoPassword;
+        if (!isOpenHere)
             return null;
 
         bool isUserSameOnAllNodes = !users.UsesFile && users.Replicated.TryFind(login.User.Name, out _);
@@ -79,7 +79,7 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                bool areDifferencesConfirmed = _lastDifferences.Count == _reportedDifferences.Count;
+                bool areDifferencesConfirmed = _lastDifferences.Count == _confirmedDifferences.Count;
                 bool isSettled = areDifferencesConfirmed && _stricterPeers is null && _missedLastPoll.Length == 0;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupMembers members = group.Members;
@@ -100,7 +100,11 @@ internal sealed class AccessComparison(
     {
         RespReply?[] replies = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
         UpdateSilentMembers(members, replies);
-        CompareSummaries(members, replies);
+
+        AuthConfigSummary?[] summaries = Array.ConvertAll(replies, ParseSummary);
+        AuthConfigSummary own = LocalSummary;
+        UpdateStricterPeers(members, summaries, own);
+        ReportDifferences(FindDifferences(members, summaries, own));
     }
 
     /// <summary>A member counts as silent once it has missed two polls in a row, although it is connected.</summary>
@@ -111,18 +115,15 @@ internal sealed class AccessComparison(
         _missedLastPoll = missed;
     }
 
-    private void CompareSummaries(IReadOnlyList<Raft.Core.Member> members, RespReply?[] replies)
+    private static AuthConfigSummary? ParseSummary(RespReply? reply) =>
+        reply is null ? null : AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]);
+
+    private void UpdateStricterPeers(
+        IReadOnlyList<Raft.Core.Member> members, AuthConfigSummary?[] summaries, AuthConfigSummary own)
     {
-        AuthConfigSummary?[] summaries = Array.ConvertAll(replies,
-            reply => reply is null ? null : AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]));
-        AuthConfigSummary own = LocalSummary;
         Dictionary<int, AuthConfigSummary> stricter = [];
-        Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
         {
-            if (summaries[i] is { } other && other != own)
-                found[members[i].Id] = DifferenceOf(members[i], other, own);
-
             // For a peer that does not answer, keep its previous summary. Otherwise one lost message would let clients
             // in without the password.
             AuthConfigSummary? summary = summaries[i] ?? _stricterPeers?.GetValueOrDefault(members[i].Id);
@@ -131,27 +132,39 @@ internal sealed class AccessComparison(
         }
 
         _stricterPeers = stricter.Count > 0 ? stricter : null;
-        ReportDifferences(found);
+    }
+
+    private static Dictionary<int, string> FindDifferences(
+        IReadOnlyList<Raft.Core.Member> members, AuthConfigSummary?[] summaries, AuthConfigSummary own)
+    {
+        Dictionary<int, string> found = [];
+        for (int i = 0; i < members.Count; i++)
+        {
+            if (summaries[i] is { } other && other != own)
+                found[members[i].Id] = DifferenceOf(members[i], other, own);
+        }
+
+        return found;
     }
 
     private void ReportDifferences(Dictionary<int, string> found)
     {
         // An operator changes one node after the other, so a difference counts only when two polls in a row find it.
-        Dictionary<int, string> lasting = found
+        Dictionary<int, string> confirmed = found
             .Where(pair => _lastDifferences.GetValueOrDefault(pair.Key) == pair.Value)
             .ToDictionary();
-        foreach ((int id, string difference) in lasting)
+        foreach ((int id, string difference) in confirmed)
         {
-            if (_reportedDifferences.GetValueOrDefault(id) != difference)
+            if (_confirmedDifferences.GetValueOrDefault(id) != difference)
                 logger.LogWarning("{Difference}. {Advice}", difference, Advice);
         }
 
-        if (_reportedDifferences.Count > 0 && found.Count == 0)
+        if (_confirmedDifferences.Count > 0 && found.Count == 0)
             logger.LogInformation("All nodes have the same users and passwords for clients again");
 
         _lastDifferences = found;
-        _reportedDifferences = lasting;
-        nodeStatus.AccessWarning = lasting.Count == 0 ? "" : $"{string.Join("; ", lasting.Values)}. {Advice}";
+        _confirmedDifferences = confirmed;
+        nodeStatus.AccessWarning = confirmed.Count == 0 ? "" : $"{string.Join("; ", confirmed.Values)}. {Advice}";
     }
 
     private static string DifferenceOf(Raft.Core.Member member, AuthConfigSummary other, AuthConfigSummary own)

@@ -6,58 +6,76 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>Logs connections in. Thread-safe.</summary>
+/// <remarks>
+/// Credentials are checked against the ACL users, and also against the options raft.cluster-user and
+/// raft.cluster-password, with which the other nodes (peers) log in. A "peer user" may run only the nodes' commands.
+/// <code>
+/// the credentials match   session.User    session.PeerUser
+/// an ACL user             the ACL user    null
+/// the options             the peer user   the peer user
+/// both                    the ACL user    the peer user
+/// </code>
+/// </remarks>
 internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, UserDirectory users,
-    NodeLogin nodeLogin, AccessComparison access, PeerRefusalLog refusals)
+    NodeLogin peerCredentials, AccessComparison accessComparison, PeerRefusalLog refusalLog)
 {
-    /// <summary>Logs the refused logins and connections that may have come from other nodes.</summary>
-    public PeerRefusalLog Refusals => refusals;
+    private const long NoAdmissionTime = 0;
 
-    /// <summary>
-    /// The error for a client's reads and writes if it lacks a password that the leader requires and this node does
-    /// not; otherwise null. A connection that has logged in as a node (it has a PeerUser) is exempt.
-    /// </summary>
-    public Refusal? RefusalOf(ClientSession session) =>
-        session.PeerUser is null ? access.RefusalOf(session.Login) : null;
-
-    /// <summary>Authenticates a new or reset connection if, as far as this node knows, no password is needed.</summary>
-    public void Admit(ClientSession session)
-    {
-        session.IsAuthenticated = users.AllowsAnonymous;
-
-        // Record the time of this login by the leader's clock. This node may lag behind the leader. If it later learns
-        // that a password was already required at that time, it logs the connection out.
-        session.AdmittedAt = session.IsAuthenticated && users.AreReplicated(nodeStatus) ? group.ReadTime() : 0;
-    }
+    /// <summary>The log in which callers record failed logins and handshakes.</summary>
+    public PeerRefusalLog RefusalLog => refusalLog;
 
     /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
-    public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> password)
+    public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> userName, ReadOnlySpan<byte> password)
     {
-        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users. Credentials may
-        // match both. The ACL user then becomes the session's User, and PeerUser still marks it as a node's.
-        AclUser? node = nodeLogin.Find(user, password);
-        AclUser? account = users.Authenticate(user, password) ?? node;
-        if (account is null)
+        AclUser? peerUser = peerCredentials.Find(userName, password);
+        AclUser? aclUser = users.Authenticate(userName, password);
+        AclUser? user = aclUser ?? peerUser;
+        if (user is null)
             return false;
 
-        client.Session.IsAuthenticated = true;
-        client.Session.AdmittedAt = 0; // non-zero only for a client that was let in without a password
-        client.Session.Login = new ClientLogin(account, AclPassword.Hash(password), users.Table);
-        client.Session.PeerUser = node;
+        ClientSession session = client.Session;
+        session.IsAuthenticated = true;
+        session.AdmittedAt = NoAdmissionTime;
+        session.Login = new ClientLogin(user, AclPassword.Hash(password), users.Table); // also sets session.User
+        session.PeerUser = peerUser;
         return true;
     }
 
-    /// <summary>
-    /// Switches a session that has only the rights of a node to the ACL user of the same name, once that user has the
-    /// session's password. A client may have logged in with the nodes' credentials before this node had applied the
-    /// entry that gives the ACL user that password. Called before a request's permissions are checked.
-    /// </summary>
-    public void CompleteLogin(ClientSession session)
+    /// <summary>Authenticates a new or reset connection if the default user needs no password.</summary>
+    /// <remarks>
+    /// This node may not yet have applied an entry that sets a password. AdmittedAt therefore records the leader's
+    /// time, so that the connection can be logged out if an earlier entry turns out to require one.
+    /// </remarks>
+    public void AdmitIfAnonymousAllowed(ClientSession session)
     {
-        if (session.User != session.PeerUser)
+        session.IsAuthenticated = users.AllowsAnonymous;
+        bool mayBeRevoked = session.IsAuthenticated && users.AreReplicated(nodeStatus);
+        session.AdmittedAt = mayBeRevoked ? group.ReadTime() : NoAdmissionTime;
+    }
+
+    /// <summary>
+    /// Gives the ACL user's permissions to a session whose credentials matched only the options at login, but now match
+    /// both. That happens if this node applies an ACL SETUSER late. Called before a request's permissions are checked.
+    /// </summary>
+    public void UpgradePeerToAclUser(ClientSession session)
+    {
+        bool matchedOnlyOptions = session.User == session.PeerUser;
+        if (!matchedOnlyOptions)
             return;
 
-        AclUser? account = users.Find(session.User.Name);
-        if (account is { Rights.IsEnabled: true } && account.Rights.Passwords.Contains(session.Login.Password))
-            session.Login = session.Login with { User = account };
+        AclUser? aclUser = users.Find(session.User.Name);
+        string passwordHash = session.Login.Password;
+        if (aclUser is { Rights.IsEnabled: true } && aclUser.Rights.Passwords.Contains(passwordHash))
+            session.Login = session.Login with { User = aclUser };
+    }
+
+    /// <summary>
+    /// If only the leader is configured with a password, this node's clients must give that password too. Returns the
+    /// error for the reads and writes of a client that has not done so, and otherwise null.
+    /// </summary>
+    public Refusal? CheckLeaderPassword(ClientSession session)
+    {
+        bool isPeer = session.PeerUser is not null;
+        return isPeer ? null : accessComparison.RefusalOf(session.Login);
     }
 }

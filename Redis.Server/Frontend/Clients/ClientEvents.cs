@@ -40,6 +40,9 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
             .Concat(clients.Relayed);
 
+    private IEnumerable<ClientConnection> IdleClients =>
+        clients.All.Where(static client => IsOrdinary(client) && client.Requests.InFlight == 0);
+
     public void Subscribe()
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
@@ -86,7 +89,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         return PollAsync(mayWait, () =>
         {
             // These steps are repeated, because a CLIENT UNPAUSE or other requests may have been in flight.
-            PauseClients(PauseKind.All, int.MaxValue);
+            PauseClients(PauseKind.All, milliseconds: int.MaxValue);
             EndUsedConnections();
             WithdrawBlockedCommands();
 
@@ -113,17 +116,18 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         });
     }
 
-    /// <summary>
-    /// Ends the connections without a request in flight, so that their clients turn to another node. With onlyHeldBack,
-    /// it ends only those whose next request waits in the pause.
-    /// </summary>
-    public void CloseIdle(bool onlyHeldBack)
+    /// <summary>Ends the connections without a request in flight, so that their clients turn to another node.</summary>
+    public void CloseIdle()
     {
-        foreach (ClientConnection client in clients.All.Where(IsOrdinary))
-        {
-            if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
-                client.Lifecycle.EndStream(ConnectionState.Lingering);
-        }
+        foreach (ClientConnection client in IdleClients)
+            client.Lifecycle.EndStream(ConnectionState.Lingering);
+    }
+
+    /// <summary>Like <see cref="CloseIdle"/>, but only for the connections whose next request is paused.</summary>
+    public void ClosePaused()
+    {
+        foreach (ClientConnection client in IdleClients.Where(static client => client.IsPaused))
+            client.Lifecycle.EndStream(ConnectionState.Lingering);
     }
 
     /// <summary>

@@ -11,7 +11,8 @@ namespace Redis.Server.Frontend.Clients;
 /// <summary>
 /// Implements CLIENT TRACKING … REDIRECT when the client that gets the invalidations (the target) is connected to
 /// another member. The tracking client's node (the sender) passes them to the target's node (the receiver) over one
-/// connection for each receiver (a feed). Every node can play both roles. Apply thread only, unless stated otherwise.
+/// connection for each receiver (a feed). This class is the sender, and owns the node's
+/// <see cref="InvalidationReceiver"/>. Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
 /// A lost invalidation would leave a cache stale for ever, so both ends of a feed watch for failures. While the
@@ -33,17 +34,17 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     IGroupView view, IReadBarrier readBarrier, ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {
     // The estimated bytes that a queued argument takes beyond its contents.
-    private const int WordOverhead = 32;
+    private const int ArgumentOverhead = 32;
     private const int HeartbeatsPerTimeout = 4;
 
     // How long a sender waits for a reply. It is not configurable, because the receiver must know the sender's value.
-    private const long MaxSilenceMilliseconds = 60_000;
+    public const long MaxSilenceMilliseconds = 60_000;
 
     private static long MaxQueuedBytes =>
         Math.Min(64 << 20, NodeHeap.OfProcess.Bytes / HeapBudget.RelayDivisor);
 
     private readonly Dictionary<int, OutboundFeed> _outbound = []; // by the receiver's node id
-    private readonly Dictionary<long, InboundFeed> _inbound = []; // by feed id
+    private readonly InvalidationReceiver _receiver = new(applyLoop, group, view, clients, invalidations, options);
     private long _nextHeartbeat;
 
     private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;
@@ -67,7 +68,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         feed.Targets.Add(session.Redirect);
         session.Relay = keys => TryQueue(feed, session, keys);
         feed.NextCallbacks.Add(_ => done());
-        TryQueue(feed, session, []); // announces the target
+        TryQueue(feed, session, keys: []); // announces the target
     }
 
     /// <summary>Handles another member's FLUSH. Replies 0 if the feed is not this node's, or has ended.</summary>
@@ -98,45 +99,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         void Answer(bool isDelivered) => peer.Complete(writer => writer.Integer(isDelivered));
     }
 
-    /// <summary>Delivers the invalidations of another member's request, whose verb has been removed.</summary>
-    public void Receive(CommandArgs args, RespWriter reply)
-    {
-        Affinity.Require(ThreadRole.Apply);
-        if (FindOrAddInbound(args) is not { } feed)
-        {
-            reply.Error("ERR the feed of invalidations is unknown or has timed out"u8);
-            return;
-        }
-
-        feed.HeardAt = feed.HeardOrClearedAt = Platform.TickCount;
-
-        // After feed-id and is-first, each pass reads one "target count key…".
-        for (int at = 2; at < args.Count;)
-        {
-            int firstKey = at + 2;
-            if (firstKey > args.Count || !Numbers.TryParseInteger(args[at], out long target)
-                || !Numbers.TryParseInteger(args[at + 1], out long count) || count > args.Count - firstKey)
-            {
-                reply.Error(Errors.Syntax);
-                return;
-            }
-
-            at = firstKey;
-            List<byte[]> keys = [];
-            while (keys.Count < count)
-                keys.Add(args[at++].ToArray());
-
-            feed.Targets.Add(target);
-            if (clients.Find(target) is { } client)
-                Deliver(client, count, keys);
-        }
-
-        long[] gone = [.. feed.Targets.Where(target => clients.Find(target) is null)];
-        feed.Targets.ExceptWith(gone);
-        reply.ArrayHeader(gone.Length);
-        foreach (long target in gone)
-            reply.Integer(target);
-    }
+    /// <inheritdoc cref="InvalidationReceiver.Receive"/>
+    public void Receive(CommandArgs args, RespWriter reply) => _receiver.Receive(args, reply);
 
     /// <summary>
     /// Schedules the heartbeats. It runs on the Raft clock's thread, so the numbers of feeds that it reads may be
@@ -144,88 +108,11 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     /// </summary>
     public void OnTick()
     {
-        if (_outbound.Count + _inbound.Count > 0 && Platform.TickCount >= _nextHeartbeat)
+        if (_outbound.Count + _receiver.FeedCount > 0 && Platform.TickCount >= _nextHeartbeat)
         {
             _nextHeartbeat = Platform.TickCount + (TimeoutMilliseconds / HeartbeatsPerTimeout);
             applyLoop.Post(OnHeartbeat);
         }
-    }
-
-    private void Deliver(ClientConnection target, long count, List<byte[]> keys)
-    {
-        bool isAnnouncement = count == 0;
-        if (isAnnouncement)
-        {
-            target.FetchInvalidationsAsync = () => FetchAsync(target); // called before each PING of the target
-            return;
-        }
-
-        bool invalidatesAll = count < 0;
-        int respVersion = count == -3 ? 3 : 2; // a negative count is the negated version
-        invalidations.SendRedirected(target.ApplySide, invalidatesAll ? null : keys, respVersion);
-    }
-
-    private void ClearCacheOf(ClientConnection target) =>
-        invalidations.SendRedirected(target.ApplySide, keys: null, target.ApplySide.ProtocolVersion);
-
-    /// <summary>The receiving end of a request's feed, or null. Only the feed's first request creates it.</summary>
-    private InboundFeed? FindOrAddInbound(CommandArgs args)
-    {
-        if (args.Count < 2 || !Numbers.TryParseInteger(args[0], out long id))
-            return null;
-        if (_inbound.TryGetValue(id, out InboundFeed? feed))
-            return feed;
-
-        bool isFirst = args.Is(1, "1"u8);
-        if (!isFirst)
-            return null;
-
-        feed = new InboundFeed();
-        _inbound[id] = feed;
-        return feed;
-    }
-
-    /// <summary>
-    /// Asks the senders of a target's feeds to deliver their pending invalidations. If a sender does not confirm in
-    /// time, the target is told to clear its cache. Thread-safe.
-    /// </summary>
-    private Task FetchAsync(ClientConnection target)
-    {
-        Completion fetched = new();
-        applyLoop.Post(() =>
-        {
-            long[] feeds = FeedsToFlush(target);
-            int left = feeds.Length;
-            if (left == 0)
-                fetched.SetResult();
-
-            foreach (long id in feeds)
-            {
-                List<byte[]> words = [[.. "FLUSH"u8], GroupClients.Digits(id)];
-                group.Ask(words, IsConfirmed, options.ConnectionTimeout / 2, replies =>
-                {
-                    // All members are asked. If the feed's sender confirms, Ask passes only that reply.
-                    if (replies is not [{ Reply: { } reply }] || !IsConfirmed(reply))
-                        ClearCacheOf(target);
-
-                    left--;
-                    if (left == 0)
-                        fetched.SetResult();
-                });
-            }
-        });
-        return fetched.Task;
-
-        static bool IsConfirmed(RespReply reply) => reply.Text == "1";
-    }
-
-    /// <summary>The ids of the feeds that serve a target; none until all members understand FLUSH.</summary>
-    private long[] FeedsToFlush(ClientConnection target)
-    {
-        if (view.AppliedVersion < GroupVersion.InvalidationFlush)
-            return [];
-
-        return [.. _inbound.Where(one => one.Value.Targets.Contains(target.Session.Id)).Select(one => one.Key)];
     }
 
     private void OnHeartbeat()
@@ -233,24 +120,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         foreach (OutboundFeed feed in _outbound.Values)
             SendSoon(feed);
 
-        ClearCachesOfSilentFeeds();
-    }
-
-    private void ClearCachesOfSilentFeeds()
-    {
-        long now = Platform.TickCount;
-        long cutoff = now - (2 * TimeoutMilliseconds);
-        foreach ((long id, InboundFeed feed) in _inbound.Where(one => one.Value.HeardOrClearedAt < cutoff).ToArray())
-        {
-            // After this long, the sender has closed its tracking connections. Nothing more can be cached through them,
-            // so the caches need to be cleared only once more.
-            if (feed.HeardAt < cutoff - MaxSilenceMilliseconds)
-                _inbound.Remove(id);
-
-            feed.HeardOrClearedAt = now;
-            foreach (ClientConnection target in feed.Targets.Select(clients.Find).OfType<ClientConnection>())
-                ClearCacheOf(target);
-        }
+        _receiver.ClearCachesOfSilentFeeds();
     }
 
     /// <summary>
@@ -263,7 +133,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             return false;
 
         // Two arguments, the target and the count, precede the keys.
-        feed.QueuedBytes += (2 * WordOverhead) + (keys?.Sum(static key => key.LongLength + WordOverhead) ?? 0);
+        feed.QueuedBytes += (2 * ArgumentOverhead) + (keys?.Sum(static key => key.LongLength + ArgumentOverhead) ?? 0);
         if (feed.QueuedBytes <= MaxQueuedBytes)
         {
             feed.Queued.Add(GroupClients.Digits(session.Redirect));
@@ -332,7 +202,17 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private void OnReply(OutboundFeed feed, RespReply? reply)
     {
         feed.IsSending = false;
-        feed.InFlightCallbacks.ForEach(done => done(reply is { IsError: false }));
+        bool isDelivered = reply is { IsError: false };
+        feed.InFlightCallbacks.ForEach(done => done(isDelivered));
+        RemoveDisconnectedTargets(feed, reply);
+        if (!isDelivered || feed.Targets.Count == 0)
+            End(feed);
+        else if (feed.QueuedBytes > 0 || feed.NextCallbacks.Count > 0)
+            SendSoon(feed);
+    }
+
+    private void RemoveDisconnectedTargets(OutboundFeed feed, RespReply? reply)
+    {
         HashSet<long> gone = [];
         foreach (RespReply item in reply?.Items ?? [])
         {
@@ -342,11 +222,6 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         foreach (ClientConnection client in ClientsRedirectedTo(gone))
             invalidations.BreakRedirect(client.Requests.Tracking!);
-
-        if (reply is not { IsError: false } || feed.Targets.Count == 0)
-            End(feed);
-        else if (feed.QueuedBytes > 0 || feed.NextCallbacks.Count > 0)
-            SendSoon(feed);
     }
 
     /// <summary>Ends a feed, and closes the tracking clients that still depend on it.</summary>
@@ -390,16 +265,5 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         public List<Action<bool>> NextCallbacks { get; set; } = [];
 
         public RespClient? Connection { get; set; }
-    }
-
-    private sealed class InboundFeed
-    {
-        public HashSet<long> Targets { get; } = [];
-
-        /// <summary>The tick count at which the sender's last request arrived.</summary>
-        public long HeardAt { get; set; }
-
-        /// <summary>The later of HeardAt and the last time that silence made this node clear the caches.</summary>
-        public long HeardOrClearedAt { get; set; }
     }
 }

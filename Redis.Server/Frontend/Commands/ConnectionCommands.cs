@@ -150,7 +150,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     {
         if (!logins.TryLogIn(client, user, password))
         {
-            logins.Refusals.LogLogin(client.Session.Address, AclText.Decode(user));
+            logins.RefusalLog.LogLogin(client.Session.Address, AclText.Decode(user));
             users.Log.Add(
                 new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
                     AclText.Decode(command), AclText.Decode(user), ClientDescription.Describe(client)));
@@ -299,7 +299,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         client.Session.Name = "";
         client.Session.Login = users.Anonymous;
         client.Session.PeerUser = null;
-        logins.Admit(client.Session); // authenticates the client again if no password is needed
+        logins.AdmitIfAnonymousAllowed(client.Session);
         client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;

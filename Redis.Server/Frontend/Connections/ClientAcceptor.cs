@@ -83,7 +83,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
         }
         catch (CertificateRefusedException exception)
         {
-            node.Logins.Refusals.LogCertificate(address, exception.Reason);
+            node.Logins.RefusalLog.LogCertificate(address, exception.Reason);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
@@ -149,7 +149,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
         if (transport.IsEncrypted && memory is not null && !isOverLimit)
             client.Socket.MayGrow = () => AllowGrowthOrCountEviction(client, memory);
 
-        node.Logins.Admit(client.Session);
+        node.Logins.AdmitIfAnonymousAllowed(client.Session);
         node.Clients.Add(client);
         _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
     }

@@ -279,7 +279,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // connection before the request's body can run as commands.
         if (args.Is(0, "post"u8) || args.Is(0, "host:"u8))
         {
-            node.Logins.Refusals.LogHttpRequest(client.Session.Address);
+            node.Logins.RefusalLog.LogHttpRequest(client.Session.Address);
             client.End(ConnectionState.Killed);
             return;
         }
@@ -296,7 +296,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // A client that logged in with the nodes' credentials becomes the ACL user of that name, once that user has the
         // same password.
-        node.Logins.CompleteLogin(client.Session);
+        node.Logins.UpgradePeerToAclUser(client.Session);
 
         // A module's own port, such as Sentinel's, may offer some commands without a login.
         bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
@@ -620,7 +620,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             if (!node.Peers.IsRoutine(refusal))
             {
                 string announcedAddress = AclText.Decode(args[5]);
-                node.Logins.Refusals.LogHandshake(client.Session.Address, refusal, node: announcedAddress);
+                node.Logins.RefusalLog.LogHandshake(client.Session.Address, refusal, node: announcedAddress);
             }
 
             AnswerPeer($"-ERR {refusal}\r\n");
@@ -642,7 +642,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     private void LogRefusedPeer(bool needsAuth) =>
-        node.Logins.Refusals.LogHandshake(client.Session.Address, needsAuth
+        node.Logins.RefusalLog.LogHandshake(client.Session.Address, needsAuth
             ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
             : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

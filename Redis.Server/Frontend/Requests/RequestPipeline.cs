@@ -313,7 +313,7 @@ internal sealed class RequestPipeline
             _client.BeginTiming(_requests[_requests.LastStaged]);
 
         // Reads and writes get this error if the leader would not accept the client's credentials; normally null.
-        _requests.LoginRefusal = _node.Logins.RefusalOf(_client.Session);
+        _requests.LoginRefusal = _node.Logins.CheckLeaderPassword(_client.Session);
         if (_route is { IsRemote: true })
             _route.Submit();
         else
