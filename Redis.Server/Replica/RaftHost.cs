@@ -376,7 +376,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     /// <summary>
     /// Registers what can be released when the heap runs short, in the order in which it is tried. Each call gives a
-    /// test for whether the memory is held, and the action that releases it. AddKeeper is for a digest or snapshot in
+    /// test for whether the memory is held, and the action that releases it. AddGrowing is for a digest or snapshot in
     /// progress, which keeps the old values of changed keys. A snapshot is abandoned only as the last of three steps.
     /// </summary>
     private void RegisterReleasableMemory(CommandContext context, ServerDigests digests)
@@ -384,10 +384,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         RespWriter reply = context.Reply;
         reply.HasMemoryFor = HeapPressure.HasSpaceFor;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
-        Capacity.Heap.AddKeeper(() => digests.IsRunning, digests.Abandon);
-        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
-        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.Finish);
-        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, () =>
+        Capacity.Heap.AddGrowing(() => digests.IsRunning, digests.Abandon);
+        Capacity.Heap.AddGrowing(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
+        Capacity.Heap.AddGrowing(() => SnapshotFormat.IsCapturing, SnapshotFormat.Finish);
+        Capacity.Heap.AddGrowing(() => SnapshotFormat.IsCapturing, () =>
         {
             _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
             SnapshotFormat.ReleaseView();

@@ -50,7 +50,7 @@ internal sealed class HeapPressure
     private const int MaxSnapshotPace = 32;
 
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
-    private readonly List<(Func<bool> IsHolding, Action Release)> _keepers = [];
+    private readonly List<(Func<bool> IsHolding, Action Release)> _growingHolders = [];
     private long _dataLimit = MemoryBudget.Unlimited;
     private long _leastDataSinceMeasuring;
     private long _nextMeasurement;
@@ -72,14 +72,14 @@ internal sealed class HeapPressure
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
 
     /// <summary>
-    /// Registers a "keeper": a holder that keeps the old values of changed keys, such as a running snapshot or digest.
+    /// Registers a holder that keeps the old values of changed keys, such as a running snapshot or digest.
     /// Each write makes it grow by more than MakeSpaceFor was told. So in a heap of up to MaxSmallHeap, it must release
     /// memory as soon as the heap is full, even if the next allocation would fit.
     /// </summary>
-    public void AddKeeper(Func<bool> isHolding, Action release)
+    public void AddGrowing(Func<bool> isHolding, Action release)
     {
         Add(isHolding, release);
-        _keepers.Add((isHolding, release));
+        _growingHolders.Add((isHolding, release));
     }
 
     /// <summary>Compacts the heap if the bytes do not fit yet, and returns whether they fit. Thread-safe.</summary>
@@ -97,15 +97,15 @@ internal sealed class HeapPressure
     public void MakeSpaceFor(long bytes)
     {
         ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
-        ReleaseKeepersIfFull();
+        ReleaseGrowingHoldersIfFull();
 
         if (FitsNow(bytes))
             return;
 
         // With little to gain, a collection for each small allocation would only stall the node.
-        bool mayGain = CompactableBytesFor(bytes) > Headroom || MayHaveGarbage()
+        bool mayFreeMemory = CompactableBytesFor(bytes) > Headroom || MayHaveGarbage()
             || _holders.Exists(static one => one.IsHolding());
-        if (bytes < LargeAllocationBytes && !mayGain)
+        if (bytes < LargeAllocationBytes && !mayFreeMemory)
             return;
 
         if (!HasSpaceFor(bytes))
@@ -168,11 +168,12 @@ internal sealed class HeapPressure
         }
     }
 
-    private void ReleaseKeepersIfFull()
+    private void ReleaseGrowingHoldersIfFull()
     {
-        foreach ((Func<bool> isHolding, Action release) in _keepers)
+        foreach ((Func<bool> isHolding, Action release) in _growingHolders)
         {
-            if (HeapBytes > MaxSmallHeap || !isHolding() || !IsFull())
+            bool mayHaveToRelease = HeapBytes <= MaxSmallHeap && isHolding() && IsFull();
+            if (!mayHaveToRelease)
                 continue;
 
             GC.Collect();

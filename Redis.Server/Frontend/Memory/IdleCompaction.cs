@@ -53,6 +53,12 @@ internal sealed class IdleCompaction : IDisposable
         _allocatedAtCollection = heap.Allocated;
     }
 
+    private bool IsTimerPunctual => _heap.Clock - _checkedAt < Interval + MaxTimerDelay;
+
+    private bool IsWorthCompacting => _heap.ReclaimableBytes > Math.Max(MinAllocatedBytes, _heap.UsedBytes / 4);
+
+    private double PredictedPauseSeconds => _heap.UsedBytes * _secondsPerByte;
+
     /// <summary>Starts the periodic checks.</summary>
     public void Start() => _timer = Platform.Repeat("compaction", Interval, Check);
 
@@ -62,8 +68,8 @@ internal sealed class IdleCompaction : IDisposable
     public void Check()
     {
         TimeSpan processorTime = _heap.ProcessorTime;
-        bool isIdle = processorTime - _processorTime < Interval * IdleShare
-            && _heap.Clock - _checkedAt < Interval + MaxTimerDelay;
+        bool usedLittleProcessor = processorTime - _processorTime < Interval * IdleShare;
+        bool isIdle = usedLittleProcessor && IsTimerPunctual;
         _processorTime = processorTime;
         _idleCount = isIdle ? _idleCount + 1 : 0;
         if (_idleCount >= IdleChecks && _heap.Allocated - _allocatedAtCompaction > MinAllocatedBytes)
@@ -83,8 +89,7 @@ internal sealed class IdleCompaction : IDisposable
             _heap.StartBackgroundCollection();
             _allocatedAtCollection = _heap.Allocated;
         }
-        else if (_heap.ReclaimableBytes > Math.Max(MinAllocatedBytes, _heap.UsedBytes / 4)
-            && _heap.UsedBytes * _secondsPerByte < _maxPause().TotalSeconds)
+        else if (IsWorthCompacting && PredictedPauseSeconds < _maxPause().TotalSeconds)
         {
             Compact();
         }

@@ -62,7 +62,7 @@ internal sealed class TlsMemory(
     private long _dataLimit = MemoryBudget.Unlimited;
     private int _checksSinceMeasuring = MinChecks;
     private bool _hasWarned;
-    private bool _areClientsExempt; // the last attempt closed fewer clients than it asked for
+    private bool _areOnlyExemptClientsLeft; // the last attempt closed fewer clients than it asked for
 
     // As of the last measurement: the number of clients, and the size of the data that would leave _evictBelow free.
     private int _measuredClients;
@@ -118,29 +118,36 @@ internal sealed class TlsMemory(
         _checksSinceMeasuring = Math.Min(_checksSinceMeasuring + 1, MaxChecks);
         if (excess < 0 || IsLimitUnknown)
         {
-            _measuredClients = clients;
-            _fittingData = MemoryBudget.Unlimited;
-            Volatile.Write(ref _dataLimit, MemoryBudget.Unlimited);
+            LiftDataLimit(clients);
             return;
         }
 
-        long leastData = LeastDataFor(maxData, excess);
-        bool wasLimited = IsExhausted || DataLimit < maxData; // the comparison is false without maxData
-        bool mayClose = !_areClientsExempt || _checksSinceMeasuring >= ExemptChecks;
+        long minDataLimit = MinDataLimitFor(maxData, excess);
+        bool wasLimited = IsExhausted || (maxData is { } maxMemory && DataLimit < maxMemory);
+        bool mayClose = !_areOnlyExemptClientsLeft || _checksSinceMeasuring >= ExemptChecks;
         bool expectsToClose = mayClose && MustClose(clients);
-        if (expectsToClose || IsWorthMeasuring(clients, wasLimited, data, leastData))
-        {
-            // The release may free enough, so MustClose is evaluated again.
-            long free = ReleaseAndMeasure(clients, data);
-            _areClientsExempt = false;
-            if (MustClose(clients))
-                CloseExcessClients(excess, free);
-        }
+        if (expectsToClose || IsWorthMeasuring(clients, wasLimited, data, minDataLimit))
+            MeasureAndCloseIfNeeded(clients, excess, data);
 
         // A DataLimit below maxmemory counts as a limit, but it evicts keys only while the data exceeds it.
-        Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
+        Volatile.Write(ref _dataLimit, Math.Max(_fittingData, minDataLimit));
         bool refusesOrEvicts = IsExhausted || DataLimit < Math.Min(data, maxData ?? 0);
         WarnOnce(clients, refusesOrEvicts, wasLimited);
+    }
+
+    private void LiftDataLimit(int clients)
+    {
+        _measuredClients = clients;
+        _fittingData = MemoryBudget.Unlimited;
+        Volatile.Write(ref _dataLimit, MemoryBudget.Unlimited);
+    }
+
+    private void MeasureAndCloseIfNeeded(int clients, int excess, long data)
+    {
+        long free = ReleaseAndMeasure(clients, data);
+        _areOnlyExemptClientsLeft = false;
+        if (MustClose(clients))
+            CloseExcessClients(excess, free);
     }
 
     private long ReleaseAndMeasure(int clients, long data)
@@ -157,7 +164,7 @@ internal sealed class TlsMemory(
     /// The lower bound of DataLimit. Eviction frees at most what the excess clients can take, and at most half of
     /// maxmemory.
     /// </summary>
-    private static long LeastDataFor(long? maxData, int excess)
+    private static long MinDataLimitFor(long? maxData, int excess)
     {
         if (maxData is not { } most)
             return MemoryBudget.Unlimited;
@@ -171,7 +178,7 @@ internal sealed class TlsMemory(
         long missingBytes = (_refuseBelow * 3 / 4) - free;
         int tooMany = (int)Math.Clamp(missingBytes / ConnectionBytes, 0, excess);
         int closed = closeClients(tooMany);
-        _areClientsExempt = closed < tooMany;
+        _areOnlyExemptClientsLeft = closed < tooMany;
     }
 
     // The threshold for closing clients is well below that for refusing them, so accepting one does not close another.
@@ -188,7 +195,7 @@ internal sealed class TlsMemory(
     /// There are three reasons to measure: more clients have arrived while memory is short, eviction has reached its
     /// goal without freeing enough, or a limit applies that may no longer be needed.
     /// </summary>
-    private bool IsWorthMeasuring(int clients, bool isLimited, long data, long leastData)
+    private bool IsWorthMeasuring(int clients, bool isLimited, long data, long minDataLimit)
     {
         if (_checksSinceMeasuring < MinChecks)
             return false;
@@ -202,7 +209,7 @@ internal sealed class TlsMemory(
         // because keys can be exempt from eviction.
         long stepBytes = (long)step * ConnectionBytes;
         bool hasReachedLastLimit = data - stepBytes <= _fittingData;
-        bool mayLowerLimit = _fittingData > leastData;
+        bool mayLowerLimit = _fittingData > minDataLimit;
         if (hasReachedLastLimit && mayLowerLimit && FreeAfterRelease < _evictBelow - stepBytes)
             return true;
 
