@@ -86,7 +86,7 @@ internal sealed class PopInSnapshotTests
             Options = "--raft.proxy-response-timeout 20000",
             LinkDelay = TimeSpan.FromMilliseconds(10),
         });
-        _cluster[1].Connect().Pipeline("RPUSH jobs a", "SET job b", $"SETRANGE large {PopReplies.KeptBytes} v");
+        _cluster[1].Connect().Pipeline("RPUSH jobs a", "SET job b", $"SETRANGE large {PopReplyStore.KeptBytes} v");
         SimulatedClient[] clients = [.. cases.Select(_ => _cluster[node].Connect())];
         _cluster.RunFor(200);
         if (followsScript)
@@ -249,7 +249,7 @@ internal sealed class PopInSnapshotTests
         for (int i = 0; i < 30; i++)
             worker.Pipeline("COPY big job", "GETDEL job");
 
-        Assert.That(SavedBytes(), Is.InRange(PopReplies.KeptBytes, (2 * PopReplies.KeptBytes) + 100));
+        Assert.That(SavedBytes(), Is.InRange(PopReplyStore.KeptBytes, (2 * PopReplyStore.KeptBytes) + 100));
         _cluster[1].Server.Context.Databases.Now += 3_700_000;
         Assert.That(SavedBytes(), Is.Zero);
     }

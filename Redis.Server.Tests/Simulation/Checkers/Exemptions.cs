@@ -50,7 +50,7 @@ internal static class Exemptions
             "ScriptCache._evicted ReplicaFeed._offsets ReplicaFeed._effects Backlog._chunks Backlog._readers",
             "Backlog.First BackupTimes._beganAt BackupTimes._scheduledAt ShardState.Changes ShardState.Refusal",
             "PublishedMessages._buffer PublishedMessages._bytes PublishedMessages._firstRetained",
-            "PopReplies._sources PopReplies._index PopReplies._commands",
+            "PopReplyStore._sources PopReplyStore._index PopReplies._commands",
         ]).SelectMany(names => names.Split(' ')),
     ];
 

@@ -18,7 +18,7 @@ internal sealed class GrowthTests() : FreshSimulation(
     // For three nodes together. A table with a number for each of 1,800 visits would exceed it.
     private const int Tolerance = 32 * 1024;
 
-    // The chunks of PopReplies fill up to its KeptBytes, which ten times the usual use does not reach. A leader keeps
+    // The chunks of PopReplyStore fill up to KeptBytes, which ten times the usual use does not reach. A leader keeps
     // one chunk of the last snapshot that it has sent, and the node's reply writers keep up to 64 KB each.
     private static readonly string[] FixedBuffers =
         ["Source.<Newer>k__BackingField", "SnapshotStore._chunk", "RespWriter._buffer"];

@@ -175,12 +175,10 @@ internal sealed class BlockedRequests : IWaiterReplies
     public ClientPresence ProbeClient(EntryPosition waiter)
     {
         // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
-        if (!_queues.TryGetValue(waiter, out RequestQueue? queue)
-            || queue.Lifecycle.IsGone || queue.Blocking.IsWithdrawn
-            || !_heldReplies.ContainsKey(waiter))
-        {
+        if (!_queues.TryGetValue(waiter, out RequestQueue? queue) || !_heldReplies.ContainsKey(waiter))
             return ClientPresence.Gone;
-        }
+        if (queue.Lifecycle.IsGone || queue.Blocking.IsWithdrawn)
+            return ClientPresence.Gone;
 
         ClientPresence presence =
             Platform.TickCount < ClaimsResumeAt ? ClientPresence.Pending : queue.Client.Probe(waiter);

@@ -117,10 +117,21 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         if (session == 0)
             return; // Raft has not started yet
 
+        RemoveOrphans(session, out bool needsConfirmation);
+
+        // Confirm only after the suspended orphans are removed, because the confirmation would resume them too.
+        if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
+            _isConfirming = proposer.ProposeQueued(SessionEndedPayload.Build(group.Self.NodeId, session), OnConfirmed);
+
+        ClaimOrRelease();
+    }
+
+    private void RemoveOrphans(long session, out bool needsConfirmation)
+    {
         // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
         // belongs to the node that was leader when the waiter's entry was appended.
         long ownTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-        bool needsConfirmation = HasReservationOfEarlierSession(session);
+        needsConfirmation = HasReservationOfEarlierSession(session);
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
@@ -140,12 +151,6 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
                 needsConfirmation |= waiter.IsSuspended;
             }
         }
-
-        // Confirm only after the suspended orphans are removed, because the confirmation would resume them too.
-        if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
-            _isConfirming = proposer.ProposeQueued(SessionEndedPayload.Build(group.Self.NodeId, session), OnConfirmed);
-
-        ClaimOrRelease();
     }
 
     private bool HasReservationOfEarlierSession(long session) => Blocked.Reservations.NewestFirst()
@@ -155,6 +160,21 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     private void ClaimOrRelease()
     {
         _isClaimPosted = false;
+        List<(EntryPosition Waiter, bool IsClaimed)> items = DecideClaims();
+        long term = applyLoop.LastApplied.Term;
+        if (items.Count > 0 && proposer.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
+            items.ForEach(item => _claimsInFlight.Add(item.Waiter));
+
+        void OnCompleted(ProposalFate fate)
+        {
+            items.ForEach(item => _claimsInFlight.Remove(item.Waiter));
+            if (applyLoop.LastApplied.Term != term)
+                ClaimSoon(); // claims count only in their own term
+        }
+    }
+
+    private List<(EntryPosition Waiter, bool IsClaimed)> DecideClaims()
+    {
         List<(EntryPosition Waiter, bool IsClaimed)> items = [];
         foreach (Reservation reservation in Blocked.Reservations.NewestFirst())
         {
@@ -173,16 +193,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         if (items.Count > 1)
             items = [.. items.Where(item => item.IsClaimed).Reverse(), .. items.Where(item => !item.IsClaimed)];
 
-        long term = applyLoop.LastApplied.Term;
-        if (items.Count > 0 && proposer.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
-            items.ForEach(item => _claimsInFlight.Add(item.Waiter));
-
-        void OnCompleted(ProposalFate fate)
-        {
-            items.ForEach(item => _claimsInFlight.Remove(item.Waiter));
-            if (applyLoop.LastApplied.Term != term)
-                ClaimSoon(); // claims count only in their own term
-        }
+        return items;
     }
 
     private void OnConfirmed(ProposalFate fate)
