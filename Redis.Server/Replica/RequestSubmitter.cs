@@ -95,13 +95,13 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
                 continue;
             }
 
-            // queue.Refusal is an earlier refusal that all later requests get too (see Refuse).
-            Refusal? refusal = queue.Refusal
+            // queue.FirstRefusal is an earlier refusal that all later requests get too (see Refuse).
+            Refusal? refusal = queue.FirstRefusal
                 ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
             if (request.Kind is RequestKind.Local or RequestKind.Reply)
                 request.Accept();
             else if (refusal is not null)
-                Refuse(queue, request, queue.Refusal ?? WithSlot(refusal, request));
+                Refuse(queue, request, queue.FirstRefusal ?? WithSlot(refusal, request));
             else if (request.Kind == RequestKind.Write)
                 Propose(queue, request, server!, plan.Forwards);
             else if (needsReadIndex)
@@ -340,7 +340,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         // A node that relays requests retries a refused one. Refuse its later ones too, or they would overtake it.
         if (queue.StopsAtRefusal && refusal.Has(RefusalTraits.WholeNode))
-            queue.Refusal = refusal;
+            queue.FirstRefusal = refusal;
     }
 
     /// <summary>

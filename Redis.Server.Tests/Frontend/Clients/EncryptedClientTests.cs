@@ -117,7 +117,8 @@ internal sealed class EncryptedClientTests : FreshSimulation
         {
             Assert.That(cluster[1].Call(request), Is.EqualTo("OK"));
             cluster.RunFor(300);
-            return [.. cluster.Nodes.Select(node => PartOf<Evictor>(PartOf<NodeFrontend>(node.Server)).OwnLimit ?? 0)];
+            return [.. cluster.Nodes.Select(node =>
+            PartOf<Evictor>(PartOf<NodeFrontend>(node.Server)).EnforcedMaxMemory ?? 0)];
         }
     }
 

@@ -86,21 +86,31 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         RequestBytes = frame.Length;
         ArgumentBytes = args.TotalLength;
         LocalResult result = Run(request.Command!, args, reply);
-
-        // Writes that arrived after a command such as CLIENT TRACKING have waited, so that it observes them (see
-        // ArrivalOrder). Release them now, even if its reply still waits for other nodes.
-        if (request.Command is LocalCommand { Role: LocalRole.Observe })
-            node.Clients.Order.EndChanges(connection.Place, request.Number);
-
+        UnblockLaterWrites(request);
         RequestBytes = 0;
         ArgumentBytes = 0;
         RecordStatistics(request.Command!, args, reply, started);
-
-        // CLIENT CACHING applies only to the next command other than CLIENT.
-        if (followsClientCaching && request.Command!.Container?.Name != "client")
-            Requests.Tracking?.HasCachingCommand = false;
+        if (followsClientCaching)
+            EndClientCaching(request.Command!);
 
         return result;
+    }
+
+    /// <summary>
+    /// Writes that arrived after a command such as CLIENT TRACKING have waited, so that it observes them. They continue
+    /// once it has run, even if its reply still waits for other nodes.
+    /// </summary>
+    private void UnblockLaterWrites(ClientRequest request)
+    {
+        if (request.Command is LocalCommand { Role: LocalRole.Observe })
+            node.Clients.Order.UnblockWrites(connection.Place, request.Number);
+    }
+
+    /// <summary>CLIENT CACHING applies only to the next command other than CLIENT.</summary>
+    private void EndClientCaching(Command executed)
+    {
+        if (executed.Container?.Name != "client")
+            Requests.Tracking?.HasCachingCommand = false;
     }
 
     private void RecordStatistics(Command command, CommandArgs args, RespWriter reply, long started)
@@ -253,17 +263,21 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             return;
         }
 
-        // A MOVED or ASK reply, which the engine may have written, may need a different port for this client.
         Refusal? redirect = isError ? Refusal.Parse(reply.Head) : null;
-        if (redirect is not null && ClientPorts.RewriteRedirect(redirect, connection) is { } corrected)
-            connection.Output.Append(corrected);
-        else
-            reply.MoveTo(new ReplyQueue(connection.Output));
-
+        QueueReply(reply, redirect);
         if (redirect?.Is(Refusal.Moved) == true)
             node.Hooks.Moved?.Invoke(connection);
         else if (action == OutageAction.ErrorThenClose)
             Requests.Lifecycle.GiveUp();
+    }
+
+    /// <summary>Queues a reply. A MOVED or ASK may need a different port for this client.</summary>
+    private void QueueReply(RespWriter reply, Refusal? redirect)
+    {
+        if (redirect is not null && ClientPorts.RewriteRedirect(redirect, connection) is { } corrected)
+            connection.Output.Append(corrected);
+        else
+            reply.MoveTo(new ReplyQueue(connection.Output));
     }
 
     public void OnAnswered()

@@ -7,7 +7,6 @@ using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
-using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Clients;
 
@@ -23,15 +22,9 @@ internal sealed record InboundPeer(
 /// password, followed by RAFT.PEER. The connection calls TryAnswerLogin for its first request, TryAccept for RAFT.PEER,
 /// and then RunAsync, which receives the peer's frames: Raft messages, or with PROXY, relayed client requests.
 /// </summary>
-/// <remarks>
-/// A peer normally sends this node's "own password", the one with which this node logs in at others (PeerCredentials).
-/// While the password is being changed, it may send another, which is checked against the ACL users. If these are
-/// replicated and this node lags, it may accept a password that the cluster has already revoked. It cannot catch up
-/// first, because that may need this very link. RunAsync therefore checks such a login again later (VerifyLoginAsync).
-/// </remarks>
-internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IReadBarrier readBarrier,
-    INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
-    UserDirectory users, Authenticator logins, CommandMeter meter, ModuleHooks hooks, ILogger logger)
+internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INodeControl control, NodeStatus nodeStatus,
+    ClusterMembership membership, UserDirectory users, PeerAuthenticator authenticator, ModuleHooks hooks,
+    ILogger logger)
 {
     // The positions of the arguments of RAFT.PEER.
     private const int VersionPosition = 1;
@@ -45,83 +38,39 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
     private string WrongNodePrefix => $"this node is {group.Self.NodeId}, not ";
 
-    /// <summary>
-    /// Logs a connection in if its first request is a valid login of a node. Otherwise does nothing and returns false.
-    /// </summary>
-    /// <param name="client">The new connection.</param>
-    /// <param name="command">The command of its first request.</param>
-    /// <param name="args">That request.</param>
-    /// <param name="following">The input after that request.</param>
-    /// <remarks>
-    /// Answers the AUTH with which another node opens its connection, on the network thread. Unlike a client's login,
-    /// it must not wait for the apply loop, a pause or a read barrier, because each of these may be waiting for the new
-    /// link.
-    /// </remarks>
+    /// <summary>Answers a connection's first request if it is a node's valid AUTH. Otherwise returns false.</summary>
     public bool TryAnswerLogin(
-        ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
-    {
-        // A node sends "AUTH user password" to a regular port. ModulePort is an extra one, such as Sentinel's.
-        bool isAuthWithUser = command is LocalCommand { Role: LocalRole.Auth } && args.Count == 3;
-        if (!isAuthWithUser || client.Session.ModulePort is not null)
-            return false;
-
-        ReadOnlySpan<byte> userName = args[1];
-        ReadOnlySpan<byte> password = args[2];
-        if (!userName.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
-            return false;
-
-        // Any password but this node's own may have been revoked. It is therefore tried here only if RAFT.PEER follows,
-        // after which the connection cannot act as a client. Otherwise the AUTH takes the path of a client's login.
-        bool isOwnPassword = options.PeerCredentials is { } own
-            && AclPassword.AreEqual(password, ByteText.Encode(own.Password));
-        if (!isOwnPassword && !IsPermittedHandshake(client, userName, following))
-            return false;
-        if (!logins.TryLogIn(client, userName, password))
-            return false;
-
-        client.Session.LastCommand = command!.FullName;
-        RecordLogin(client, command, args.Frame.ToArray());
-        client.AnswerAtOnce("+OK\r\n"u8);
-        return true;
-    }
+        ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following) =>
+        authenticator.TryAnswerLogin(client, command, args, following);
 
     /// <summary>
     /// Validates <c>RAFT.PEER version cluster-id from-id to-id address [PROXY|LANE]</c>. Returns false with the reason
     /// if the peer is refused.
     /// </summary>
     public bool TryAccept(CommandArgs args, ClientConnection client,
-        [NotNullWhen(true)] out InboundPeer? handshake, out string refusal)
+        [NotNullWhen(true)] out InboundPeer? peer, [NotNullWhen(false)] out string? refusal)
     {
-        handshake = null;
-        if (!Numbers.TryParseInteger(args[VersionPosition], out long version)
-            || !Numbers.TryParseInteger(args[FromPosition], out long from)
-            || !Numbers.TryParseInteger(args[ToPosition], out long to))
+        peer = null;
+        if (Parse(args) is not { } handshake)
         {
             refusal = "malformed handshake between nodes";
             return false;
         }
 
-        string clusterId = Encoding.Latin1.GetString(args[ClusterIdPosition]);
-        string address = Encoding.Latin1.GetString(args[AddressPosition]);
-        PeerPurpose purpose = PurposeOf(args);
+        refusal = FindVersionRefusal(handshake)
+            ?? FindMembershipRefusal(handshake)
+            ?? FindPurposeRefusal(args)
+            ?? FindTlsRefusal(client);
+        if (handshake.Purpose == PeerPurpose.Raft && group.IsStarted && handshake.ClusterId != group.Self.ClusterId)
+            membership.ReportForeignCluster(handshake.ClusterId, handshake.Address);
 
-        // The peer must support the version that this group uses. RequiredOf takes the sender's id to recognize a PROXY
-        // connection from another shard group, for which an older version can be enough.
-        int requiredVersion = PeerHandshake.RequiredOf((int)from, purpose, group.Version);
-        refusal = PeerHandshake.VersionRefusal(version, requiredVersion)
-            ?? FindRefusal(args, client, clusterId, (int)from, to) ?? ""; // empty if the peer is accepted
-        if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
-            membership.ReportForeignCluster(clusterId, address);
-
-        if (refusal.Length > 0)
+        if (refusal is not null)
             return false;
 
-        // RunAsync watches this user for lost permissions. PeerUser is set if the login matched raft.cluster-user and
-        // raft.cluster-password; it has fixed rights, which ACL changes do not affect. Otherwise the peer depends on
-        // User, the ACL user as which it is logged in.
+        // A login with raft.cluster-user and raft.cluster-password has a PeerUser, which ACL changes do not affect.
         AclUser user = client.Session.PeerUser ?? client.Session.User;
-        handshake = new InboundPeer(
-            (int)from, address, purpose, user, PeerHandshake.Negotiate(version), UnverifiedLoginOf(client));
+        peer = new InboundPeer(handshake.From, handshake.Address, handshake.Purpose, user,
+            PeerHandshake.Negotiate(handshake.Version), authenticator.UnverifiedLoginOf(client));
         return true;
     }
 
@@ -139,17 +88,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     /// </summary>
     public async Task RunAsync(InboundPeer peer, Transport transport)
     {
-        int from = peer.NodeId;
-        AclUser user = peer.User;
-
         void CloseIfRevoked(AclUser changed)
         {
-            if (changed != user)
-                return;
-
-            // PeerHandshake.Row is RAFT.PEER's row in the command table.
-            bool isDeleted = users.Find(user.Name) != user;
-            if (isDeleted || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(PeerHandshake.Row)))
+            if (changed == peer.User && !MayActAsPeer(changed))
                 transport.Close();
         }
 
@@ -157,7 +98,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         void OnMemberRemoved(int removed)
         {
-            if (removed == from)
+            if (removed == peer.NodeId)
                 transport.Close();
         }
 
@@ -166,12 +107,12 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         membership.MemberRemoved += OnMemberRemoved;
         try
         {
-            if (group.WasRemoved(from))
+            if (group.WasRemoved(peer.NodeId))
                 return; // removed after its handshake
 
-            Task receiving = ReceiveAsync(transport, from, peer.Address, peer.Purpose);
+            Task receiving = ReceiveAsync(transport, peer.NodeId, peer.Address, peer.Purpose);
             if (peer.UnverifiedLogin is { } login)
-                _ = VerifyLoginAsync(login, transport, receiving);
+                _ = authenticator.VerifyLoginAsync(login, transport, receiving);
 
             await receiving.ConfigureAwait(false);
         }
@@ -183,7 +124,21 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         }
     }
 
-    // An unknown word counts as PROXY here, and FindRefusal refuses it.
+    private static Handshake? Parse(CommandArgs args)
+    {
+        if (!Numbers.TryParseInteger(args[VersionPosition], out long version)
+            || !Numbers.TryParseInteger(args[FromPosition], out long from)
+            || !Numbers.TryParseInteger(args[ToPosition], out long to))
+        {
+            return null;
+        }
+
+        string clusterId = Encoding.Latin1.GetString(args[ClusterIdPosition]);
+        string address = Encoding.Latin1.GetString(args[AddressPosition]);
+        return new Handshake(version, clusterId, (int)from, to, address, PurposeOf(args));
+    }
+
+    // An unknown word counts as PROXY here, and FindPurposeRefusal refuses it.
     private static PeerPurpose PurposeOf(CommandArgs args)
     {
         if (args.Count <= PurposePosition)
@@ -191,44 +146,11 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         return args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
     }
 
-    /// <summary>
-    /// The login that VerifyLoginAsync must check again; null if users are not replicated, or if the peer gave no
-    /// password or this node's own. A session's Login holds its User and the hash of the password that it sent.
-    /// </summary>
-    private ClientLogin? UnverifiedLoginOf(ClientConnection client)
+    private bool MayActAsPeer(AclUser user)
     {
-        if (!users.AreReplicated(nodeStatus) || client.Session.Login is not { Password.Length: > 0 } login)
-            return null;
-        bool isOwnPassword = options.PeerCredentials is { } own
-            && login.Password == AclPassword.Hash(ByteText.Encode(own.Password));
-        return isOwnPassword ? null : login;
-    }
-
-    /// <summary>
-    /// <see cref="TryAnswerLogin"/> cannot wait for the current users, so it may have accepted a revoked password. This
-    /// checks the login again once this node has caught up.
-    /// </summary>
-    private async Task VerifyLoginAsync(ClientLogin login, Transport transport, Task receiving)
-    {
-        while (!receiving.IsCompleted)
-        {
-            // A read barrier passes once this node has applied all that was committed before it began.
-            Completion<bool> caughtUp = new();
-            bool hasBegun = nodeStatus.State == NodeState.Up
-                && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed));
-            if (hasBegun && await caughtUp.Task.ConfigureAwait(false))
-            {
-                AclRights rights = login.User.Rights;
-                bool isValid = rights.IsEnabled
-                    && (rights.NeedsNoPassword || rights.Passwords.Contains(login.Password));
-                if (!isValid)
-                    transport.Close();
-
-                return;
-            }
-
-            await Platform.Delay(options.Raft.ElectionTimeout).ConfigureAwait(false);
-        }
+        Command raftPeer = PeerHandshake.Row;
+        bool stillExists = users.Find(user.Name) == user;
+        return stillExists && user.Rights.Selectors.Exists(selector => selector.Commands.Has(raftPeer));
     }
 
     private Task ReceiveAsync(Transport transport, int from, string address, PeerPurpose purpose)
@@ -247,7 +169,14 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         return control.ServePeerAsync(transport, from, address, isLane: purpose == PeerPurpose.Lane, logger);
     }
 
-    private string? FindRefusal(CommandArgs args, ClientConnection client, string clusterId, int from, long to)
+    private string? FindVersionRefusal(Handshake handshake)
+    {
+        // A member must support this group's version. For a node of another shard group, an older one can be enough.
+        int requiredVersion = PeerHandshake.RequiredOf(handshake.From, handshake.Purpose, group.Version);
+        return PeerHandshake.VersionRefusal(handshake.Version, requiredVersion);
+    }
+
+    private string? FindMembershipRefusal(Handshake handshake)
     {
         // A node that is loading or joining cannot take messages yet.
         if (!group.IsStarted)
@@ -256,25 +185,24 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
                 ? "this node is loading its data" : "this node is not a member of a cluster";
         }
 
-        if (clusterId != group.Self.ClusterId)
-            return $"this node belongs to cluster {group.Self.ClusterId}, not to {clusterId}";
+        if (handshake.ClusterId != group.Self.ClusterId)
+            return $"this node belongs to cluster {group.Self.ClusterId}, not to {handshake.ClusterId}";
 
         // The peer recognizes its removal by this prefix. "ERR " is cut off because the caller adds it to each refusal.
-        if (group.WasRemoved(from))
-            return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {from}";
+        if (group.WasRemoved(handshake.From))
+            return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {handshake.From}";
 
-        // A node of another shard group sends OtherGroup in place of node ids.
-        if (to != group.Self.NodeId && from != PeerHandshake.OtherGroup)
-            return $"{WrongNodePrefix}{to}";
+        bool isFromOwnShardGroup = handshake.From != PeerHandshake.OtherGroup;
+        return handshake.To != group.Self.NodeId && isFromOwnShardGroup ? $"{WrongNodePrefix}{handshake.To}" : null;
+    }
 
-        bool hasPurpose = args.Count > PurposePosition;
-        if (hasPurpose && !args.Is(PurposePosition, "proxy"u8) && !args.Is(PurposePosition, "lane"u8))
-        {
-            return $"connections for {Encoding.Latin1.GetString(args[PurposePosition])} are not known here: "
-                + "run the same version on all nodes";
-        }
+    private static string? FindPurposeRefusal(CommandArgs args)
+    {
+        if (args.Count <= PurposePosition || args.Is(PurposePosition, "proxy"u8) || args.Is(PurposePosition, "lane"u8))
+            return null;
 
-        return FindTlsRefusal(client);
+        return $"connections for {Encoding.Latin1.GetString(args[PurposePosition])} are not known here: "
+            + "run the same version on all nodes";
     }
 
     private string? FindTlsRefusal(ClientConnection client)
@@ -288,31 +216,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         return null;
     }
 
-    /// <summary>Whether the input begins with a complete RAFT.PEER request that this user may run.</summary>
-    private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input)
-    {
-        RequestParser parser = new() { IsAuthenticated = false };
-        if (parser.Parse(input, out int length) != ParseStatus.Complete || parser.Count == 0)
-            return false;
-
-        CommandArgs args = parser.Args(parser.Frame(input, length));
-        Command peer = PeerHandshake.Row;
-        return client.Commands.Lookup(args) == peer && peer.Accepts(args.Count)
-            && users.Find(user)?.Rights.Check(peer, args).IsDenied == false;
-    }
-
-    /// <summary>
-    /// Records the login for statistics and MONITOR, because a client may use the nodes' credentials too.
-    /// </summary>
-    private void RecordLogin(ClientConnection client, Command command, byte[] frame)
-    {
-        // Queue the work without signalling the apply loop, which could then run on this network thread. Raft's next
-        // step signals the loop.
-        applyLoop.Add(Work.Run(() =>
-        {
-            RequestParser parser = new();
-            parser.Parse(frame, out _);
-            meter.RecordExecuted(command, parser.Args(frame), meter.Start(), failed: false, client.Requests);
-        }));
-    }
+    /// <summary>The arguments of RAFT.PEER. From and To are node ids.</summary>
+    private sealed record Handshake(
+        long Version, string ClusterId, int From, long To, string Address, PeerPurpose Purpose);
 }

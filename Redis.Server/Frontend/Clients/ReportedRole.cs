@@ -11,21 +11,8 @@ namespace Redis.Server.Frontend.Clients;
 /// answers agree.
 /// </summary>
 /// <remarks>
-/// Three roles meet here:
-/// <code>
-/// group.IsFollower          the Raft role: this node is a member, or is joining, and does not lead
-/// IsMaster                  the Redis role chosen for one client and query
-/// context.State.IsReplica   the whole cluster replicates an upstream Redis, which overrides that choice
-/// </code>
-/// For IsMaster, the first case that applies gives the role:
-/// <code>
-/// this node is not a follower                                    master
-/// it serves no writes now, or the client knows the topology      replica
-/// raft.follower-role is master or replica                        that role
-/// the client is StackExchange.Redis, or the node is standalone   master
-/// a Routing query (HELLO, INFO replication)                      master
-/// a Topology query (ROLE, the full INFO)                         replica
-/// </code>
+/// A client relies on the role until it reconnects. The role is therefore recorded in its session, and the client is
+/// disconnected when that role becomes wrong.
 /// </remarks>
 internal sealed class ReportedRole(ServerOptions options, CommandContext context, Channels channels,
     IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClientRegistry clients, ModuleHooks hooks)
@@ -45,7 +32,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     private long _leaderKnownAt = Never;
 
     // The values of ServesWrites and the follower-role option when OnTick last scheduled DisconnectMisinformed.
-    private (bool Serves, FollowerRole Option) _announced;
+    private (bool ServesWrites, FollowerRole Option) _lastChecked;
 
     // Whether a client was told "replica" while this node served no writes. Such an outage may begin and end between
     // two ticks, so OnTick would see no change. This flag makes OnTick disconnect the client anyway.
@@ -62,34 +49,35 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// because requests wait for the new leader. It is false while the node loads its data or is cut off, so that
     /// clients with several addresses choose another node.
     /// </summary>
-    private bool ServesWrites =>
-        options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up
-        && (group.State.Leader != 0 || KnewLeaderRecently);
+    private bool ServesWrites => CanForward && (group.State.Leader != 0 || KnewLeaderRecently);
+
+    private bool CanForward => options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;
+
+    // Under REPLICAOF, the whole cluster is a replica of an external Redis.
+    private bool HasUpstream => context.State.IsReplica;
+
+    private bool IsSharded => hooks.Router is { IsEnabled: true } || hooks.Topology is not null;
 
     private bool KnewLeaderRecently =>
         Platform.TickCount - Volatile.Read(ref _leaderKnownAt) < options.Raft.ProxyResponseTimeout.TotalMilliseconds;
 
-    /// <summary>
-    /// Whether to report this node as a replica of the Raft leader. With an upstream Redis, a follower is always
-    /// reported that way. The leader still gets false, and the caller reports it as a replica of the upstream.
-    /// </summary>
-    public bool IsFollower(ClientSession session, RoleQuery query) =>
-        group.IsFollower && (context.State.IsReplica || !IsMaster(session, query));
+    /// <summary>Whether to report this node as a replica of the Raft leader.</summary>
+    public bool AppearsAsFollower(ClientSession session, RoleQuery query) =>
+        group.IsFollower && (HasUpstream || !ActsAsMaster(session, query));
 
-    /// <summary>
-    /// Returns the same as <see cref="IsFollower"/>. It also records the result of IsMaster in the session, so that
-    /// DisconnectMisinformed can detect a change. That record disregards an upstream Redis, so it may say "master"
-    /// although the client is told "replica". Apply thread only.
-    /// </summary>
-    public bool Report(ClientSession session, RoleQuery query)
+    /// <summary>Like <see cref="AppearsAsFollower"/>, but also records the role. Apply thread only.</summary>
+    public bool RecordWhetherFollower(ClientSession session, RoleQuery query)
     {
         Affinity.Require(ThreadRole.Apply);
-        bool isMaster = IsMaster(session, query);
+        bool isMaster = ActsAsMaster(session, query);
         session.ReportedRole = (query, isMaster);
-        if (!isMaster && !ServesWrites)
+        if (isMaster)
+            return group.IsFollower && HasUpstream;
+
+        if (!ServesWrites)
             _hasReportedOutage = true;
 
-        return !isMaster || (group.IsFollower && context.State.IsReplica);
+        return true;
     }
 
     /// <summary>
@@ -99,7 +87,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     public bool HidesTopology(ClientSession session) => session.IsStackExchange
         && options.Raft is { FollowerProxy: true, FollowerRole: not FollowerRole.Replica }
-        && hooks.Router is not { IsEnabled: true } && hooks.Topology is null;
+        && !IsSharded;
 
     /// <summary>Detects that this node has begun or ceased to serve writes. Called by one timer.</summary>
     public void OnTick()
@@ -107,63 +95,70 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         if (group.State.Leader != 0)
             Volatile.Write(ref _leaderKnownAt, Platform.TickCount);
 
-        (bool Serves, FollowerRole Option) current = (ServesWrites, options.Raft.FollowerRole);
-        bool mayHaveMisinformed = current != _announced || (current.Serves && _hasReportedOutage);
+        (bool ServesWrites, FollowerRole Option) current = (ServesWrites, options.Raft.FollowerRole);
+        bool mayHaveMisinformed = current != _lastChecked || (current.ServesWrites && _hasReportedOutage);
         if (!mayHaveMisinformed)
             return;
 
-        _announced = current;
+        _lastChecked = current;
         _hasReportedOutage = false;
         applyLoop.Post(DisconnectMisinformed);
     }
 
     /// <summary>
-    /// Closes the connections that were told a role that is no longer right, as Sentinel does after a failover. A
-    /// client would otherwise rely on that role until it reconnects. MayStay exempts some clients that were told
-    /// "master". Apply thread only.
+    /// Closes the connections that were told a role that is no longer right, as Sentinel does after a failover.
+    /// Apply thread only.
     /// </summary>
     public void DisconnectMisinformed()
     {
         Affinity.Require(ThreadRole.Apply);
-        bool notifies = false;
+        bool hasStackExchangeSubscriber = false;
         foreach (ClientConnection client in clients.All)
         {
-            if (client.Session.ReportedRole is not { } reported)
-                continue;
-            if (reported.IsMaster == IsMaster(client.Session, reported.Query))
-                continue;
-            if (reported.IsMaster && MayStay(client.Session))
+            if (!MustReconnect(client.Session))
                 continue;
 
             client.End(ConnectionState.Retiring);
-            notifies |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
+            hasStackExchangeSubscriber |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
         }
 
         // A Retiring connection ends once it is idle, but a subscribed one never is. So ask StackExchange.Redis to
         // query the roles again.
-        if (notifies)
-            channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
+        if (hasStackExchangeSubscriber)
+            channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray());
+    }
+
+    private bool MustReconnect(ClientSession session)
+    {
+        if (session.ReportedRole is not (RoleQuery query, bool wasToldMaster))
+            return false;
+
+        bool isMasterNow = ActsAsMaster(session, query);
+        if (isMasterNow == wasToldMaster)
+            return false;
+
+        return isMasterNow || !MayKeepWritingHere(session);
     }
 
     /// <summary>
-    /// Whether a client that was told "master" stays connected, although it would now be told "replica". All stay while
-    /// this node serves writes. If it merely lacks a leader to forward them to, most still stay, and
-    /// <see cref="OutageRules"/> decides when they are closed. StackExchange.Redis does not, because it is connected to
-    /// all nodes, and moves to another as soon as it learns the new role.
+    /// While this node merely lacks a leader, most clients stay, until <see cref="OutageRules"/> closes them.
+    /// StackExchange.Redis does not, because it is connected to all nodes, and can move to another at once.
     /// </summary>
-    private bool MayStay(ClientSession session) =>
-        session.IsStackExchange ? ServesWrites : options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;
+    private bool MayKeepWritingHere(ClientSession session) => session.IsStackExchange ? ServesWrites : CanForward;
 
-    private bool IsMaster(ClientSession session, RoleQuery query)
+    /// <summary>The role for one client, regardless of any upstream Redis.</summary>
+    private bool ActsAsMaster(ClientSession session, RoleQuery query)
     {
         if (!group.IsFollower)
             return true;
         if (!ServesWrites || session.KnowsTopology)
             return false;
 
+        // Client libraries route their writes by HELLO and INFO replication. ROLE and the full INFO serve monitoring.
+        bool routesWritesByAnswer = query == RoleQuery.Routing || session.IsStackExchange;
         return options.Raft.FollowerRole switch
         {
-            FollowerRole.Auto => query == RoleQuery.Routing || session.IsStackExchange || IsStandalone,
+            FollowerRole.Auto => routesWritesByAnswer || IsStandalone,
             FollowerRole.Master => true,
             _ => false,
         };

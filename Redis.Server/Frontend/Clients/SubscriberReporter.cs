@@ -29,15 +29,14 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     private readonly Dictionary<Topic, Dictionary<ISubscriber, bool>> _intents = [];
 
     // This node's counts as they will be after the reports in flight, and the topics whose count may differ from that.
-    // Both are maintained only while _mayReportOnlyChanges is set.
+    // Both are maintained only while _nextKind is Changes.
     private readonly Dictionary<Topic, int> _proposedCounts = [];
     private readonly HashSet<Topic> _changed = [];
 
     // On the leader, the nodes for which a report of kind Dropped is in flight.
     private readonly HashSet<int> _beingDropped = [];
 
-    // False if the next report must be a complete one.
-    private bool _mayReportOnlyChanges;
+    private ReportKind _nextKind = ReportKind.Complete;
 
     // The last report that this node has tried to propose, and the number of the last complete one.
     private ReportId _lastReport;
@@ -58,7 +57,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     public void OnChanged(Topic topic)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_mayReportOnlyChanges)
+        if (_nextKind == ReportKind.Changes)
             _changed.Add(topic);
     }
 
@@ -117,7 +116,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         // LastOf is the node's last accepted report; null if it has none, or its counts were dropped.
         bool isLastReportMissing = _inFlight <= 0 && replicated.LastOf(node) != _lastReport;
         if (isLastReportMissing)
-            _mayReportOnlyChanges = false;
+            _nextKind = ReportKind.Complete;
 
         ForgetUnchangedTopics();
         bool isNeeded = HasAnythingToReport(node);
@@ -149,7 +148,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
     private void ForgetUnchangedTopics()
     {
-        if (_mayReportOnlyChanges)
+        if (_nextKind == ReportKind.Changes)
             _changed.RemoveWhere(topic => IntendedCountOf(topic) == _proposedCounts.GetValueOrDefault(topic));
 
         _changed.TrimIfSparse();
@@ -157,7 +156,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
     private bool HasAnythingToReport(int node)
     {
-        if (_mayReportOnlyChanges)
+        if (_nextKind == ReportKind.Changes)
             return _changed.Count > 0;
 
         // Without subscribers, a complete report is needed only to replace an earlier one.
@@ -168,7 +167,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     {
         ReportId id = new(node, proposer.Session, _lastReport.Number + 1);
         _lastReport = id;
-        ReportKind kind = _mayReportOnlyChanges ? ReportKind.Changes : ReportKind.Complete;
+        ReportKind kind = _nextKind;
         if (kind == ReportKind.Complete)
         {
             // A complete report treats every topic as changed.
@@ -181,22 +180,27 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         byte[] payload = SubscribersPayload.Build(kind, id, TakeChanges());
         bool isProposed = proposer.ProposeQueued(payload, fate =>
         {
-            _inFlight--;
-
-            // Even a committed report of changes is ignored unless it directly follows the last accepted report. The
-            // counts then need a complete report, unless a later one has been proposed already.
-            bool isAccepted = replicated.LastOf(node) == id;
-            bool isSuperseded = _lastCompleteNumber > id.Number;
-            if (!isAccepted && !isSuperseded)
-                _mayReportOnlyChanges = false;
+            OnReportEnded(id);
             done(fate);
         });
 
         // TakeChanges has already updated _proposedCounts, so after a refusal the next report must be complete.
-        _mayReportOnlyChanges = isProposed;
+        _nextKind = isProposed ? ReportKind.Changes : ReportKind.Complete;
         if (isProposed)
             _inFlight++;
         return isProposed;
+    }
+
+    private void OnReportEnded(ReportId id)
+    {
+        _inFlight--;
+
+        // Even a committed report of changes is ignored unless it directly follows the last accepted report. The
+        // counts then need a complete report, unless a later one has been proposed already.
+        bool isAccepted = replicated.LastOf(id.Node) == id;
+        bool isSuperseded = _lastCompleteNumber > id.Number;
+        if (!isAccepted && !isSuperseded)
+            _nextKind = ReportKind.Complete;
     }
 
     private ReportId[] ReportsOfSilentNodes()

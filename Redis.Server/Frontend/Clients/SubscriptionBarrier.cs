@@ -62,7 +62,7 @@ internal sealed class SubscriptionBarrier
     private List<SubscriptionChange> _unsubmitted = [];
 
     // The change whose requests Finish is running at this moment; otherwise null.
-    private SubscriptionChange? _passing;
+    private SubscriptionChange? _running;
     private bool _isSubmitPosted;
 
     // After a failure the next attempt waits for a tick, because a leader may refuse it again at once.
@@ -70,7 +70,7 @@ internal sealed class SubscriptionBarrier
 
     // For OnTick, which runs on other threads: whether _unanswered has any change, and whether Reconcile is queued.
     private volatile bool _isAnyUnanswered;
-    private volatile bool _isTickPosted;
+    private volatile bool _isReconcilePosted;
 
     public SubscriptionBarrier(IGroupView group, IProposer proposer, IReadBarrier readBarrier,
         ServerApplyLoop applyLoop, NodeStatus nodeStatus, CommandContext context, Channels channels,
@@ -113,7 +113,7 @@ internal sealed class SubscriptionBarrier
     /// the client's current request (Head) belongs to it; otherwise null.
     /// </summary>
     public SubscriptionChange? PassedFor(ClientConnection client) =>
-        _passing is { } change && change.Client == client && client.Requests.Head!.Number <= change.LastRequestNumber
+        _running is { } change && change.Client == client && client.Requests.Head!.Number <= change.LastRequestNumber
             ? change : null;
 
     /// <summary>Makes a change wait. The reply to its first request must be deferred.</summary>
@@ -133,22 +133,27 @@ internal sealed class SubscriptionBarrier
     /// <summary>Enforces deadlines, and repeats what has failed. Called periodically from any thread.</summary>
     public void OnTick()
     {
-        // The subscribers of a diverged node get no messages. Disconnecting them lets them try another node.
-        long waitId = _nodeStatus.IsDiverged ? 1 : 0; // 0 stops the timer
-        if (_divergedTimer.HasExpired(waitId, _options.ProxyResponseTimeout))
-            _applyLoop.Post(_channels.DisconnectAll);
+        DisconnectSubscribersIfDiverged();
 
         // Even without a waiting change, there is work while any node has subscribers (the reporter is not idle).
-        if (!_isTickPosted && (_isAnyUnanswered || !Reporter.IsIdle))
+        if (!_isReconcilePosted && (_isAnyUnanswered || !Reporter.IsIdle))
         {
-            _isTickPosted = true;
+            _isReconcilePosted = true;
             _applyLoop.Post(Reconcile);
         }
     }
 
+    private void DisconnectSubscribersIfDiverged()
+    {
+        // The subscribers of a diverged node get no messages. Disconnecting them lets them try another node.
+        long waitId = _nodeStatus.IsDiverged ? 1 : 0; // 0 stops the timer
+        if (_divergedTimer.HasExpired(waitId, _options.ProxyResponseTimeout))
+            _applyLoop.Post(_channels.DisconnectAll);
+    }
+
     private void Reconcile()
     {
-        _isTickPosted = false;
+        _isReconcilePosted = false;
         _hasFailedSinceTick = false;
         foreach (SubscriptionChange change in _unanswered.ToArray())
             EnforceDeadline(change);
@@ -205,17 +210,19 @@ internal sealed class SubscriptionBarrier
         if (!TrySubmit(batch))
             return;
 
-        // The batch is now in flight.
         _unsubmitted = [];
+        if (Reporter.IsSupported)
+            UnblockLaterWrites(batch);
+    }
 
-        // This node holds back writes that arrived after a change, so that a PUBLISH cannot overtake a SUBSCRIBE.
-        // EndChanges releases them, because they will now follow the report in the log. A read barrier has no position
-        // in the log, so with one they wait until it ends.
-        if (!Reporter.IsSupported)
-            return;
-
+    /// <summary>
+    /// This node holds back writes that arrived after a change, so that a PUBLISH cannot overtake a SUBSCRIBE. Once the
+    /// report is proposed, they follow it in the log. A read barrier has no position there, so they wait for its end.
+    /// </summary>
+    private void UnblockLaterWrites(List<SubscriptionChange> batch)
+    {
         foreach (SubscriptionChange change in batch)
-            _clients.Order.EndChanges(change.Client.Place, change.LastRequestNumber);
+            _clients.Order.UnblockWrites(change.Client.Place, change.LastRequestNumber);
     }
 
     /// <summary>Begins a report or a read barrier. Returns false if none is needed, or none is possible now.</summary>
@@ -280,9 +287,9 @@ internal sealed class SubscriptionBarrier
         _isAnyUnanswered = _unanswered.Count > 0;
         Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
         change.IsAbandoned = isAbandoned;
-        _passing = change;
+        _running = change;
         // This also runs the change's later requests, which learn from PassedFor that they need not wait again.
         _applyLoop.Responder.Complete(change.Client.Requests, change.Run);
-        _passing = null;
+        _running = null;
     }
 }

@@ -164,26 +164,51 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     private void Hello(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         int version = client.Requests.ProtocolVersion;
-        if (args.Count > 1)
+        if (args.Count > 1 && !TryParseProtocolVersion(args[1], reply, out version))
+            return;
+        if (!TryParseHelloOptions(args, reply, out int? userNameAt, out string? clientName))
+            return;
+        if (userNameAt is { } at && !TryAuthenticate(client, args[0], args[at], args[at + 1], reply))
+            return;
+
+        // A module's own port, such as Sentinel's, may allow HELLO without a login.
+        if (!client.Session.IsAuthenticated && !users.AllowsAnonymous
+            && client.Session.ModulePort?.IsPublic("hello") != true)
         {
-            if (!Numbers.TryParseInteger(args[1], out long wanted))
-            {
-                reply.Error("ERR Protocol version is not an integer or out of range"u8);
-                return;
-            }
-
-            if (wanted is < 2 or > 3)
-            {
-                reply.Error("NOPROTO unsupported protocol version"u8);
-                return;
-            }
-
-            version = (int)wanted;
+            reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
+            return;
         }
 
-        // Parse all options before applying any. If one is repeated, the last wins.
-        int userNameAt = 0; // 0 without AUTH
-        string? clientName = null;
+        client.Session.Name = clientName ?? client.Session.Name;
+        client.Requests.ProtocolVersion = version;
+        WriteHelloReply(client, version, reply);
+    }
+
+    private static bool TryParseProtocolVersion(ReadOnlySpan<byte> text, RespWriter reply, out int version)
+    {
+        version = 0;
+        if (!Numbers.TryParseInteger(text, out long wanted))
+        {
+            reply.Error("ERR Protocol version is not an integer or out of range"u8);
+            return false;
+        }
+
+        if (wanted is < 2 or > 3)
+        {
+            reply.Error("NOPROTO unsupported protocol version"u8);
+            return false;
+        }
+
+        version = (int)wanted;
+        return true;
+    }
+
+    /// <summary>Parses AUTH and SETNAME. If an option is repeated, the last wins.</summary>
+    private static bool TryParseHelloOptions(
+        CommandArgs args, RespWriter reply, out int? userNameAt, out string? clientName)
+    {
+        userNameAt = null;
+        clientName = null;
         for (int i = 2; i < args.Count; i++)
         {
             int more = args.Count - 1 - i;
@@ -198,7 +223,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
                 if (!ClientCommands.IsValidName(name))
                 {
                     reply.Error("ERR Client names cannot contain spaces, newlines or special characters."u8);
-                    return;
+                    return false;
                 }
 
                 clientName = name;
@@ -206,24 +231,11 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             else
             {
                 reply.Error("ERR Syntax error in HELLO option '"u8, args[i], "'"u8);
-                return;
+                return false;
             }
         }
 
-        if (userNameAt > 0 && !TryAuthenticate(client, args[0], args[userNameAt], args[userNameAt + 1], reply))
-            return;
-
-        // A module's own port, such as Sentinel's, may allow HELLO without a login.
-        if (!client.Session.IsAuthenticated && !users.AllowsAnonymous
-            && client.Session.ModulePort?.IsPublic("hello") != true)
-        {
-            reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
-            return;
-        }
-
-        client.Session.Name = clientName ?? client.Session.Name;
-        client.Requests.ProtocolVersion = version;
-        WriteHelloReply(client, version, reply);
+        return true;
     }
 
     private void WriteHelloReply(ClientConnection client, int version, RespWriter reply)
@@ -248,7 +260,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             reply.BulkString("role"u8);
 
             // State.IsReplica means that the whole group replicates an upstream Redis.
-            bool isReplica = role.IsFollower(client.Session, RoleQuery.Routing)
+            bool isReplica = role.AppearsAsFollower(client.Session, RoleQuery.Routing)
                 || context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }

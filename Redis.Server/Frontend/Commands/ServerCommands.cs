@@ -70,7 +70,8 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         // writes, a follower may present itself as a master. The role that INFO replication reports is recorded, so
         // that the client can be disconnected if that role becomes wrong.
         bool isFollower = sections.Contains("replication")
-            ? role.Report(session, RoleQuery.Routing) : role.IsFollower(session, RoleQuery.Topology);
+            ? role.RecordWhetherFollower(session, RoleQuery.Routing)
+            : role.AppearsAsFollower(session, RoleQuery.Topology);
         WriteText(info.Write(sections, isFollower, session.ModulePort), reply);
     }
 
@@ -150,6 +151,6 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         if (client.Session.ModulePort is { } port)
             port.WriteRole(reply);
         else
-            replicationInfo.WriteRole(reply, asFollower: role.Report(client.Session, RoleQuery.Topology));
+            replicationInfo.WriteRole(reply, role.RecordWhetherFollower(client.Session, RoleQuery.Topology));
     }
 }

@@ -23,6 +23,8 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         new Local("trackinginfo", 2, Flags, AclCategories.Connection, _ => Describe),
     ];
 
+    private bool ForwardsToOtherGroups => hooks.Topology is { Groups.Count: > 1 } && options.Raft.FollowerProxy;
+
     private LocalResult Track(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         List<byte[]> prefixes = [];
@@ -42,10 +44,8 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         {
             reply.Error(conflict);
         }
-        else if ((modes & TrackingModes.Broadcast) != 0 && hooks.Topology is { Groups.Count: > 1 }
-            && options.Raft.FollowerProxy)
+        else if ((modes & TrackingModes.Broadcast) != 0 && ForwardsToOtherGroups)
         {
-            // This node forwards requests to other shard groups, but sees only the key changes of its own group.
             reply.Error("ERR BCAST would miss the keys of other shard groups: track without BCAST, "u8
                 + "or use a cluster client and raft.follower-proxy no"u8);
         }
@@ -188,7 +188,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
             return "ERR You can't specify both OPTIN mode and OPTOUT mode";
 
         // One of OPTIN and OPTOUT is active, and the other is requested.
-        if (before is not null && (((modes & optInAndOut) | (before.Modes & optInAndOut)) == optInAndOut))
+        if (before is not null && ((modes | before.Modes) & optInAndOut) == optInAndOut)
         {
             return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.";
         }

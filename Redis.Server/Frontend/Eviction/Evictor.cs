@@ -13,14 +13,8 @@ namespace Redis.Server.Frontend.Eviction;
 /// writes then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// In one round, OnDue schedules Propose, which appends the entry. When its outcome is known, OnResolved begins the
-/// next round if there is still too much data. Four other triggers lead to OnDue:
-/// <code>
-/// EvictionDue      an entry has left the data above maxmemory
-/// EntriesApplied   a batch of entries has ended; this also checks Target, which can be below maxmemory
-/// TargetLowered    a waiting write needs the data to shrink further
-/// OnTick           retries an attempt that proposed nothing, and covers times without writes
-/// </code>
+/// Eviction runs in rounds: BeginRound schedules RunRound, which proposes one entry, and OnResolved gets its outcome.
+/// There is only one round at a time, so that each choice of victims sees the earlier deletions.
 /// </remarks>
 internal sealed class Evictor
 {
@@ -33,14 +27,8 @@ internal sealed class Evictor
     private readonly NodeCapacity _capacity;
     private readonly TlsMemory? _tlsMemory;
     private readonly VictimSampler _sampler;
-    private readonly Action _propose;
-
-    // An eviction is scheduled or in the log. There is only one at a time, so that each choice of victims sees the
-    // earlier deletions.
-    private bool _isBusy;
-
-    // The last attempt proposed nothing, so the next waits for a tick instead of for a write.
-    private bool _waitsForTick;
+    private readonly Action _runRound;
+    private Phase _phase = Phase.Idle;
 
     public Evictor(CommandContext context, IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
         ClientPause pause, EvictionSection options, NodeCapacity capacity, TlsMemory? tlsMemory)
@@ -53,34 +41,38 @@ internal sealed class Evictor
         _options = options;
         _capacity = capacity;
         _tlsMemory = tlsMemory;
-        _propose = Propose;
-
-        // Keys whose slots are migrating are never victims, nor is the stream of changes.
-        _sampler = new VictimSampler(context.Databases, (keyspace, key) =>
-            context.State.Slots?.IsSettled(key) != false && !context.State.Changes.IsPinned(keyspace, key));
-        applyLoop.Observers.EvictionDue = OnDue;
+        _runRound = RunRound;
+        _sampler = new VictimSampler(context.Databases, MayEvict);
+        applyLoop.Observers.EvictionDue = BeginRound;
 
         // TargetLowered is called under the consensus lock, where Post is forbidden because it may run the apply loop
         // on the calling thread. Add just queues the work, which runs when the loop is next signalled.
-        capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(ScheduleIfDue));
-        applyLoop.EntriesApplied += ScheduleIfDue;
+        capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(BeginRoundIfDue));
+        applyLoop.EntriesApplied += BeginRoundIfDue;
     }
 
-    /// <summary>
-    /// The limit that this node itself enforces by evicting: the group's maxmemory if it leads and keys can be evicted
-    /// for writes, and otherwise null. TlsMemory uses it to decide how much data may be evicted to make space for TLS
-    /// connections. Thread-safe.
-    /// </summary>
-    public long? OwnLimit =>
-        _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
+    private enum Phase
+    {
+        Idle,
+
+        /// <summary>A round is scheduled, or its entry is in the log.</summary>
+        Evicting,
+
+        /// <summary>There is too much data, but the last round could propose nothing. The next tick retries.</summary>
+        WaitingForTick,
+    }
+
+    /// <summary>maxmemory, if this node leads and evicts keys to enforce it; otherwise null. Thread-safe.</summary>
+    public long? EnforcedMaxMemory => IsLeader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
+
+    private bool IsLeader => _group.State.Role == RaftRole.Leader;
 
     // TLS connections take memory outside the heap, and so may leave less of the container for data.
     private long TlsDataLimit => _tlsMemory?.DataLimit ?? MemoryBudget.Unlimited;
 
-    // A size below maxmemory to which the data must shrink. A large waiting write, the leader's full heap or its TLS
-    // connections can require that. Unlimited (long.MaxValue) means that there is no such lower size. maxmemory still
-    // applies then, because the budget's IsEvictionDue and MeasureBytesToEvict check it themselves.
-    private long Target
+    // A large waiting write, a full heap or TLS connections can require the data to shrink below maxmemory. This is the
+    // size that they require, or Unlimited if there is none.
+    private long TargetBelowMaxMemory
     {
         get
         {
@@ -91,52 +83,76 @@ internal sealed class Evictor
         }
     }
 
-    private bool IsDue => _context.Budget.IsEvictionDue || _context.Budget.UsedBytes > Target;
+    private bool ExceedsMaxMemory => _context.Budget.IsEvictionDue;
 
-    /// <summary>Called at each tick of the Raft clock, on its thread.</summary>
+    private bool IsDue => ExceedsMaxMemory || _context.Budget.UsedBytes > TargetBelowMaxMemory;
+
+    // The state is incomplete while a snapshot replaces it. As in Redis, the data does not change during CLIENT PAUSE.
+    private bool MayChangeData => !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
+
+    /// <summary>Called at each tick of the Raft clock, on its thread. It covers the times without writes.</summary>
     public void OnTick()
     {
-        if (IsDue && _group.State.Role == RaftRole.Leader)
-        {
-            _applyLoop.Post(() =>
-            {
-                _waitsForTick = false;
-                OnDue();
-            });
-        }
+        if (IsDue && IsLeader)
+            _applyLoop.Post(BeginRoundAtTick);
     }
 
-    private void OnDue()
+    private void BeginRoundAtTick()
     {
-        if (_isBusy || _waitsForTick || _group.State.Role != RaftRole.Leader)
+        if (_phase == Phase.WaitingForTick)
+            _phase = Phase.Idle;
+
+        BeginRound();
+    }
+
+    private void BeginRoundIfDue()
+    {
+        if (IsDue)
+            BeginRound();
+    }
+
+    private void BeginRound()
+    {
+        if (_phase != Phase.Idle || !IsLeader)
             return;
 
-        _isBusy = true;
-        _applyLoop.Post(_propose); // after the entries that are already queued
+        _phase = Phase.Evicting;
+        _applyLoop.Post(_runRound); // after the entries that are already queued
     }
 
-    private void Propose()
+    private void RunRound()
     {
-        // As in Redis, the data does not change during CLIENT PAUSE. Nor are victims chosen from an incomplete state,
-        // such as one that a snapshot is replacing.
-        bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
-        long target = Target;
-        IReadOnlyList<Victim> victims = [];
-        if (mayPropose)
-        {
-            ReleaseSpareMemoryForTls();
+        if (IsDue && MayChangeData && TryProposeEviction())
+            _phase = Phase.Evicting;
+        else
+            _phase = IsDue ? Phase.WaitingForTick : Phase.Idle;
+    }
 
-            // The uncommitted writes are applied before the eviction entry, so the entry names victims for their bytes
-            // too. When it is applied, it deletes only as many victims as are needed.
-            long bytes = _context.Budget.MeasureBytesToEvict(target) + _group.Statistics.UncommittedBytes;
-            victims = _sampler.Choose(bytes, _context.Options.Eviction, _options.Order, _options.Samples);
-        }
+    private bool TryProposeEviction()
+    {
+        long target = TargetBelowMaxMemory;
+        ReleaseSpareMemoryForTls();
+        IReadOnlyList<Victim> victims = ChooseVictims(target);
+        if (victims.Count == 0)
+            return false;
 
-        // The call of Append proposes the eviction. If it is accepted, this class stays busy until OnResolved. If it is
-        // refused, or there are no victims, the round ends here, and a tick retries if there is still too much data.
-        _isBusy = victims.Count > 0
-            && _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
-        _waitsForTick = !_isBusy && IsDue;
+        return _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
+    }
+
+    /// <summary>Chooses enough keys to bring the data within both maxmemory and the target.</summary>
+    private IReadOnlyList<Victim> ChooseVictims(long target)
+    {
+        // The uncommitted writes are applied before the eviction entry, so the entry names victims for their bytes
+        // too. When it is applied, it deletes only as many victims as are needed.
+        long bytes = _context.Budget.MeasureBytesToEvict(target) + _group.Statistics.UncommittedBytes;
+        return _sampler.Choose(bytes, _context.Options.Eviction, _options.Order, _options.Samples);
+    }
+
+    /// <summary>Keys whose slots are migrating are never victims, nor is the stream of changes.</summary>
+    private bool MayEvict(Keyspace keyspace, ReadOnlySpan<byte> key)
+    {
+        bool isMigrating = _context.State.Slots is { } slots && !slots.IsSettled(key);
+        return !isMigrating && !_context.State.Changes.IsPinned(keyspace, key);
     }
 
     /// <summary>Evicted records leave gaps, which TLS connections cannot use until that memory is released.</summary>
@@ -149,13 +165,9 @@ internal sealed class Evictor
 
     private void OnResolved(ProposalFate fate, EntryId entry)
     {
-        _isBusy = false;
-        ScheduleIfDue();
-    }
+        if (_phase == Phase.Evicting)
+            _phase = Phase.Idle;
 
-    private void ScheduleIfDue()
-    {
-        if (IsDue)
-            OnDue();
+        BeginRoundIfDue();
     }
 }

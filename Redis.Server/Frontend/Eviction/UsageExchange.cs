@@ -29,7 +29,7 @@ internal sealed class UsageExchange
     private readonly Dictionary<int, Feed> _feeds = [];
 
     // Whether the next tick must call Send, which sends the reports and ends the feeds that are no longer needed.
-    private volatile bool _hasWork;
+    private volatile bool _sendsAtNextTick;
     private bool _isSendPosted;
 
     public UsageExchange(CommandContext context, GroupClients group, ServerApplyLoop applyLoop, NodeClient nodeClient,
@@ -44,6 +44,8 @@ internal sealed class UsageExchange
         options.Table.Changed += _ => Configure();
     }
 
+    private bool PolicySharesReads => _context.Databases.Usage?.Reported is not null;
+
     /// <summary>Merges another member's report.</summary>
     public LocalResult Receive(ReadOnlySpan<byte> report, RespWriter reply)
     {
@@ -55,10 +57,10 @@ internal sealed class UsageExchange
     /// <summary>Called at each tick of the Raft clock, on its thread.</summary>
     public void OnTick()
     {
-        if (!_hasWork)
+        if (!_sendsAtNextTick)
             return;
 
-        _hasWork = false;
+        _sendsAtNextTick = false;
         _applyLoop.Post(Send);
     }
 
@@ -83,13 +85,13 @@ internal sealed class UsageExchange
             usage.Reported = shares ? OnReported : null;
         }
 
-        _hasWork |= _feeds.Count > 0; // the new policy may need no feeds
+        _sendsAtNextTick |= _feeds.Count > 0; // the new policy may need no feeds
     }
 
     /// <summary>Called when a read was added to the unsent report, with the new length of that report.</summary>
     private void OnReported(int bytes)
     {
-        _hasWork = true;
+        _sendsAtNextTick = true;
         if (bytes < EagerBytes || _isSendPosted)
             return;
 
@@ -101,27 +103,34 @@ internal sealed class UsageExchange
     {
         _isSendPosted = false;
         byte[] report = _context.Databases.Usage?.TakeReport() ?? [];
-        bool shares = _context.Databases.Usage?.Reported is not null && _context.Version >= GroupVersion.Eviction;
+        bool shares = PolicySharesReads && _context.Version >= GroupVersion.Eviction;
         Member[] peers = shares ? [.. _group.Peers] : [];
-        foreach (Feed gone in _feeds.Values.Where(feed => !feed.IsSending && !peers.Contains(feed.Member)).ToArray())
-            End(gone);
-
+        EndIdleFeedsExcept(peers);
         foreach (Member peer in peers)
-        {
-            if (!_feeds.TryGetValue(peer.Id, out Feed? feed))
-            {
-                feed = new Feed(peer);
-                _feeds[peer.Id] = feed;
-            }
-
-            if (feed.Queued.Count < MaxQueuedBytes)
-                feed.Queued.AddRange(report);
-            if (!feed.IsSending && feed.Queued.Count > 0)
-                _ = CallAsync(feed);
-        }
+            SendTo(peer, report);
     }
 
-    private async Task CallAsync(Feed feed)
+    private void EndIdleFeedsExcept(Member[] peers)
+    {
+        foreach (Feed gone in _feeds.Values.Where(feed => !feed.IsSending && !peers.Contains(feed.Member)).ToArray())
+            End(gone);
+    }
+
+    private void SendTo(Member peer, byte[] report)
+    {
+        if (!_feeds.TryGetValue(peer.Id, out Feed? feed))
+        {
+            feed = new Feed(peer);
+            _feeds[peer.Id] = feed;
+        }
+
+        if (feed.Queued.Count < MaxQueuedBytes)
+            feed.Queued.AddRange(report);
+        if (!feed.IsSending && feed.Queued.Count > 0)
+            _ = SendQueuedAsync(feed);
+    }
+
+    private async Task SendQueuedAsync(Feed feed)
     {
         byte[] request = _group.BuildRequest(feed.Member, [[.. "USED"u8], [.. feed.Queued]]);
         feed.Queued.Clear();
@@ -141,15 +150,18 @@ internal sealed class UsageExchange
         }
         finally
         {
-            _applyLoop.Post(() =>
-            {
-                feed.IsSending = false;
-                // If the policy has stopped sharing meanwhile, no report would come to end this feed.
-                _hasWork |= feed.Queued.Count > 0 || _context.Databases.Usage?.Reported is null;
-                if (reply is not { IsError: false })
-                    End(feed);
-            });
+            _applyLoop.Post(() => OnSent(feed, hasSucceeded: reply is { IsError: false }));
         }
+    }
+
+    private void OnSent(Feed feed, bool hasSucceeded)
+    {
+        feed.IsSending = false;
+
+        // If the policy has stopped sharing meanwhile, no report would come to end this feed.
+        _sendsAtNextTick |= feed.Queued.Count > 0 || !PolicySharesReads;
+        if (!hasSucceeded)
+            End(feed);
     }
 
     private void End(Feed feed)

@@ -60,9 +60,8 @@ internal sealed class NodeFrontend : IDisposable
         _health = node.Health;
         Authenticator logins = new(group, nodeStatus, users, new NodeLogin(options.Raft, users), _access,
             new PeerRefusalLog(options, () => Platform.TickCount, _logger));
-        PeerAcceptor peers =
-            new(options, group, readBarrier, control, applyLoop, nodeStatus, membership, users, logins, meter, hooks,
-                _logger);
+        PeerAuthenticator peerLogins = new(options, readBarrier, applyLoop, nodeStatus, users, logins, meter);
+        PeerAcceptor peers = new(options, group, control, nodeStatus, membership, users, peerLogins, hooks, _logger);
 
         // Services for clients, and limits on memory
         ReportedRole role = new(options, context, channels, group, applyLoop, nodeStatus, clients, hooks);
@@ -86,7 +85,8 @@ internal sealed class NodeFrontend : IDisposable
         Events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role, hooks);
         _maintenance = new ClientMaintenance(clients, subscriptions, role,
             () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory),
-            clientEviction, () => tlsMemory?.Check(capacity.UsedMemory, _keyEvictor.OwnLimit), Events, options);
+            clientEviction, () => tlsMemory?.Check(capacity.UsedMemory, _keyEvictor.EnforcedMaxMemory), Events,
+            options);
         Events.Subscribe();
 
         // Modules. They set their hooks here, so hooks.Router and hooks.CommandFamilies are read only afterwards.

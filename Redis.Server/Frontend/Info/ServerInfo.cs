@@ -50,29 +50,27 @@ internal sealed class ServerInfo
         _clients = clients;
         _meter = meter;
         CommandStatistics statistics = meter.Statistics;
-
-        // Each row has the name, whether a plain INFO includes the section, and its writer.
         _sections =
         [
-            new("server", true, text => WriteServer(text, hooks.Mode, options.Port)),
-            new("clients", true, WriteClients),
-            new("memory", true, memory.Write),
-            new("persistence", true, WritePersistence),
-            new("threads", true, WriteThreads),
-            new("stats", true, stats.WriteStats),
-            new("replication", true, text => replication.Write(text, _asFollower)),
-            new("cpu", true, WriteCpu),
-            new("hotkeys", true, WriteHotKeys),
-            new("modules", true, text => InfoText.Section(text, "Modules",
+            new("server", IsDefault: true, text => WriteServer(text, hooks.Mode, options.Port)),
+            new("clients", IsDefault: true, WriteClients),
+            new("memory", IsDefault: true, memory.Write),
+            new("persistence", IsDefault: true, WritePersistence),
+            new("threads", IsDefault: true, WriteThreads),
+            new("stats", IsDefault: true, stats.WriteStats),
+            new("replication", IsDefault: true, text => replication.Write(text, _asFollower)),
+            new("cpu", IsDefault: true, WriteCpu),
+            new("hotkeys", IsDefault: true, WriteHotKeys),
+            new("modules", IsDefault: true, text => InfoText.Section(text, "Modules",
                 ("module", "name=raft,ver=1,api=1,filters=0,usedby=[],using=[],options=[]"))),
-            new("commandstats", false, text => StatisticsInfo.WriteCommands(text, statistics)),
-            new("errorstats", true, text => StatisticsInfo.WriteErrors(text, statistics)),
-            new("latencystats", false, text => StatisticsInfo.WriteLatencies(text, statistics,
+            new("commandstats", IsDefault: false, text => StatisticsInfo.WriteCommands(text, statistics)),
+            new("errorstats", IsDefault: true, text => StatisticsInfo.WriteErrors(text, statistics)),
+            new("latencystats", IsDefault: false, text => StatisticsInfo.WriteLatencies(text, statistics,
                 options.Diagnostics.LatencyPercentiles)),
-            new("cluster", true, text => InfoText.Section(text, "Cluster",
+            new("cluster", IsDefault: true, text => InfoText.Section(text, "Cluster",
                 ("cluster_enabled", role.IsStandalone ? 0 : 1))),
-            new("keyspace", true, WriteKeyspace),
-            new("raft", true, raft.Write),
+            new("keyspace", IsDefault: true, WriteKeyspace),
+            new("raft", IsDefault: true, raft.Write),
         ];
     }
 
@@ -110,7 +108,10 @@ internal sealed class ServerInfo
 
     /// <summary>A module's port gets its own server section, and chooses the sections that follow.</summary>
     private InfoSection[] SectionsOf(IModulePort port) =>
-        [new("server", true, text => WriteServer(text, port.Mode, port.Number)), .. port.InfoSections(_sections[1..])];
+    [
+        new("server", IsDefault: true, text => WriteServer(text, port.Mode, port.Number)),
+        .. port.InfoSections(_sections[1..]),
+    ];
 
     /// <summary>System, release and machine, as uname prints them.</summary>
     private static string OperatingSystemName { get; } = OperatingSystem.IsLinux()

@@ -9,10 +9,7 @@ internal enum Ordering : byte
 
     Write = 1,
 
-    /// <summary>
-    /// It changes which writes its client observes: a subscription, tracking, MONITOR or RESET. ArrivalOrder calls such
-    /// a request a "change".
-    /// </summary>
+    /// <summary>It changes which writes its client observes: a subscription, tracking, MONITOR or RESET.</summary>
     Observer = 2,
 }
 
@@ -20,14 +17,12 @@ internal enum Ordering : byte
 /// <remarks>
 /// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults.
 /// <para>
-/// First, a PUBLISH could overtake an earlier SUBSCRIBE, which runs on the apply thread. A request like SUBSCRIBE
-/// (Ordering.Observer) is called a <i>change</i>. Writes wait for it from BeginChange until EndChanges, unless there
-/// is no leader or OnTick ends the wait.
+/// First, a PUBLISH could overtake an earlier SUBSCRIBE, which runs on the apply thread. Such a request
+/// (Ordering.Observer) therefore blocks all later writes, from BlockWrites until UnblockWrites.
 /// </para>
 /// <para>
 /// Second, connections that have waited would resume in any order. So they queue here, and later ones queue after them.
-/// The queue holds <i>tickets</i>, each of which covers a connection's input up to a byte offset. If A sends 30 bytes
-/// during a pause, then B 20, and then A 30 more, the queue is A:30, B:20, A:60.
+/// The <see cref="ArrivalQueue"/> holds tickets, each of which covers a connection's input up to a byte offset.
 /// </para>
 /// <para>
 /// A connection passes its own state, a Place, to these calls:
@@ -42,28 +37,22 @@ internal enum Ordering : byte
 /// </remarks>
 internal sealed class ArrivalOrder
 {
-    // Once a waiting connection has this many tickets, further input extends its last ticket.
-    private const int MaxTicketsOfPlace = 1024;
-
     private readonly Lock _lock = new();
-    private readonly LinkedList<Ticket> _queue = [];
+    private readonly ArrivalQueue _queue = new();
 
-    // The connections with a pending change, such as SUBSCRIBE, for which writes wait.
-    private readonly HashSet<Place> _changing = [];
+    // The connections with a pending request, such as SUBSCRIBE, for which writes wait.
+    private readonly HashSet<Place> _writeBlockers = [];
 
-    // How many connections have a ticket, and how many of those are parked, which means waiting for a pause to end.
-    private int _queuedPlaces;
-    private int _parkedPlaces;
     private bool _isResuming; // Resume is scheduled or running
     private volatile bool _isBusy;
 
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
     public Func<bool> IsAnyPauseActive { private get; set; } = static () => false;
 
-    /// <summary>Without a leader, writes get their error without waiting for changes such as SUBSCRIBE.</summary>
+    /// <summary>Without a leader, writes get their error without waiting for requests such as SUBSCRIBE.</summary>
     public Func<bool> HasLeader { private get; set; } = static () => true;
 
-    /// <summary>Whether there is any ticket or pending change. If not, no request needs TryPass.</summary>
+    /// <summary>Whether any connection is queued or blocks writes. If not, no request needs TryPass.</summary>
     public bool IsBusy => _isBusy;
 
     /// <summary>Lets a connection's next request begin, or else queues the connection for its turn.</summary>
@@ -75,22 +64,18 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            SetParked(place, false);
+            _queue.Unpark(place);
             place.NextOrdering = ordering;
             place.HeldSince = null;
 
             // A queued connection needs a ticket for its new input even if this request passes.
             if (place.IsQueued)
-                CoverInput(place, received);
+                EnqueueInput(place, received);
 
-            // The request is next if nobody waits, or if the first ticket is this connection's and covers the request.
-            // In the example above, A's request that ends at byte 30 passes, but the one that ends at 60 waits for B.
-            Ticket? next = NextTicket();
-            bool isNext = next is null || (next.Place == place && requestEnd <= next.Through);
-            if (isNext && !WaitsForChanges(place))
+            if (IsNext(place, requestEnd) && !IsBlockedWrite(place))
                 return true;
 
-            CoverInput(place, received);
+            EnqueueInput(place, received);
             return false;
         }
     }
@@ -100,10 +85,10 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            CoverInput(place, received);
-            SetParked(place, true);
+            EnqueueInput(place, received);
+            _queue.Park(place);
             place.HeldSince = null;
-            OnUpdated();
+            RefreshAndResume();
         }
     }
 
@@ -115,10 +100,10 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            CoverInput(place, received);
-            SetParked(place, false);
+            EnqueueInput(place, received);
+            _queue.Unpark(place);
             place.HeldSince ??= Platform.TickCount;
-            OnUpdated();
+            RefreshAndResume();
         }
     }
 
@@ -128,7 +113,7 @@ internal sealed class ArrivalOrder
         lock (_lock)
         {
             if (place.IsQueued)
-                CoverInput(place, received);
+                EnqueueInput(place, received);
         }
     }
 
@@ -137,11 +122,8 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            // The last ticket stays until the connection leaves the queue.
-            while (place.Tickets.Count > 1 && place.Tickets.Peek().Value.Through < requestEnd)
-                _queue.Remove(place.Tickets.Dequeue());
-
-            OnUpdated();
+            _queue.DropTicketsBefore(place, requestEnd);
+            RefreshAndResume();
         }
     }
 
@@ -152,7 +134,7 @@ internal sealed class ArrivalOrder
         {
             place.Turn = new TaskCompletionSource();
             Task turn = place.Turn.Task;
-            OnUpdated(); // the turn may have come since TryPass failed
+            RefreshAndResume(); // the turn may have come since TryPass failed
             return turn;
         }
     }
@@ -167,32 +149,32 @@ internal sealed class ArrivalOrder
             Dequeue(place);
     }
 
-    /// <summary>Makes later writes wait for a change, which has just been staged with this request number.</summary>
-    public void BeginChange(Place place, long number)
+    /// <summary>Makes later writes wait for the request with this number, such as a SUBSCRIBE.</summary>
+    public void BlockWrites(Place place, long number)
     {
         lock (_lock)
         {
-            if (_changing.Add(place))
-                place.ChangingSince = Platform.TickCount;
+            if (_writeBlockers.Add(place))
+                place.BlocksWritesSince = Platform.TickCount;
 
-            place.LastChange = number;
+            place.LastObserverRequest = number;
             _isBusy = true;
         }
     }
 
     /// <summary>
     /// Called when a connection's requests up to this number have run, or are proposed, so that later writes follow
-    /// them in the log. If its last change is among them, writes stop waiting for the connection.
+    /// them in the log. Writes stop waiting for the connection, unless a later request of it blocks them too.
     /// </summary>
-    public void EndChanges(Place place, long through)
+    public void UnblockWrites(Place place, long through)
     {
-        if (place.LastChange == 0)
+        if (!place.BlocksWrites)
             return;
 
         lock (_lock)
         {
-            if (place.LastChange <= through)
-                StopWaitingForChanges(place);
+            if (place.LastObserverRequest <= through)
+                RemoveWriteBlocker(place);
         }
     }
 
@@ -204,89 +186,62 @@ internal sealed class ArrivalOrder
         if (!_isBusy)
             return;
 
-        long overdue = Platform.TickCount - (long)timeout.TotalMilliseconds;
+        long cutoff = Platform.TickCount - (long)timeout.TotalMilliseconds;
         lock (_lock)
         {
-            foreach (Place place in _changing.Where(one => one.IsBackedUp || one.ChangingSince < overdue).ToArray())
-                StopWaitingForChanges(place);
+            foreach (Place place in _writeBlockers.Where(one => IsStuck(one, one.BlocksWritesSince, cutoff)).ToArray())
+                RemoveWriteBlocker(place);
 
-            // A held connection at the front blocks the others. If backed up or overdue, it loses its tickets.
-            while (NextTicket()?.Place is { HeldSince: { } since } held && (held.IsBackedUp || since < overdue))
+            while (NextTicket()?.Place is { HeldSince: { } since } held && IsStuck(held, since, cutoff))
                 Dequeue(held);
 
-            OnUpdated();
+            RefreshAndResume();
         }
     }
 
-    private bool WaitsForChanges(Place place) =>
-        (place.NextOrdering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
+    private static bool IsStuck(Place place, long since, long cutoff) => place.IsBackedUp || since < cutoff;
 
-    /// <summary>The first ticket, or null. During a pause, the tickets of parked connections are skipped.</summary>
-    private Ticket? NextTicket()
+    private ArrivalQueue.Ticket? NextTicket() =>
+        _queue.HasParked && IsAnyPauseActive() ? _queue.FirstUnparked() : _queue.First;
+
+    private bool IsNext(Place place, long requestEnd)
     {
-        if (_parkedPlaces == 0 || !IsAnyPauseActive())
-            return _queue.First?.Value;
-        if (_parkedPlaces == _queuedPlaces)
-            return null;
-        return _queue.First(static ticket => !ticket.Place.IsParked);
+        ArrivalQueue.Ticket? next = NextTicket();
+        return next is null || (next.Place == place && requestEnd <= next.InputEnd);
     }
+
+    private bool IsBlockedWrite(Place place) =>
+        (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0 && HasLeader();
 
     /// <summary>The owner of the next ticket, if it waits in WaitForTurnAsync and may continue; else null.</summary>
     private Place? NextToResume() =>
-        NextTicket()?.Place is { Turn: not null } next && !WaitsForChanges(next) ? next : null;
+        NextTicket()?.Place is { Turn: not null } next && !IsBlockedWrite(next) ? next : null;
 
-    /// <summary>Extends the connection's last ticket to the received input, or queues a new ticket for it.</summary>
-    private void CoverInput(Place place, long received)
+    private void EnqueueInput(Place place, long received)
     {
-        // Extending the ticket at the end of the queue overtakes no other connection. At the limit of tickets,
-        // overtaking is accepted. Otherwise input that no ticket covers yet gets a new one.
-        if (place.LastTicket is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
-        {
-            last.Value.Through = received;
-        }
-        else if (place.LastTicket?.Value.Through != received)
-        {
-            if (!place.IsQueued)
-                _queuedPlaces++;
-            place.LastTicket = _queue.AddLast(new Ticket(place) { Through = received });
-            place.Tickets.Enqueue(place.LastTicket);
-        }
-
+        _queue.Add(place, received);
         _isBusy = true;
     }
 
     private void Dequeue(Place place)
     {
-        SetParked(place, false);
-        if (place.IsQueued)
-            _queuedPlaces--;
-        while (place.Tickets.TryDequeue(out LinkedListNode<Ticket>? ticket))
-            _queue.Remove(ticket);
-
-        place.LastTicket = null;
+        _queue.Remove(place);
         place.Turn = null;
         place.HeldSince = null;
-        OnUpdated();
+        RefreshAndResume();
     }
 
-    private void SetParked(Place place, bool isParked)
+    private void RemoveWriteBlocker(Place place)
     {
-        if (isParked != place.IsParked)
-            _parkedPlaces += isParked ? 1 : -1;
-        place.IsParked = isParked;
-    }
-
-    private void StopWaitingForChanges(Place place)
-    {
-        place.LastChange = 0;
-        _changing.Remove(place);
-        OnUpdated();
+        place.LastObserverRequest = 0;
+        _writeBlockers.Remove(place);
+        RefreshAndResume();
     }
 
     /// <summary>Refreshes IsBusy, and schedules the next connection if it may continue.</summary>
-    private void OnUpdated()
+    private void RefreshAndResume()
     {
-        _isBusy = _queue.Count + _changing.Count > 0;
+        _isBusy = _queue.Count + _writeBlockers.Count > 0;
         if (!_isResuming && NextToResume() is not null)
         {
             _isResuming = true;
@@ -300,34 +255,27 @@ internal sealed class ArrivalOrder
     /// </summary>
     private void Resume()
     {
-        while (true)
-        {
-            TaskCompletionSource turn;
-            lock (_lock)
-            {
-                if (NextToResume() is not { } next)
-                {
-                    _isResuming = false;
-                    return;
-                }
+        while (TakeTurnOrStopResuming() is { } turn)
+            turn.SetResult();
+    }
 
-                turn = next.Turn!;
-                next.Turn = null;
+    private TaskCompletionSource? TakeTurnOrStopResuming()
+    {
+        lock (_lock)
+        {
+            if (NextToResume() is not { } next)
+            {
+                _isResuming = false;
+                return null;
             }
 
-            turn.SetResult();
+            TaskCompletionSource turn = next.Turn!;
+            next.Turn = null;
+            return turn;
         }
     }
 
-    internal sealed class Ticket(Place place)
-    {
-        public Place Place => place;
-
-        /// <summary>The end of the input that it covers.</summary>
-        public long Through { get; set; }
-    }
-
-    /// <summary>A connection's state in the order, which only <see cref="ArrivalOrder"/> changes.</summary>
+    /// <summary>A connection's state in the order, which only ArrivalOrder and its queue change.</summary>
     internal sealed class Place(RequestQueue requests)
     {
         /// <summary>Only the connection's own loop makes it true, so Leave can test it without the lock.</summary>
@@ -335,13 +283,14 @@ internal sealed class ArrivalOrder
 
         public bool IsBackedUp => requests.IsBackedUp;
 
-        public Queue<LinkedListNode<Ticket>> Tickets => field ??= [];
+        public Queue<LinkedListNode<ArrivalQueue.Ticket>> Tickets => field ??= [];
 
-        public LinkedListNode<Ticket>? LastTicket { get; set; }
+        public LinkedListNode<ArrivalQueue.Ticket>? LastTicket { get; set; }
 
         /// <summary>The tick count at which Hold began to keep its position; null if it is not held.</summary>
         public long? HeldSince { get; set; }
 
+        /// <summary>Whether it waits for a pause to end.</summary>
         public bool IsParked { get; set; }
 
         /// <summary>The ordering of the request that last tried to pass.</summary>
@@ -352,9 +301,11 @@ internal sealed class ArrivalOrder
         /// </summary>
         public TaskCompletionSource? Turn { get; set; }
 
-        /// <summary>The request number of the connection's last pending change; 0 if there is none.</summary>
-        public long LastChange { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+        /// <summary>The number of the connection's last request that blocks writes; 0 if there is none.</summary>
+        public long LastObserverRequest { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-        public long ChangingSince { get; set; }
+        public bool BlocksWrites => LastObserverRequest != 0;
+
+        public long BlocksWritesSince { get; set; }
     }
 }

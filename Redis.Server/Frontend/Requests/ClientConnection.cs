@@ -223,18 +223,10 @@ internal sealed class ClientConnection
     public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
+        if (Place.BlocksWrites && Place.LastObserverRequest <= Requests.LastAnswered)
+            UnblockWritesSoon(Requests.LastAnswered);
 
-        // Other clients' writes wait for a change such as SUBSCRIBE that has arrived before them. LastChange is the
-        // number of this client's latest such request, or 0. Once it is answered, they may go on.
-        if (Place.LastChange != 0 && Place.LastChange <= Requests.LastAnswered)
-            EndChangesSoon(Requests.LastAnswered);
-
-        long timed = Volatile.Read(ref _timedRequest);
-        if (timed > 0 && Requests.LastAnswered >= timed)
-        {
-            _node.Meter.ReplyLatency.End(_timedSince);
-            Volatile.Write(ref _timedRequest, 0);
-        }
+        EndTimingIfAnswered();
 
         // Read _drained before InFlight. It was set after its requests were published, so InFlight then covers them. In
         // the other order, it could belong to a request that the network thread has submitted in between.
@@ -248,6 +240,16 @@ internal sealed class ClientConnection
 
         if (drained is not null)
             EndDrain(drained);
+    }
+
+    private void EndTimingIfAnswered()
+    {
+        long timed = Volatile.Read(ref _timedRequest);
+        if (timed > 0 && Requests.LastAnswered >= timed)
+        {
+            _node.Meter.ReplyLatency.End(_timedSince);
+            Volatile.Write(ref _timedRequest, 0);
+        }
     }
 
     private void EndDrain(TaskCompletionSource drained)
@@ -337,12 +339,12 @@ internal sealed class ClientConnection
     public void EndIfIdle()
     {
         ConnectionState state = Lifecycle.State;
-        // Only the states from Retiring to Dismissed wait for the connection to become idle.
-        if (state is ConnectionState.Open or > ConnectionState.Dismissed || OwesReply(state))
+        bool waitsUntilIdle = state is > ConnectionState.Open and <= ConnectionState.Dismissed;
+        if (!waitsUntilIdle || OwesReply(state))
             return;
 
-        // Retiring and Stopping spare a paused client, a subscriber and a monitor.
-        if (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes))
+        bool sparesWaitingClients = state is ConnectionState.Retiring or ConnectionState.Stopping;
+        if (sparesWaitingClients && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
         // Keep further requests from beginning, and give the client a limited time to read its replies. A stopping node
@@ -405,11 +407,11 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Releases the writes that waited for this client's change, such as SUBSCRIBE. The release is posted, so that they
-    /// follow any report of subscribers that the change has queued.
+    /// Releases other clients' writes that waited for a request like SUBSCRIBE. The release is posted, so that they
+    /// follow any report of subscribers that the request has queued.
     /// </summary>
-    private void EndChangesSoon(long through) =>
-        _node.ApplyLoop.Post(() => _node.Clients.Order.EndChanges(Place, through));
+    private void UnblockWritesSoon(long through) =>
+        _node.ApplyLoop.Post(() => _node.Clients.Order.UnblockWrites(Place, through));
 
     private async Task KillAfterGraceAsync(Task repliesSent)
     {

@@ -17,14 +17,15 @@ internal enum ReplyMode : byte
 }
 
 /// <summary>
-/// Who a client is, and the settings that decide how its requests are submitted and answered. Raft's callbacks and the
-/// apply loop know a client by its queue of unanswered requests, so that queue (RequestQueue) inherits these settings.
+/// Who a client is, and the settings that decide how its requests are submitted and answered. It is the base class of
+/// <see cref="RequestQueue"/>, which represents the client in Raft's callbacks and on the apply loop.
 /// </summary>
 internal abstract class ClientSettings(IRequester client) : EngineClient, IClientIdentity
 {
     private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
     private static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
 
+    // The last result of HeaderOfPop for RESP3, which is reused to save an allocation.
     private byte[] _resp3Header = [];
 
     /// <summary>
@@ -39,6 +40,21 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     public override ISubscriber? Subscriber => client.Subscriber;
 
     public override IDenialObserver DenialObserver => client;
+
+    /// <summary>
+    /// Whether the client is another node, which retries a request after a temporary refusal. After such a refusal all
+    /// later requests are refused too, so that they cannot overtake the retry.
+    /// </summary>
+    public bool StopsAtRefusal { get; init; }
+
+    /// <summary>
+    /// With <see cref="StopsAtRefusal"/>, the first refusal, which all later requests also get. Guarded by the
+    /// consensus lock.
+    /// </summary>
+    public Refusal? FirstRefusal { get; set; }
+
+    /// <summary>Per-client state that only the <see cref="IShardRouter"/> uses.</summary>
+    public object? RouterState { get; set; }
 
     // The network thread sets the next properties before it queues or submits the requests that they apply to.
 
@@ -63,21 +79,6 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// </summary>
     public (Command Command, byte[] Frame)[]? OriginalCommands { get; set; }
 
-    /// <summary>
-    /// Whether the client is another node, which retries a request after a temporary refusal. After such a refusal all
-    /// later requests are refused too, so that they cannot overtake the retry.
-    /// </summary>
-    public bool StopsAtRefusal { get; init; }
-
-    /// <summary>
-    /// With <see cref="StopsAtRefusal"/>, the first refusal, which all later requests also get. Guarded by the
-    /// consensus lock.
-    /// </summary>
-    public Refusal? Refusal { get; set; }
-
-    /// <summary>Per-client state that only the <see cref="IShardRouter"/> uses.</summary>
-    public object? RouterState { get; set; }
-
     // The next properties are changed on the apply thread only.
 
     /// <summary>The RESP version (HELLO).</summary>
@@ -98,21 +99,21 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// Returns the log entry prefix for a pop, such as LPOP: the user's header, and a marker if the client uses RESP3.
     /// </summary>
     /// <remarks>
-    /// This node may propose a pop, fall behind, and then receive a snapshot in place of the entry. It cannot compute
-    /// the reply, because the element is gone. From GroupVersion.PopReplies on, the other nodes therefore put the reply
-    /// into their snapshots, and the marker tells them how to encode it.
+    /// Other nodes keep the reply to a pop, in case this node gets a snapshot instead of the entry
+    /// (<see cref="PopReplies"/>). The marker tells them how to encode that reply.
     /// </remarks>
     public byte[]? HeaderOfPop(byte[]? userHeader, int groupVersion)
     {
         if (ProtocolVersion == 2 || groupVersion < GroupVersion.PopReplies)
             return userHeader;
 
-        // To save an allocation, reuse the last result if its bytes before the marker are the same user's header.
-        byte[] last = _resp3Header;
-        if (last.AsSpan() is [.. var user, _] && user.SequenceEqual(userHeader))
-            return last;
-        byte[] header = [.. userHeader ?? [], EntryPayload.Resp3];
-        _resp3Header = header;
+        byte[] header = _resp3Header;
+        if (!IsResp3HeaderOf(userHeader, header))
+        {
+            header = [.. userHeader ?? [], EntryPayload.Resp3];
+            _resp3Header = header;
+        }
+
         return header;
     }
 
@@ -120,18 +121,20 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
 
     /// <summary>
     /// Returns the original bytes of the command at a position in the running transaction, if it is a local command;
-    /// otherwise null. The engine runs them in place of what the log has at that position.
+    /// otherwise null. The engine runs them in place of the logged bytes, in which passwords are redacted.
     /// </summary>
     public override byte[]? UnloggedRequestAt(int position)
     {
-        if (OriginalCommands?.ElementAtOrDefault(position) is not ({ } command, var frame))
+        if (OriginalCommands is not { } commands || position < 0 || position >= commands.Length)
             return null;
 
-        // Only this node runs a local command, such as AUTH, so only its passwords can be redacted in the log. If it
-        // has none, returning the original does no harm.
+        (Command command, byte[] frame) = commands[position];
         return command.Has(CommandFlags.Local) ? frame : null;
     }
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);
+
+    private static bool IsResp3HeaderOf(ReadOnlySpan<byte> userHeader, ReadOnlySpan<byte> resp3Header) =>
+        resp3Header is [.. var beforeMarker, _] && beforeMarker.SequenceEqual(userHeader);
 }

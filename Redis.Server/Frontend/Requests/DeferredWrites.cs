@@ -2,7 +2,7 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Keeps writes out of the leader's log while memory is short. A write waits until eviction has made space for it and
-/// for the writes before it. A "paced" write waits for a running snapshot to catch up
+/// for the writes before it. A write may also have to wait for a running snapshot to catch up
 /// (<see cref="SnapshotBackpressure"/>). Called under the consensus lock, unless stated otherwise.
 /// </summary>
 /// <remarks>
@@ -27,17 +27,12 @@ internal sealed class DeferredWrites(CommandContext context)
     // A retry is recognized by the hash of this many bytes at the start of its payload.
     private const int IdentifyingBytes = 256;
 
-    // The admitted writes, other than _last, that are not applied yet. The budget's UsedBytes lacks their bytes.
-    private readonly Queue<(long Index, long Bytes)> _unapplied = new();
+    private const int NotDeferred = -1;
+
+    private readonly UnappliedWrites _unapplied = new();
 
     // For each node whose queue of proposals is waiting, the first write in that queue. The oldest comes first.
     private readonly List<DeferredWrite> _deferred = [];
-
-    // The bytes of the writes in _unapplied and _last together.
-    private long _unappliedBytes;
-
-    // The latest admitted write. It is kept apart because it may still be refused for another reason, and get no entry.
-    private (long Index, long Bytes) _last;
 
     // For StallTimeout: the count of evicted keys, and since when writes have not fitted without that count changing.
     private long _evictedKeysLastSeen;
@@ -48,7 +43,16 @@ internal sealed class DeferredWrites(CommandContext context)
 
     // When a write that had waited for a snapshot was last admitted. That restarts MaxOvertakingTime, so that the
     // writes queued after it can follow.
-    private long _releasedAt = long.MinValue;
+    private long _snapshotWaitEndedAt = long.MinValue;
+
+    /// <summary>What a write may have to wait for.</summary>
+    private enum Obstacle
+    {
+        None,
+        Snapshot,
+        Eviction,
+        OlderWrites,
+    }
 
     /// <summary>Called when <see cref="Target"/> has fallen.</summary>
     public Action? TargetLowered { get; set; }
@@ -62,14 +66,7 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <summary>Forgets the writes that have been applied or abandoned.</summary>
     public void Update(long appliedIndex)
     {
-        while (_unapplied.TryPeek(out (long Index, long Bytes) write) && write.Index <= appliedIndex)
-            _unappliedBytes -= _unapplied.Dequeue().Bytes;
-        if (_last.Index <= appliedIndex)
-        {
-            _unappliedBytes -= _last.Bytes;
-            _last = default;
-        }
-
+        _unapplied.RemoveThrough(appliedIndex);
         int abandoned = _deferred.RemoveAll(static write => Platform.TickCount - write.RetriedAt > RetryTimeout);
         if (abandoned > 0)
             UpdateTarget();
@@ -81,116 +78,110 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <param name="size">Its size.</param>
     /// <param name="maxUsed">The largest size of the data at which the write still fits.</param>
     /// <param name="index">The index that its entry would get.</param>
-    /// <param name="queued">
+    /// <param name="queuedPayload">
     /// Its payload, if the write is in a queue of proposals; a retry is recognized by it. An empty span means that the
     /// write is not queued yet. It may still have to wait, but is not recorded as deferred, and does not lower Target.
     /// </param>
-    /// <param name="isPaced">Whether it must wait for a snapshot, even if it fits.</param>
-    public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued, bool isPaced = false)
+    /// <param name="waitsForSnapshot">Whether it must wait for a snapshot, even if it fits.</param>
+    public bool TryAdmit(
+        RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queuedPayload, bool waitsForSnapshot = false)
     {
-        SettleLastAdmitted(index);
-        bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
+        _unapplied.SettleTentative(nextIndex: index);
+        bool fits = context.Budget.UsedBytes + _unapplied.Bytes <= maxUsed;
+        bool hasEvicted = _evictedKeysLastSeen != context.Databases.EvictedKeys;
+        if (fits || hasEvicted)
+            ResetStallTimer();
 
-        // Eviction has not stalled if there is space, or if it has removed a key since the last call.
-        if (fits || _evictedKeysLastSeen != context.Databases.EvictedKeys)
-        {
-            _stalledSince = null;
-            _evictedKeysLastSeen = context.Databases.EvictedKeys;
-        }
-
-        bool mayHaveToWait = !fits || isPaced || _deferred.Count > 0;
-        if (mayHaveToWait && TryDefer(fits, isPaced, maxUsed, queued))
+        Obstacle obstacle = FindObstacle(fits, waitsForSnapshot);
+        if (obstacle != Obstacle.None && TryDefer(obstacle, maxUsed, queuedPayload))
             return false;
 
-        _last = (index, size.DataBytes);
-        _unappliedBytes += size.DataBytes;
+        _unapplied.AddTentative(index, size.DataBytes);
         return true;
     }
 
     /// <summary>Drops any record of the write with this payload, which has nothing to wait for any more.</summary>
-    public void Forget(ReadOnlySpan<byte> queued)
+    public void Forget(ReadOnlySpan<byte> queuedPayload)
     {
         if (_deferred.Count == 0)
             return;
-        int position = PositionOf(IdOf(queued));
-        if (position >= 0)
+        int position = PositionOf(IdOf(queuedPayload));
+        if (position != NotDeferred)
         {
             _deferred.RemoveAt(position);
             UpdateTarget();
         }
     }
 
-    private static uint IdOf(ReadOnlySpan<byte> queued) =>
-        KeyTable.HashOf(queued[..Math.Min(queued.Length, IdentifyingBytes)]);
+    private static uint IdOf(ReadOnlySpan<byte> queuedPayload) =>
+        KeyTable.HashOf(queuedPayload[..Math.Min(queuedPayload.Length, IdentifyingBytes)]);
 
-    /// <summary>The position of a write among the deferred ones, or -1.</summary>
     private int PositionOf(uint id)
     {
-        int position = _deferred.Count - 1;
-        while (position >= 0 && _deferred[position].Id != id)
-            position--;
+        for (int position = _deferred.Count - 1; position >= 0; position--)
+        {
+            if (_deferred[position].Id == id)
+                return position;
+        }
 
-        return position;
+        return NotDeferred;
     }
 
-    /// <summary>
-    /// Moves the last admitted write to the unapplied ones. If its index is still unused, the write was refused for
-    /// another reason, and no longer counts.
-    /// </summary>
-    private void SettleLastAdmitted(long nextIndex)
+    private Obstacle FindObstacle(bool fits, bool waitsForSnapshot)
     {
-        if (_last.Index < nextIndex && _last.Bytes > 0)
-            _unapplied.Enqueue(_last);
-        else
-            _unappliedBytes -= _last.Bytes;
-
-        _last = default;
+        if (waitsForSnapshot)
+            return Obstacle.Snapshot;
+        if (!fits)
+            return Obstacle.Eviction;
+        return _deferred.Count > 0 ? Obstacle.OlderWrites : Obstacle.None;
     }
 
-    /// <summary>Decides whether a write waits, and adds, renews or removes its record accordingly.</summary>
-    private bool TryDefer(bool fits, bool isPaced, long maxUsed, ReadOnlySpan<byte> queued)
+    /// <summary>Makes a write wait and returns true, unless it may pass the obstacle.</summary>
+    private bool TryDefer(Obstacle obstacle, long maxUsed, ReadOnlySpan<byte> queuedPayload)
     {
         long now = Platform.TickCount;
-        uint id = IdOf(queued);
-        int position = PositionOf(id);
-        bool waits;
-        if (isPaced)
-        {
-            waits = true;
-        }
-        else if (fits)
-        {
-            // It may overtake the oldest deferred write, unless that one has waited too long.
-            // There is such a write, or TryAdmit would not have called this method.
-            bool isOldest = position == 0;
-            waits = !isOldest && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime;
-        }
-        else
-        {
-            // It waits for eviction. If that has stalled, it is admitted although it does not fit.
+        if (obstacle == Obstacle.Eviction)
             _stalledSince ??= now;
-            waits = now - _stalledSince <= StallTimeout;
-        }
 
-        // A write with a position has been deferred before. One that is not in a queue of proposals yet (queued is
-        // empty) gets no record until that queue retries it.
-        if (position >= 0 && waits)
-        {
+        uint id = IdOf(queuedPayload);
+        int position = PositionOf(id);
+        bool wasDeferred = position != NotDeferred;
+        bool isQueued = !queuedPayload.IsEmpty;
+        bool waits = MustWait(obstacle, isOldest: position == 0, now);
+        if (wasDeferred && waits)
             _deferred[position] = _deferred[position] with { MaxUsed = maxUsed, RetriedAt = now };
-        }
-        else if (position >= 0)
-        {
-            if (_deferred[position].WasPaced)
-                _releasedAt = now;
-            _deferred.RemoveAt(position);
-        }
-        else if (waits && !queued.IsEmpty)
-        {
-            _deferred.Add(new DeferredWrite(id, maxUsed, Since: now, RetriedAt: now, WasPaced: isPaced));
-        }
+        else if (wasDeferred)
+            EndWait(position, now);
+        else if (waits && isQueued)
+            _deferred.Add(new DeferredWrite(id, maxUsed, Since: now, RetriedAt: now, FirstObstacle: obstacle));
 
         UpdateTarget();
         return waits;
+    }
+
+    private bool MustWait(Obstacle obstacle, bool isOldest, long now) => obstacle switch
+    {
+        Obstacle.Snapshot => true,
+        Obstacle.Eviction => now - _stalledSince <= StallTimeout,
+        Obstacle.OlderWrites => !isOldest && !MayOvertakeOldest(now),
+        _ => false,
+    };
+
+    private bool MayOvertakeOldest(long now) =>
+        now - Math.Max(_deferred[0].Since, _snapshotWaitEndedAt) <= MaxOvertakingTime;
+
+    private void EndWait(int position, long now)
+    {
+        if (_deferred[position].FirstObstacle == Obstacle.Snapshot)
+            _snapshotWaitEndedAt = now;
+
+        _deferred.RemoveAt(position);
+    }
+
+    private void ResetStallTimer()
+    {
+        _stalledSince = null;
+        _evictedKeysLastSeen = context.Databases.EvictedKeys;
     }
 
     private void UpdateTarget()
@@ -205,5 +196,46 @@ internal sealed class DeferredWrites(CommandContext context)
             TargetLowered?.Invoke();
     }
 
-    private readonly record struct DeferredWrite(uint Id, long MaxUsed, long Since, long RetriedAt, bool WasPaced);
+    private readonly record struct DeferredWrite(
+        uint Id, long MaxUsed, long Since, long RetriedAt, Obstacle FirstObstacle);
+
+    /// <summary>The admitted writes that are not applied yet, and so are missing from the budget's UsedBytes.</summary>
+    private sealed class UnappliedWrites
+    {
+        private readonly Queue<(long Index, long Bytes)> _appended = new();
+
+        // The latest admitted write, which may still be refused for another reason, and get no entry.
+        private (long Index, long Bytes) _tentative;
+
+        public long Bytes { get; private set; }
+
+        public void AddTentative(long index, long bytes)
+        {
+            _tentative = (index, bytes);
+            Bytes += bytes;
+        }
+
+        /// <summary>Keeps the tentative write if the log has grown past its index, and otherwise drops it.</summary>
+        public void SettleTentative(long nextIndex)
+        {
+            if (_tentative.Index < nextIndex && _tentative.Bytes > 0)
+                _appended.Enqueue(_tentative);
+            else
+                Bytes -= _tentative.Bytes;
+
+            _tentative = default;
+        }
+
+        public void RemoveThrough(long appliedIndex)
+        {
+            while (_appended.TryPeek(out (long Index, long Bytes) write) && write.Index <= appliedIndex)
+                Bytes -= _appended.Dequeue().Bytes;
+
+            if (_tentative.Index <= appliedIndex)
+            {
+                Bytes -= _tentative.Bytes;
+                _tentative = default;
+            }
+        }
+    }
 }

@@ -169,7 +169,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     public bool MustWaitForPause(CommandArgs args)
     {
         // Skip RedisRaft's optional prefix, as in "RAFT SET key value".
-        args = args.From(SkipRaftPrefixes(client, args, 0));
+        args = args.From(SkipRaftPrefixes(client, args, first: 0));
         Command? command = client.Commands.Lookup(args);
 
         // Unknown, malformed and unauthenticated requests are refused at once. Commands that the network thread answers
@@ -309,40 +309,43 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
         }
 
-        // CLIENT UNBLOCK waits if its target has sent a command that may yet block. RequestEnd, this request's position
-        // in the input, is recorded so that the request does not wait a second time.
-        bool isPermitted = !needsAuth && !denial.IsDenied;
-        if (isPermitted && TargetOfUnblock(command, args) is { } target
-            && UnblockBarrier.IsDue(target, Barrier.RequestEnd))
+        if (needsAuth || denial.IsDenied)
         {
-            UnblockBarrier.SetTarget(target, Barrier.RequestEnd);
-            client.WaitsFor = WaitReason.Barrier;
+            if (command == PeerHandshake.Row)
+                LogRefusedPeer(needsAuth);
+
+            Refuse(command, needsAuth ? NoAuth : _access.Deny(denial, command, args));
             return false;
         }
 
-        if (!isPermitted && command == PeerHandshake.Row)
-            LogRefusedPeer(needsAuth);
+        if (TryWaitForUnblockTarget(command, args))
+            return false;
+        if (command == OnceCommand.Row)
+            return true; // the command inside it is checked next
 
-        byte[]? refusal = null;
-        if (needsAuth)
-        {
-            refusal = NoAuth;
-        }
-        else if (denial.IsDenied)
-        {
-            refusal = _access.Deny(denial, command, args);
-        }
-        else if (command != OnceCommand.Row) // the command inside it is checked next
-        {
-            bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
-            refusal = RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
-        }
+        bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
+        byte[]? refusal = RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
+        if (refusal is null)
+            return true;
 
-        // Refuse stages the error even outside MULTI. Inside, it also makes the transaction fail.
-        if (refusal is not null)
-            pipeline.Transactions.Refuse(command, refusal, refusal == BusyError ? Refusal.Busy : null);
+        Refuse(command, refusal);
+        return false;
+    }
 
-        return refusal is null;
+    /// <summary>Stages an error reply. Inside MULTI, it also makes the transaction fail.</summary>
+    private void Refuse(Command command, byte[] error) =>
+        pipeline.Transactions.Refuse(command, error, error == BusyError ? Refusal.Busy : null);
+
+    /// <summary>Stops CLIENT UNBLOCK at a barrier if its target has sent a command that may yet block.</summary>
+    private bool TryWaitForUnblockTarget(Command command, CommandArgs args)
+    {
+        if (TargetOfUnblock(command, args) is not { } target || !UnblockBarrier.IsDue(target, Barrier.RequestEnd))
+            return false;
+
+        // The request's position in the input is recorded, so that it does not wait a second time.
+        UnblockBarrier.SetTarget(target, Barrier.RequestEnd);
+        client.WaitsFor = WaitReason.Barrier;
+        return true;
     }
 
     /// <summary>The other client of this node that the request would unblock, if any.</summary>
@@ -414,16 +417,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// </summary>
     private bool ShowsReplicatedState(Command command, CommandArgs args)
     {
-        if (command is LocalCommand { Role: LocalRole.GetOptions } && node.Group.IsFollower
-            && !client.Transaction.IsOpen)
-        {
-            // The patterns follow the two words CONFIG GET.
-            for (int i = 2; i < args.Count; i++)
-            {
-                if (node.Options.Table.MatchesGroupOption([ByteText.Decode(args[i])]))
-                    return true;
-            }
-        }
+        bool isConfigGet = command is LocalCommand { Role: LocalRole.GetOptions };
+        if (isConfigGet && node.Group.IsFollower && !client.Transaction.IsOpen && AsksForGroupOption(args))
+            return true;
 
         // A client that gets push messages takes the reply to PING as proof that it has received the messages of all
         // acknowledged writes.
@@ -435,6 +431,18 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
 
         return command is LocalCommand { ReadsReplicatedState: true };
+    }
+
+    private bool AsksForGroupOption(CommandArgs configGet)
+    {
+        // The patterns follow the two words CONFIG GET.
+        for (int i = 2; i < configGet.Count; i++)
+        {
+            if (node.Options.Table.MatchesGroupOption([ByteText.Decode(configGet[i])]))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>
@@ -534,7 +542,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else if (command.Name == RaftPrefix)
         {
-            StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, 1))), token);
+            StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, first: 1))), token);
         }
         else if (command == PeerHandshake.Row)
         {
@@ -609,7 +617,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// <summary>Handles the handshake with which another node turns this connection into a Raft peer link.</summary>
     private void StagePeer(CommandArgs args)
     {
-        if (node.Peers.TryAccept(args, client, out InboundPeer? handshake, out string refusal))
+        if (node.Peers.TryAccept(args, client, out InboundPeer? handshake, out string? refusal))
         {
             AnswerPeer($"+OK {handshake.Version}\r\n");
             pipeline.Peer = handshake;

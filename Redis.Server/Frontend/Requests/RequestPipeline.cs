@@ -432,7 +432,7 @@ internal sealed class RequestPipeline
 
         // Later writes of all connections wait for a request such as SUBSCRIBE, so that its client sees them.
         if ((ordering & Ordering.Observer) != 0)
-            _node.Clients.Order.BeginChange(_client.Place, _requests.LastStaged);
+            _node.Clients.Order.BlockWrites(_client.Place, _requests.LastStaged);
 
         // A request for a migrating slot may be redirected, and later requests must not overtake it.
         if (_route is { MustDrainAfter: true })

@@ -45,9 +45,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             SlotKeysCommand("slot-stats", -4, CommandFlags.Loading | CommandFlags.Stale, self => self.SlotStats),
         ]),
         new Local("readonly", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
-            self => (client, _, reply) => self.SetFollowerReads(client, true, reply)),
+            self => (client, _, reply) => self.SetFollowerReads(client, takesFollowerReads: true, reply)),
         new Local("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
-            self => (client, _, reply) => self.SetFollowerReads(client, false, reply)),
+            self => (client, _, reply) => self.SetFollowerReads(client, takesFollowerReads: false, reply)),
         new Local("asking", 1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection,
             self => self.SetAsking)
         { IsNeverQueued = true },

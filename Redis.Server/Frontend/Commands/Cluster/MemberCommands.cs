@@ -101,15 +101,10 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             case ("role", 4):
                 return Role(client, args, reply);
             case ("move", 4):
-                if (!TryParseMember(args, minId: 1, reply, out int moved, out string address))
-                    return LocalResult.Replied;
-                return Submit(membership, client, new(MembershipChange.Move, moved, address));
+                return Move(client, args, reply);
             case ("remove", 3):
             case ("remove", 4) when args.Is(3, "force"u8):
-                if (!TryParseId(args[2], minId: 1, reply, out int removed))
-                    return LocalResult.Replied;
-                return DrainThenSubmit(
-                    client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, leaving: [removed]);
+                return Remove(client, args, reply);
             case ("remove", 4):
                 return reply.Fail(Errors.Syntax);
             case ("add" or "move" or "remove" or "instance" or "role" or "replace", _):
@@ -156,6 +151,23 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
 
     /// <summary>Whether the word is an instance id (32 hexadecimal digits) rather than a mistyped role.</summary>
     private static bool IsInstance(ReadOnlySpan<byte> word) => word.Length == 32;
+
+    /// <summary>MOVE id host:port.</summary>
+    private LocalResult Move(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (!TryParseMember(args, minId: 1, reply, out int moved, out string address))
+            return LocalResult.Replied;
+        return Submit(membership, client, new(MembershipChange.Move, moved, address));
+    }
+
+    /// <summary>REMOVE id [FORCE].</summary>
+    private LocalResult Remove(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (!TryParseId(args[2], minId: 1, reply, out int removed))
+            return LocalResult.Replied;
+        return DrainThenSubmit(
+            client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, leaving: [removed]);
+    }
 
     /// <summary>ROLE id VOTER | LEARNER.</summary>
     private LocalResult Role(ClientConnection client, CommandArgs args, RespWriter reply)

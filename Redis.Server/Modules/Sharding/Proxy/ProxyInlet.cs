@@ -70,7 +70,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         // Set before IsDraining is read, so that a drain either sees these requests or has them refused.
         client.Requests.IsSubmitting = true;
         if (node.Clients.IsDraining)
-            client.Requests.Refusal ??= Refusal.NoLeader; // the sender tries another node
+            client.Requests.FirstRefusal ??= Refusal.NoLeader; // the sender tries another node
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);

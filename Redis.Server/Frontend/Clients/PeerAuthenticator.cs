@@ -1,0 +1,133 @@
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+using Redis.Server.Frontend.Statistics;
+
+namespace Redis.Server.Frontend.Clients;
+
+/// <summary>
+/// Logs in another node, which connects to the client port, and sends AUTH followed by the handshake RAFT.PEER.
+/// </summary>
+/// <remarks>
+/// A peer normally sends this node's own password, the one with which this node logs in at others (PeerCredentials).
+/// While the password is being changed, it may send another, which is checked against the ACL users. If these are
+/// replicated and this node lags, it may accept a password that the cluster has already revoked. It cannot catch up
+/// first, because that may need this very link. VerifyLoginAsync therefore checks such a login again later.
+/// </remarks>
+internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier readBarrier, ServerApplyLoop applyLoop,
+    NodeStatus nodeStatus, UserDirectory users, Authenticator logins, CommandMeter meter)
+{
+    /// <summary>
+    /// Logs a connection in if its first request is a valid login of a node. Otherwise does nothing and returns false.
+    /// </summary>
+    /// <param name="client">The new connection.</param>
+    /// <param name="command">The command of its first request.</param>
+    /// <param name="args">That request.</param>
+    /// <param name="following">The input after that request.</param>
+    /// <remarks>
+    /// Answers the AUTH with which another node opens its connection, on the network thread. Unlike a client's login,
+    /// it must not wait for the apply loop, a pause or a read barrier, because each of these may be waiting for the new
+    /// link.
+    /// </remarks>
+    public bool TryAnswerLogin(
+        ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
+    {
+        // A node sends "AUTH user password" to a regular port. ModulePort is an extra one, such as Sentinel's.
+        bool isAuthWithUser = command is LocalCommand { Role: LocalRole.Auth } && args.Count == 3;
+        if (!isAuthWithUser || client.Session.ModulePort is not null)
+            return false;
+
+        ReadOnlySpan<byte> userName = args[1];
+        ReadOnlySpan<byte> password = args[2];
+        if (!userName.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
+            return false;
+
+        // Any password but this node's own may have been revoked. It is therefore tried here only if RAFT.PEER follows,
+        // after which the connection cannot act as a client. Otherwise the AUTH takes the path of a client's login.
+        bool mayLogInHere = IsOwnPassword(password) || IsPermittedHandshake(client, userName, following);
+        if (!mayLogInHere || !logins.TryLogIn(client, userName, password))
+            return false;
+
+        client.Session.LastCommand = command!.FullName;
+        RecordLogin(client, command, args.Frame.ToArray());
+        client.AnswerAtOnce("+OK\r\n"u8);
+        return true;
+    }
+
+    /// <summary>
+    /// The login that VerifyLoginAsync must check again; null if users are not replicated, or if the peer gave no
+    /// password or this node's own.
+    /// </summary>
+    public ClientLogin? UnverifiedLoginOf(ClientConnection client)
+    {
+        if (!users.AreReplicated(nodeStatus) || client.Session.Login is not { Password.Length: > 0 } login)
+            return null;
+        return IsHashOfOwnPassword(login.Password) ? null : login;
+    }
+
+    /// <summary>
+    /// Checks a login again once this node has caught up, and closes the connection if the password was revoked.
+    /// Gives up when the connection has ended, which completes <paramref name="receiving"/>.
+    /// </summary>
+    public async Task VerifyLoginAsync(ClientLogin login, Transport transport, Task receiving)
+    {
+        while (!receiving.IsCompleted)
+        {
+            // A read barrier passes once this node has applied all that was committed before it began.
+            Completion<bool> caughtUp = new();
+            bool hasBegun = nodeStatus.State == NodeState.Up
+                && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed));
+            if (hasBegun && await caughtUp.Task.ConfigureAwait(false))
+            {
+                if (!IsStillValid(login))
+                    transport.Close();
+
+                return;
+            }
+
+            await Platform.Delay(options.Raft.ElectionTimeout).ConfigureAwait(false);
+        }
+    }
+
+    private static bool IsStillValid(ClientLogin login)
+    {
+        AclRights rights = login.User.Rights;
+        return rights.IsEnabled && (rights.NeedsNoPassword || rights.Passwords.Contains(login.Password));
+    }
+
+    private bool IsOwnPassword(ReadOnlySpan<byte> password) =>
+        options.PeerCredentials is { } own && AclPassword.AreEqual(password, ByteText.Encode(own.Password));
+
+    private bool IsHashOfOwnPassword(string hash) =>
+        options.PeerCredentials is { } own && hash == AclPassword.Hash(ByteText.Encode(own.Password));
+
+    /// <summary>Whether the input begins with a complete RAFT.PEER request that this user may run.</summary>
+    private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input)
+    {
+        RequestParser parser = new() { IsAuthenticated = false };
+        if (parser.Parse(input, out int length) != ParseStatus.Complete || parser.Count == 0)
+            return false;
+
+        CommandArgs args = parser.Args(parser.Frame(input, length));
+        Command raftPeer = PeerHandshake.Row;
+        bool isHandshake = client.Commands.Lookup(args) == raftPeer && raftPeer.Accepts(args.Count);
+        return isHandshake && users.Find(user) is { } found && !found.Rights.Check(raftPeer, args).IsDenied;
+    }
+
+    /// <summary>
+    /// Records the login for statistics and MONITOR, because a client may use the nodes' credentials too.
+    /// </summary>
+    private void RecordLogin(ClientConnection client, Command command, byte[] frame)
+    {
+        // Queue the work without signalling the apply loop, which could then run on this network thread. Raft's next
+        // step signals the loop.
+        applyLoop.Add(Work.Run(() =>
+        {
+            RequestParser parser = new();
+            parser.Parse(frame, out _);
+            meter.RecordExecuted(command, parser.Args(frame), meter.Start(), failed: false, client.Requests);
+        }));
+    }
+}
