@@ -18,7 +18,7 @@ internal sealed class TlsEndpoint : IDisposable
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
     private volatile TlsSettings? _settings;
-    private ITimer? _polling;
+    private ITimer? _pollTimer;
 
     // Whether the last call of Reconfigure failed, and so left _settings as it was.
     private bool _lastReloadFailed;
@@ -32,31 +32,32 @@ internal sealed class TlsEndpoint : IDisposable
         {
             try
             {
-                _settings = Load(previous: null);
+                _settings = LoadAllFiles();
             }
             catch (FormatException exception)
             {
                 string reason = $"Failed to configure TLS: {exception.Message}";
-                throw new ConfigurationException("the configuration", 0, "tls-*", reason);
+                throw new ConfigurationException("the configuration", line: 0, "tls-*", reason);
             }
         }
 
-        options.Table.OnApply(option => option.Name.StartsWith("tls-", StringComparison.Ordinal)
-            || option.Name == "raft.tls-enabled", Reconfigure);
+        options.Table.OnApply(IsTlsOption, Reconfigure);
     }
 
     /// <summary>The expiry times of the certificates in this node's chains.</summary>
-    public IReadOnlyList<CertificateExpiry> CertificateExpiries =>
-        IsEnabled ? _settings?.CertificateExpiries ?? [] : [];
+    public IReadOnlyList<CertificateExpiry> CertificateExpiries => ActiveSettings?.CertificateExpiries ?? [];
 
     /// <summary>The earliest expiry of each chain.</summary>
     public IEnumerable<CertificateExpiry> ChainExpiries =>
         CertificateExpiries.GroupBy(one => one.Chain).Select(chain => chain.MinBy(one => one.ExpiresAt)!);
 
-    /// <inheritdoc cref="TlsSettings.PeerFault"/>
-    public string? PeerFault => IsEnabled ? _settings?.PeerFault : null;
+    /// <summary>Why nodes with the same options would refuse this node's client certificate; otherwise null.</summary>
+    public string? PeerFault => ActiveSettings?.PeerFault;
 
     private bool IsEnabled => _options.Tls.Port > 0 || _options.PeersUseTls || _options.Tls.IsUsedByModule;
+
+    /// <summary>Null while TLS is turned off, even if settings were loaded earlier.</summary>
+    private TlsSettings? ActiveSettings => IsEnabled ? _settings : null;
 
     private TlsSettings Settings => _settings ?? throw new IOException("TLS is not configured");
 
@@ -66,18 +67,14 @@ internal sealed class TlsEndpoint : IDisposable
     /// <summary>Begins to watch the certificates' files, now or once TLS is turned on.</summary>
     public void Start()
     {
-        _polling = Platform.Time.CreateTimer(_ => Poll(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        PollIfConfigured();
+        _pollTimer = Platform.Time.CreateTimer(_ => Poll(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        SchedulePolling();
     }
 
     /// <summary>Loads renewed certificates.</summary>
-    public void Poll()
-    {
-        if (IsEnabled)
-            _settings?.PollFiles(_logger);
-    }
+    public void Poll() => ActiveSettings?.PollFiles(_logger);
 
-    public void Dispose() => _polling?.Dispose();
+    public void Dispose() => _pollTimer?.Dispose();
 
     /// <summary>Performs the server side of the TLS handshake.</summary>
     /// <exception cref="CertificateRefusedException">The client's certificate is missing or not trusted.</exception>
@@ -105,40 +102,42 @@ internal sealed class TlsEndpoint : IDisposable
             .ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Builds settings from the options, and reads the CAs. It reuses the certificates and keys of the previous
-    /// settings if their options are unchanged. Otherwise, or without previous settings, it reads their files.
-    /// </summary>
-    private TlsSettings Load(TlsSettings? previous)
+    /// <summary>Reads the CAs, and the node's certificates and keys, even if they have expired.</summary>
+    private TlsSettings LoadAllFiles()
     {
-        TlsSettings settings = TlsSettings.Load(_options, previous);
-        foreach (string reason in settings.SkippedFiles)
-            _logger.LogWarning("{Reason}. The file is skipped", reason.TrimEnd('.'));
-
+        TlsSettings settings = TlsSettings.Load(_options);
+        LogSkippedFiles(settings);
         return settings;
     }
 
-    private void PollIfConfigured()
+    /// <summary>
+    /// Reads the CAs, but keeps the node's certificates and keys unless their files hold a valid renewal. A new CA and
+    /// a certificate that it has signed thus apply together, while a bad file replaces nothing.
+    /// </summary>
+    private TlsSettings LoadKeepingCertificates(TlsSettings current)
+    {
+        TlsSettings settings = TlsSettings.Load(_options, current);
+        LogSkippedFiles(settings);
+        settings.PollFiles(_logger, isImmediate: true);
+        return settings;
+    }
+
+    private void LogSkippedFiles(TlsSettings settings)
+    {
+        foreach (string reason in settings.SkippedFiles)
+            _logger.LogWarning("{Reason}. The file is skipped", reason.TrimEnd('.'));
+    }
+
+    private void SchedulePolling()
     {
         if (_settings is not null)
-            _polling?.Change(RenewableCertificate.PollInterval, RenewableCertificate.PollInterval);
+            _pollTimer?.Change(RenewableCertificate.PollInterval, RenewableCertificate.PollInterval);
     }
 
     /// <summary>
     /// Replaces the settings after CONFIG SET. Returns null on success; otherwise the error text. If the command fails,
     /// here or elsewhere, OptionTable restores any changed TLS options and calls this again, with IsRollingBack set.
     /// </summary>
-    /// <remarks>
-    /// The node's certificates and keys are either read anew (previous is null), even if they have expired, or kept:
-    /// <code>
-    /// the call                                  they are   because
-    /// is the first to turn TLS on               read       none are loaded
-    /// sets a certificate or key option          read       the operator has asked for these files
-    /// rolls that back, with _lastReloadFailed   kept       the old ones are still loaded; their files may be bad now
-    /// rolls that back, after another failure    read       the new ones may already have replaced them
-    /// sets or rolls back only other options     kept       a bad renewal on disk must not replace them
-    /// </code>
-    /// </remarks>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {
         bool undoesFailedReload = _lastReloadFailed && _options.Table.IsRollingBack;
@@ -148,15 +147,12 @@ internal sealed class TlsEndpoint : IDisposable
 
         try
         {
-            // Kept certificates are a fallback. PollFiles replaces them at once if their files pass the checks of a
-            // renewal under the new settings, so that a new CA and a certificate that it has signed apply together.
-            TlsSettings? previous = changed.Any(IsCertificateOrKey) && !undoesFailedReload ? null : _settings;
-            TlsSettings settings = Load(previous);
-            if (previous is not null)
-                settings.PollFiles(_logger, isImmediate: true);
-
-            _settings = settings;
-            PollIfConfigured();
+            // After a failed reload, the old certificates are still in use. Their files may be bad by now.
+            bool keepsCertificates = undoesFailedReload || !changed.Any(IsCertificateOrKey);
+            _settings = keepsCertificates && _settings is { } current
+                ? LoadKeepingCertificates(current)
+                : LoadAllFiles();
+            SchedulePolling();
             return null;
         }
         catch (FormatException exception)
@@ -166,6 +162,9 @@ internal sealed class TlsEndpoint : IDisposable
             return "Unable to update TLS configuration. Check server logs.";
         }
     }
+
+    private static bool IsTlsOption(Option option) =>
+        option.Name.StartsWith("tls-", StringComparison.Ordinal) || option.Name == "raft.tls-enabled";
 
     private static bool IsCertificateOrKey(Option option) => option.Name is "tls-cert-file" or "tls-key-file"
         or "tls-key-file-pass" or "tls-client-cert-file" or "tls-client-key-file" or "tls-client-key-file-pass";

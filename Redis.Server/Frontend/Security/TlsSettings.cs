@@ -49,16 +49,15 @@ internal sealed class TlsSettings
         _pairOptions =
             [_certFile, tls.KeyFile, tls.KeyFilePass, _clientCertFile, tls.ClientKeyFile, tls.ClientKeyFilePass];
 
-        // Reuse the previous certificates only if their options are unchanged.
-        if (previous?._pairOptions.SequenceEqual(_pairOptions) != true)
-            previous = null;
+        bool hasSamePairOptions = previous is not null && previous._pairOptions.SequenceEqual(_pairOptions);
+        TlsSettings? reusable = hasSamePairOptions ? previous : null;
 
         _protocols = Protocols(tls.Protocols);
         _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
         _authorities = new TrustedAuthorities(options);
         _trust = TrustPolicy(_authorities);
-        _serverPair = previous?._serverPair ?? LoadPair(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
-        _clientPair = previous?._clientPair ?? LoadClientPair(options, _trust) ?? _serverPair;
+        _serverPair = reusable?._serverPair ?? LoadPair(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
+        _clientPair = reusable?._clientPair ?? LoadClientPair(options, _trust) ?? _serverPair;
         _expiries = ComputeExpiries();
     }
 
@@ -73,14 +72,10 @@ internal sealed class TlsSettings
     {
         get
         {
-            if (!_peersUseTls || _authClients == TlsClientAuthentication.No)
+            if (!PeersVerifyClients)
                 return null;
 
-            // A certificate without this extension may be used for anything.
-            bool lacksUsage = _clientPair.Current.TargetCertificate.Extensions
-                .OfType<X509EnhancedKeyUsageExtension>()
-                .Any(usages => !usages.EnhancedKeyUsages.Cast<Oid>().Any(one => one.Value == ClientUsage.Value));
-            if (!lacksUsage)
+            if (AllowsClientUsage(_clientPair.Current.TargetCertificate))
                 return null;
 
             string option = HasOnePair ? "tls-cert-file" : "tls-client-cert-file";
@@ -89,6 +84,8 @@ internal sealed class TlsSettings
                 + "certificate that has it, or set tls-auth-clients to no and let passwords protect the nodes";
         }
     }
+
+    private bool PeersVerifyClients => _peersUseTls && _authClients != TlsClientAuthentication.No;
 
     private bool HasOnePair => _clientPair == _serverPair;
 
@@ -191,8 +188,7 @@ internal sealed class TlsSettings
     /// </summary>
     private string? FindClientFault(SslStreamCertificateContext pair)
     {
-        bool peersVerify = _peersUseTls && _authClients != TlsClientAuthentication.No;
-        if (!peersVerify && !CanVerifyForModule())
+        if (!PeersVerifyClients && !CanVerifyForModule())
             return null;
 
         return FindHandshakeFault(
@@ -273,6 +269,11 @@ internal sealed class TlsSettings
                 return Reject(stream, CertificateCheck.DescribeError(certificate, chain, relevant));
             },
         };
+
+    /// <summary>A certificate without the extension for extended key usage may be used for anything.</summary>
+    private static bool AllowsClientUsage(X509Certificate2 certificate) => certificate.Extensions
+        .OfType<X509EnhancedKeyUsageExtension>()
+        .All(extension => extension.EnhancedKeyUsages.Cast<Oid>().Any(usage => usage.Value == ClientUsage.Value));
 
     private static bool IsTrustedIgnoringName(X509Certificate? certificate, SslPolicyErrors errors) =>
         certificate is not null && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == SslPolicyErrors.None;

@@ -107,18 +107,25 @@ internal sealed class UserEntries(UserDirectory users)
         if (before is null || !AllowsPeerLogin(before, password) || (deletes && peerUser == UserDirectory.DefaultName))
             return null; // the nodes already cannot log in, or the command fails anyway
 
-        // ACL DELUSER names any number of users, and ACL SETUSER only one. Null stands for a deleted user.
-        AclRights? after = before;
-        int namesEnd = deletes ? args.Count : ClientRulesAt;
-        for (int i = ClientNameAt; i < namesEnd; i++)
+        bool locksOut = deletes
+            ? DeletesUser(args, peerUser)
+            : AclText.Decode(args[ClientNameAt]) == peerUser
+                && !AllowsPeerLogin(RightsAfterSetUser(before, args), password);
+        if (!locksOut)
+            return null;
+
+        return $"ERR the nodes of this cluster log in as '{peerUser}' and would be locked out: see raft.cluster-user and raft.cluster-password";
+    }
+
+    private static bool DeletesUser(CommandArgs delUser, string name)
+    {
+        for (int i = ClientNameAt; i < delUser.Count; i++)
         {
-            if (AclText.Decode(args[i]) == peerUser)
-                after = deletes ? null : RightsAfterSetUser(before, args);
+            if (AclText.Decode(delUser[i]) == name)
+                return true;
         }
 
-        return after is not null && AllowsPeerLogin(after, password)
-            ? null
-            : $"ERR the nodes of this cluster log in as '{peerUser}' and would be locked out: see raft.cluster-user and raft.cluster-password";
+        return false;
     }
 
     private bool AllowsPeerLogin(AclRights rights, string password) =>
