@@ -32,9 +32,6 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     public const string WrongArity = "ERR wrong number of arguments for 'raft.shardgroup' command";
     public const string Unknown = "RAFT.SHARDGROUP supports GET/ADD/REPLACE/LINK only";
 
-    private const int MaxGroups = 16383;
-    private const string BadCount = "ERR invalid shard group message(1)";
-
     private static readonly (string, string)[] Help =
     [
         ("GET", "Describe this group: its id, slots and nodes."),
@@ -48,6 +45,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         ("RESUME", "Let a restored or joining group serve without hearing from the others."),
     ];
 
+    private readonly ShardTableCommands _table = new(options, group, sharding);
     private readonly PeerCommands _peers = new(context, group, readBarrier, sharding);
     private readonly CoordinatorCommands _coordinator = new(group, readBarrier, sharding);
     private readonly SlotMigration _slots = new(options, context.Databases, readBarrier, applyLoop, nodeClient,
@@ -70,7 +68,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             return reply.Refuse(Refusal.NoSharding.Reply);
 
         if (!ShardCommands.IsLeader(group, reply))
-            return LocalResult.Replied;
+            return LocalResult.Replied; // the check has written the error
 
         // The argument of TELL is a binary log entry, so it is not decoded as text.
         if (args.Is(1, "tell"u8))
@@ -80,21 +78,19 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         for (int i = 0; i < args.Count; i++)
             words.Add(Encoding.Latin1.GetString(args[i]));
 
-        return (words[1].ToUpperInvariant(), words.Count) switch
+        return RunSubcommand(client, words[1].ToUpperInvariant(), words, reply);
+    }
+
+    private LocalResult RunSubcommand(ClientConnection client, string name, List<string> words, RespWriter reply) =>
+        (name, words.Count) switch
         {
             ("GET", _) => sharding.AnswerWhenCaughtUp(client, reply, WriteGroup),
-            ("STATE", _) => sharding.AnswerWhenCaughtUp(client, reply, WriteState),
-            ("TIME", _) =>
-                sharding.AnswerWhenCaughtUp(client, reply, answer => answer.Integer(sharding.NextEntryTime)),
-            ("ADD", _) => Add(client, words, reply),
-            ("REPLACE", _) => Replace(client, words, revision: null, versionToExceed: 0, reply),
-            ("REPLACEIF", _) => ReplaceIf(client, words, reply),
+            ("ADD", _) => _table.Add(client, words, reply),
+            ("REPLACE", _) => _table.Replace(client, words, reply),
             ("LINK" or "TAKEOVER", 3) when !HostPort.TryParse(words[2], out _, out _) =>
                 reply.Fail("ERR invalid address/port specified"),
             ("LINK", 3) => ShardCommands.Defer(client, LinkAsync(words[2])),
             ("MIGRATE", 3) => _slots.Run(client, words[2], reply),
-            ("TOKENS", 4) => _slots.CopyTokens(client, words[2], words[3], reply),
-            ("HOLD", _) => Hold(client, reply),
             ("COORDINATOR", 2) => _coordinator.Show(client, reply),
             ("HANDOVER", 3) => ShardCommands.Defer(client, _coordinator.HandOverAsync(words[2])),
             ("TAKEOVER", 2) => ShardCommands.Defer(client, _coordinator.TakeOverAsync()),
@@ -102,15 +98,23 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
                 client, _coordinator.SupersedeAsync(group.Self.ClusterId, words[2])),
             ("RESUME", 2) => Resume(client, reply),
             ("LINK" or "MIGRATE" or "COORDINATOR" or "HANDOVER" or "TAKEOVER" or "RESUME", _) => reply.Fail(WrongArity),
+            _ => RunInternal(client, name, words, reply),
+        };
 
-            // The protocol between groups.
-            ("HEARD", _) => _peers.Heard(words, reply),
-            ("KNOWN", _) => _peers.Known(client, reply),
-            ("ITEMS", _) => _peers.Items(client, reply),
-            ("AWAIT", _) => _peers.Await(client, words, reply),
+    private LocalResult RunInternal(ClientConnection client, string name, List<string> words, RespWriter reply) =>
+        name switch
+        {
+            "STATE" => sharding.AnswerWhenCaughtUp(client, reply, WriteState),
+            "REPLACEIF" => _table.ReplaceIf(client, words, reply),
+            "TOKENS" when words.Count == 4 => _slots.CopyTokens(client, words[2], words[3], reply),
+            "HOLD" => Hold(client, reply),
+            "TIME" => sharding.AnswerWhenCaughtUp(client, reply, answer => answer.Integer(sharding.NextEntryTime)),
+            "HEARD" => _peers.Heard(words, reply),
+            "KNOWN" => _peers.Known(client, reply),
+            "ITEMS" => _peers.Items(client, reply),
+            "AWAIT" => _peers.Await(client, words, reply),
             _ => reply.Fail(Unknown),
         };
-    }
 
     /// <summary>
     /// GET: this group's id, its slot ranges without their migration session keys, and its members, the leader first.
@@ -140,7 +144,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     }
 
     /// <summary>
-    /// STATE: the revision of this group's slots, the reply of GET, the highest slot version that the group knows, and
+    /// STATE: the revision of this group's table, the reply of GET, the highest slot version that the group knows, and
     /// whether the group was restored and has yet to learn its current slots.
     /// </summary>
     private void WriteState(RespWriter reply)
@@ -199,91 +203,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         if (context.Version < GroupVersion.OrderedMetadata)
             return reply.Fail("ERR RESUME needs release 0.3.0 on all nodes of the group");
 
-        // The flag means that an operator forces the group to serve.
-        return sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true));
-    }
-
-    /// <summary>
-    /// ADD group. The parser starts at words[position]. Its error messages call words[numberedFrom] "argv[0]", to match
-    /// those of RedisRaft, which counts differently for ADD and REPLACE.
-    /// </summary>
-    private LocalResult Add(ClientConnection client, List<string> words, RespWriter reply) =>
-        new ShardGroupParser(words, position: 2, numberedFrom: 0).Read(out string error) is { } added
-            ? sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(group.Self.ClusterId).Group(added))
-            : reply.Fail(error);
-
-    /// <summary>
-    /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE, which fails if the revision has changed since
-    /// the caller read it with STATE. Changed slots get a version above the given one. Replies with the new revision.
-    /// </summary>
-    private LocalResult ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
-    {
-        long versionToExceed = 0;
-        string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
-        if (numbers.Length is not (1 or 2) || !ShardGroupParser.TryParseDigits(numbers[0], out long revision))
-            return reply.Fail(BadCount);
-        if (numbers.Length == 2 && !ShardGroupParser.TryParseDigits(numbers[1], out versionToExceed))
-            return reply.Fail(BadCount);
-
-        List<string> withoutRevision = [.. words[..2], .. words[3..]];
-        return Replace(client, withoutRevision, revision, versionToExceed, reply);
-    }
-
-    /// <summary>
-    /// Runs REPLACEIF if a revision is given. Otherwise runs REPLACE, which finds the version to exceed itself.
-    /// </summary>
-    private LocalResult Replace(
-        ClientConnection client, List<string> words, long? revision, long versionToExceed, RespWriter reply)
-    {
-        if (words.Count < 3)
-            return reply.Fail(WrongArity);
-
-        if (!ShardGroupParser.TryParseDigits(words[2], out long count) || count > MaxGroups)
-            return reply.Fail(BadCount);
-
-        ShardGroupParser parser = new(words, position: 3, numberedFrom: 2);
-        List<ShardGroup> groups = [];
-        string error = "";
-        while (groups.Count < count && parser.Read(out error) is { } parsed)
-            groups.Add(parsed);
-
-        if (error.Length > 0)
-            return reply.Fail(error);
-        if (count == 0 || !parser.IsAtEnd)
-            return reply.Fail("ERR invalid shard group message (extra arguments)");
-
-        string ownId = group.Self.ClusterId;
-        if (ShardTable.TryCreate(ownId, groups, out error) is null)
-            return reply.Fail(error);
-        if (revision is { } expected)
-            return ShardCommands.Defer(client, ReplaceIfAsync(expected));
-        return ShardCommands.Defer(client, ReplaceAsync());
-
-        // Fetch the other groups' slot versions first, so that this change gets a higher version than any earlier
-        // REPLACE in any group.
-        async Task<string?> ReplaceAsync()
-        {
-            // With raft.external-sharding (IsExternal), an outside system gives each group its table, and groups do not
-            // exchange them. A digest is a group's reply to KNOWN, and its Slots holds the version of each slot.
-            GroupDigest[] digests = options.Sharding.IsExternal ? []
-                : await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
-            long highestVersion = digests.Max(digest => (long?)digest.Slots.Max()) ?? 0;
-            ShardWriter entry = new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups).Number(highestVersion);
-            return await sharding.Proposals.RunAsync(entry).ConfigureAwait(false);
-        }
-
-        async Task<Action<RespWriter>> ReplaceIfAsync(long expected)
-        {
-            long next = 0;
-            ShardWriter entry = new ShardWriter(ShardAction.ReplaceIf).Number(expected)
-                .Text(ownId).Groups(groups).Number(versionToExceed);
-            string? failure =
-                await sharding.Proposals.RunAsync(entry, _ => next = sharding.State.Revision).ConfigureAwait(false);
-            if (failure is not null)
-                return answer => answer.Error(failure);
-
-            return answer => answer.Integer(next);
-        }
+        const bool isForcedByOperator = true;
+        return sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(isForcedByOperator));
     }
 
     private async Task<string?> LinkAsync(string address)

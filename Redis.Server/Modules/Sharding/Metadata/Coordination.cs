@@ -49,6 +49,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         + "naming a node of the other";
 
     private const string Field = "raft-coordination";
+    private const string NoError = "";
     private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
 
     // This group's position, except that its Version is not kept current. Position supplies the version.
@@ -98,47 +99,37 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// <summary>Whether commands that change metadata run in this group, instead of being forwarded.</summary>
     public bool AcceptsChanges => !state.HasOthers || IsGossiping || IsCoordinator;
 
-    /// <summary>Applies an entry of this protocol. Returns an error reply, or an empty string.</summary>
+    /// <summary>
+    /// Applies an entry of this protocol. Returns an error reply, or an empty string. An entry whose precondition no
+    /// longer holds is refused as outdated.
+    /// </summary>
     public string Apply(ShardAction action, ref ShardReader reader)
     {
-        // Every entry begins with a group's id. For Supersede (an operator's choice between two branches), TakeOver and
-        // HandOver, it names the new coordinator. An entry whose precondition no longer holds is refused as outdated.
-        string group = reader.Text();
+        string groupId = reader.Text(); // every entry begins with one
         switch (action)
         {
-            // The entry has the position of the losing side. The new branch may overwrite all of that side's history.
             case ShardAction.Supersede when !state.IsCatchingUp && IsOrdered:
-                _ownId = group;
-                MayBeStale = false;
-                BeginBranch(reader.Position().History(includesLater: true));
-                return "";
-            case ShardAction.Gossip when IsGossiping:
-                _ = reader.Number(); // the sender's version
-                return state.SharedItems.Merge(reader.Items());
+                return ApplySupersede(ownId: groupId, ref reader);
             case ShardAction.Gossip:
-                return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
+                return ApplyGossip(ref reader);
             // Releases 0.3.0 to 0.5.0 wrote this entry.
             case ShardAction.BeginGossip when !IsOrdered:
                 IsGossiping = true;
-                return "";
+                return NoError;
             case ShardAction.Sync:
                 return ApplySync(
                     basis: reader.Position(), next: reader.Position(), items: reader.Items(), isAwaited: reader.Flag(),
                     listsTombstones: !reader.IsAtEnd && reader.Flag());
             // Adds a joining group's items (users, libraries and scripts) to those of the coordinator.
-            case ShardAction.Merge when _position.Owner == state.Table!.Own.Id:
+            case ShardAction.Merge when IsOwnerIn(state.Table!):
                 return state.SharedItems.MergeAndOrder(reader.Items());
             case ShardAction.CaughtUp:
                 MayBeStale = false;
-                return "";
+                return NoError;
             case ShardAction.TakeOver:
-                return ApplyTakeOver(group, ref reader);
-            // Advance raises the version, so that the other groups learn of the new coordinator through a Sync.
-            case ShardAction.HandOver
-                when _position.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
-                _position = _position with { Coordinator = group };
-                state.SharedItems.Advance();
-                return "";
+                return ApplyTakeOver(ownId: groupId, ref reader);
+            case ShardAction.HandOver when IsOwnerIn(state.Table!):
+                return ApplyHandOver(newCoordinator: groupId);
             default:
                 return Outdated;
         }
@@ -184,15 +175,16 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             state.SharedItems.Clear();
         }
 
-        if (before is { Groups.Count: > 1 } && IsOrdered)
-            HandleRemovedGroups(before, next, isRemote);
+        bool hadOthers = before is { Groups.Count: > 1 };
+        if (hadOthers && IsOrdered)
+            HandleRemovedGroups(before!, next, isRemote);
 
         if (!state.HasOthers)
         {
             IsGossiping = false;
             MayBeStale = false;
         }
-        else if (before is not { Groups.Count: > 1 } && !IsOrdered)
+        else if (!hadOthers && !IsOrdered)
         {
             // The group is linked to others for the first time. RecordAll gives its items a timestamp, and the later
             // one wins when items are merged. A group that serves no slots uses 0, and so loses all conflicts.
@@ -208,7 +200,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public void BranchIfSplit()
     {
         if (NeedsBranch && (!state.HasOthers || _position.Owner == _ownId))
-            BeginBranch([]);
+            BeginBranch(alsoSuperseded: []);
     }
 
     public void Save(RdbExtras extras)
@@ -283,6 +275,37 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     private bool MayHaveMissedChanges(ShardTable table) => state.IsCatchingUp || !table.Own.HasStableSlots;
 
+    private bool IsOwnerIn(ShardTable table) => _position.Owner == table.Own.Id;
+
+    /// <summary>An operator has chosen this branch, which may overwrite all of the other side's history.</summary>
+    private string ApplySupersede(string ownId, ref ShardReader reader)
+    {
+        _ownId = ownId;
+        MayBeStale = false;
+        MetadataPosition losingSide = reader.Position();
+        BeginBranch(losingSide.History(includesLater: true));
+        return NoError;
+    }
+
+    private string ApplyGossip(ref ShardReader reader)
+    {
+        if (!IsGossiping)
+            return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
+
+        _ = reader.Number(); // the sender's version
+        return state.SharedItems.Merge(reader.Items());
+    }
+
+    private string ApplyHandOver(string newCoordinator)
+    {
+        if (state.Table!.Find(newCoordinator) is null)
+            return Outdated;
+
+        _position = _position with { Coordinator = newCoordinator };
+        state.SharedItems.Advance(); // raises the version, so that a Sync tells the other groups
+        return NoError;
+    }
+
     private string ApplyTakeOver(string ownId, ref ShardReader reader)
     {
         if (MayBeStale)
@@ -296,7 +319,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         if (_split == Split.WhileStale)
             BranchIfSplit(); // otherwise the higher epoch would overwrite the removed groups' changes
 
-        return "";
+        return NoError;
     }
 
     /// <summary>
@@ -309,7 +332,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         MetadataPosition own = Position;
         if (own.Includes(next))
-            return "";
+            return NoError;
 
         // A delta applies only if this group has reached the delta's basis. A full state from another history (lineage)
         // applies only if this group is still exactly at the basis. The coordinator has merged this group's items only

@@ -102,7 +102,7 @@ internal sealed record GroupDigest(string Group)
     /// was restored as B, and later again as C, then C replaces both A and B. C may never have heard of B, so
     /// <paramref name="known"/> supplies the other successors, here from A to B.
     /// </summary>
-    public bool Succeeds(string id, IReadOnlyDictionary<string, string> known)
+    public bool IsSuccessorOf(string id, IReadOnlyDictionary<string, string> known)
     {
         if (id == Group)
             return false;

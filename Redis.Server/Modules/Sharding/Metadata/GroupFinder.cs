@@ -1,6 +1,11 @@
+using Raft.Core;
+
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>Finds the leaders of other groups, and adds those groups to the table. Thread-safe.</summary>
+/// <summary>
+/// Finds the leaders of other shard groups, and adds those groups to this group's slot table. A group that is restored
+/// from a backup gets a new id, and is called the successor of the original. Thread-safe.
+/// </summary>
 internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, ShardState state,
     ShardProposals proposals)
 {
@@ -13,16 +18,16 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         ReadOnlyMemory<byte> request, CancellationToken stop = default)
     {
         string failure = "none of its nodes is known";
-        Queue<string> left = new(addresses);
+        Queue<string> untried = new(addresses);
         int redirects = 0;
-        while (left.TryDequeue(out string? address))
+        while (untried.TryDequeue(out string? address))
         {
             using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(stop);
             Platform.CancelAfter(timeout, options.ConnectionTimeout + options.ResponseTimeout);
             RespClient? client = null;
             try
             {
-                client = await nodeClient.ConnectAsync(address, null, timeout.Token).ConfigureAwait(false);
+                client = await nodeClient.ConnectAsync(address, login: null, timeout.Token).ConfigureAwait(false);
                 RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
                 if (!reply.IsError)
                     return (client, reply);
@@ -31,7 +36,7 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
                 if (reply.MovedTo is { } leader && redirects < MaxRedirects)
                 {
                     redirects++;
-                    left = new([leader, .. left]);
+                    untried = new([leader, .. untried]);
                 }
             }
             catch (IOException exception)
@@ -46,84 +51,110 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     }
 
     /// <summary>
-    /// Adds the group of the node at <paramref name="address"/> to the slot table. If the new group was restored from
-    /// the data of a group that is already in the table, the new group replaces the old one. Returns null on success,
-    /// or the reason for the failure.
+    /// Adds the group of the node at <paramref name="address"/> to the slot table, in place of its predecessor if the
+    /// table has one. Returns null on success, or the reason for the failure.
     /// </summary>
     public async Task<string?> LinkAsync(string ownId, string address)
     {
-        (RespReply? reply, string? failure) = await TryAskAsync(address, "GET").ConfigureAwait(false);
-        if (reply is null || ShardGroup.Parse(reply) is not { } group)
-            return failure ?? $"{address} does not reply with a shard group: {reply}";
+        RespReply description;
+        try
+        {
+            description = await CallShardGroupAsync(address, "GET").ConfigureAwait(false);
+        }
+        catch (IOException exception)
+        {
+            return exception.Message;
+        }
 
+        if (ShardGroup.Parse(description) is not { } group)
+            return $"{address} does not reply with a shard group: {description}";
+
+        // All groups share one history of changes to users, functions and scripts. Position is a group's place in it.
         GroupDigest digest = await TryFetchDigestAsync(address).ConfigureAwait(false) ?? new GroupDigest(group.Id);
         if (state.Coordination.Position.HasDivergedFrom(digest.Position))
             return Coordination.DivergedReason;
 
-        ShardTable? table = state.Table;
-        ShardGroup? old = table?.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors));
-        if (old is null)
-        {
-            return await proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group))
-                .ConfigureAwait(false);
-        }
+        if (FindPredecessor(digest) is not { } predecessor)
+            return await ProposeAddAsync(ownId, group).ConfigureAwait(false);
 
-        if (await ReplaceAsync(old, group.Id).ConfigureAwait(false) is { } refusal)
+        if (await ReplaceAsync(predecessor, group.Id).ConfigureAwait(false) is { } refusal)
             return refusal;
 
-        ShardWriter nodes = new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes)
-            .Entry(digest.Nodes.GetValueOrDefault(group.Id));
-        return await proposals.RunAsync(nodes).ConfigureAwait(false);
+        return await ProposeNodeListAsync(group, digest).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Replaces a group in the slot table with its restored successor, unless a node of the old group still answers.
-    /// Returns null on success, or the reason for the failure.
+    /// Gives a group in the slot table the id of its successor, unless a node of the old group still answers. Returns
+    /// null on success, or the reason for the failure.
     /// </summary>
-    public async Task<string?> ReplaceAsync(ShardGroup old, string successor)
+    public async Task<string?> ReplaceAsync(ShardGroup old, string successorId)
     {
         foreach (ShardNode node in old.Nodes)
         {
-            using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
-            try
-            {
-                RespReply reply = await nodeClient.CallAsync(node.Address, ["CLUSTER", "MYID"], timeout.Token)
-                    .ConfigureAwait(false);
-                if (!reply.IsError && reply.Text.StartsWith(old.Id, StringComparison.Ordinal))
-                    return $"it is a copy of shard group {old.Id}, which answers at {node.Address}";
-            }
-            catch (IOException)
-            {
-                // As expected, this node of the old group is gone.
-            }
+            if (await IsLiveMemberAsync(node.Address, old.Id).ConfigureAwait(false))
+                return $"it is a copy of shard group {old.Id}, which answers at {node.Address}";
         }
 
-        return await proposals.RunAsync(new ShardWriter(ShardAction.AssignSuccessorId).Text(old.Id).Text(successor))
-            .ConfigureAwait(false);
+        ShardWriter entry = new ShardWriter(ShardAction.AssignSuccessorId).Text(old.Id).Text(successorId);
+        return await proposals.RunAsync(entry).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Asks a node for the versions of its group's sharding state. Returns null if the node does not answer, or if its
-    /// group was never linked to another group.
+    /// Requests a group's digest: its former ids, and the versions of the state that groups share. Returns null if the
+    /// node does not answer, or if its group was never linked to another group.
     /// </summary>
     public async Task<GroupDigest?> TryFetchDigestAsync(string address)
     {
-        (RespReply? reply, _) = await TryAskAsync(address, "KNOWN").ConfigureAwait(false);
-        return reply is null ? null : GroupDigest.Read(reply.Text);
-    }
-
-    private async Task<(RespReply? Reply, string? Failure)> TryAskAsync(string address, string subcommand)
-    {
+        RespReply reply;
         try
         {
-            (RespClient client, RespReply reply) = await AskLeaderAsync(
-                [address], RespClient.Request("RAFT.SHARDGROUP", subcommand)).ConfigureAwait(false);
-            client.Dispose();
-            return (reply, null);
+            reply = await CallShardGroupAsync(address, "KNOWN").ConfigureAwait(false);
         }
-        catch (IOException exception)
+        catch (IOException)
         {
-            return (null, exception.Message);
+            return null;
         }
+
+        return GroupDigest.Read(reply.Text);
+    }
+
+    private ShardGroup? FindPredecessor(GroupDigest successor)
+    {
+        ShardTable? table = state.Table;
+        return table?.Groups.FirstOrDefault(known => successor.IsSuccessorOf(known.Id, table.Successors));
+    }
+
+    private Task<string?> ProposeAddAsync(string ownId, ShardGroup group) =>
+        proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group));
+
+    private Task<string?> ProposeNodeListAsync(ShardGroup group, GroupDigest digest)
+    {
+        EntryId nodeListVersion = digest.Nodes.GetValueOrDefault(group.Id);
+        ShardWriter entry = new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes).Entry(nodeListVersion);
+        return proposals.RunAsync(entry);
+    }
+
+    private async Task<bool> IsLiveMemberAsync(string address, string groupId)
+    {
+        using CancellationTokenSource timeout = Platform.NewTimeout(options.ConnectionTimeout);
+        try
+        {
+            // A node's id begins with that of its group.
+            RespReply nodeId = await nodeClient.CallAsync(address, ["CLUSTER", "MYID"], timeout.Token)
+                .ConfigureAwait(false);
+            return !nodeId.IsError && nodeId.Text.StartsWith(groupId, StringComparison.Ordinal);
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private async Task<RespReply> CallShardGroupAsync(string address, string subcommand)
+    {
+        (RespClient client, RespReply reply) = await AskLeaderAsync(
+            [address], RespClient.Request("RAFT.SHARDGROUP", subcommand)).ConfigureAwait(false);
+        client.Dispose();
+        return reply;
     }
 }

@@ -43,9 +43,9 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private long _refreshesDone;
     private long _digestReceivedAt;
 
-    // ShardState.Changes counts this group's changes of table and metadata. This is its value when SendMetadata last
-    // found nothing to send. A new digest sets it to -1, so that the next step looks again.
-    private long _sentChanges = -1;
+    // ShardState.Changes counts this group's changes of table and metadata. This is its value when TrySendMetadata last
+    // found nothing to send. A new digest clears it, so that the next step looks again.
+    private long? _sentChanges;
 
     // The number of the last pub/sub message that the group has acknowledged.
     private long _lastDeliveredMessage;
@@ -101,8 +101,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     {
         await Platform.Yield();
         ServerApplyLoop apply = node.ApplyLoop;
-        for (int retry = MinRetryMilliseconds; !_stop.IsCancellationRequested;
-            retry = Math.Min(2 * retry, MaxRetryMilliseconds))
+        for (int retryDelay = MinRetryMilliseconds; !_stop.IsCancellationRequested;
+            retryDelay = Math.Min(2 * retryDelay, MaxRetryMilliseconds))
         {
             try
             {
@@ -122,7 +122,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
                     step = await apply.RunAsync(() => Step(client)).ConfigureAwait(false);
                     await step.ConfigureAwait(false);
                     if (Failure.Length == 0)
-                        retry = MinRetryMilliseconds;
+                        retryDelay = MinRetryMilliseconds;
                 }
             }
             catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException
@@ -130,11 +130,11 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             {
                 // Only a repeated failure is logged. The first failure is normal, because groups are introduced to each
                 // other one at a time.
-                bool isRepeated = retry > MinRetryMilliseconds;
+                bool isRepeated = retryDelay > MinRetryMilliseconds;
                 apply.Post(() => OnFailed(exception.Message, isRepeated));
             }
 
-            await Platform.Delay(TimeSpan.FromMilliseconds(retry), _stop.Token)
+            await Platform.Delay(TimeSpan.FromMilliseconds(retryDelay), _stop.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -179,11 +179,11 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (!IsFresh || untilNextDigest <= TimeSpan.Zero)
             return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
-        if (_sentChanges != _state.Changes && SendMetadata(client) is { } sending)
+        if (_sentChanges != _state.Changes && TrySendMetadata(client) is { } sending)
             return sending;
 
         _sentChanges = _state.Changes;
-        if (SendMessages(client) is { } publishing)
+        if (TrySendMessages(client) is { } publishing)
             return publishing;
 
         _wakeSignal = new Completion();
@@ -194,7 +194,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// Sends the next batch of pub/sub messages; returns null if there is none. Messages are numbered, and a batch
     /// names the number before its first, so that the receiver can skip duplicates.
     /// </summary>
-    private Task? SendMessages(RespClient client)
+    private Task? TrySendMessages(RespClient client)
     {
         long previous = _lastDeliveredMessage; // Messages.After advances it past messages that are no longer buffered
         IReadOnlyList<PublishedMessage> batch = _state.Messages.After(ref previous, MaxBatchBytes);
@@ -207,13 +207,13 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     }
 
     /// <summary>Sends the table or the other metadata; returns null if there is nothing to send.</summary>
-    private Task? SendMetadata(RespClient client)
+    private Task? TrySendMetadata(RespClient client)
     {
         // A messenger briefly outlives the removal of its group from the table. Send no metadata to a removed group:
         // the removal may have begun a new branch of the metadata history that excludes the group.
         if (_state.Table is not { } table || table.Find(group) is null)
             return null;
-        if (SendTable(client, table) is { } sending)
+        if (TrySendTable(client, table) is { } sending)
             return sending;
         return _state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table);
     }
@@ -244,7 +244,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         _loggedFailure = "";
         _refreshesDone = refreshNumber;
         _digestReceivedAt = Platform.TickCount;
-        _sentChanges = -1;
+        _sentChanges = null;
         return Task.CompletedTask;
     }
 
@@ -258,7 +258,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
         // With raft.external-sharding (IsExternal), the slot table is managed from outside, and is left alone.
         if (!node.Options.Sharding.IsExternal && _state.Table is { } table
-            && table.Find(group) is { } old && found.Succeeds(group, table.Successors))
+            && table.Find(group) is { } old && found.IsSuccessorOf(group, table.Successors))
         {
             failure = await finder.ReplaceAsync(old, found.Group).ConfigureAwait(false);
         }
@@ -268,7 +268,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     }
 
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
-    private Task? SendTable(RespClient client, ShardTable table)
+    private Task? TrySendTable(RespClient client, ShardTable table)
     {
         // Groups exchange no tables with raft.external-sharding. A digest without nodes is the empty one of OnDigest.
         if (node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest))
@@ -310,14 +310,17 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
         // Bringing a group over from another branch is left to the coordinator, because it must wait for every group on
         // its branch. The exception is a group that was restored from a snapshot, and is catching up (IsRestored).
-        if (theirs.Branch != own.Branch && !Digest.IsRestored && own.Owner != table.Own.Id)
+        bool needsCoordinator = theirs.Branch != own.Branch && !Digest.IsRestored;
+        bool isCoordinator = own.Owner == table.Own.Id;
+        if (needsCoordinator && !isCoordinator)
             return null;
 
         // A group with an unrelated history (lineage) is joining. Merge its users, functions and scripts into this
         // group's metadata before overwriting the joining group's copies. Two kinds of group are not merged, because
         // their items are outdated: a restored group, and a former member that ran release 0.2.0. Merging the former
         // member's items could bring back deleted users.
-        if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
+        bool isJoining = theirs.Lineage != own.Lineage && !Digest.IsRestored;
+        if (isJoining)
         {
             // If any groups serve slots, it is left to them to merge and overwrite.
             bool onlyOthersServeSlots = !table.Own.ServesSlots && table.AssignedSlotCount > 0;

@@ -188,7 +188,7 @@ internal sealed class GroupLink : IDisposable
     /// Whether this group was restored from the group with the given id, which <paramref name="other"/> still lists.
     /// </summary>
     private bool IsSuccessorOf(string id, GroupLink other) =>
-        Digest().Succeeds(id, other.Digest().Successors);
+        Digest().IsSuccessorOf(id, other.Digest().Successors);
 
     /// <summary>The versions of the group's shared state, and the former ids of restored groups.</summary>
     private GroupDigest Digest() => _digest ??= RequestDigest();
