@@ -467,7 +467,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             ProposalRefusal.Withdrawn when queue.Lifecycle.MayPropose
                 && write is { MayBlock: true, Action: OutageAction.Wait } => queue.NullReply,
             ProposalRefusal.TooLarge => Refusal.TooLarge.Reply,
-            ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _capacity.ReplyTo(write.Command, reason),
+            ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory =>
+                _capacity.Admission.ReplyTo(write.Command, reason),
             _ => [], // it has reached no leader; RequestQueue.Resolve supplies that error
         };
         for (int i = 0; i < waiter.Count; i++)

@@ -5,7 +5,7 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Checks a write just before the leader appends it, if a follower forwarded the write or it waited in the leader's
-/// queue. Such a write gets the same checks of disk space and memory as any other (<see cref="NodeCapacity"/>).
+/// queue. Such a write gets the same checks of disk space and memory as any other (<see cref="WriteAdmission"/>).
 /// </summary>
 internal sealed class ForwardingRules(NodeCapacity capacity, WriteBackpressure backpressure)
     : IProposalAdmission<RaftWaiter>
@@ -19,7 +19,7 @@ internal sealed class ForwardingRules(NodeCapacity capacity, WriteBackpressure b
     {
         // Backpressure allows for the largest recent write, so that one huge write does not pause all other clients.
         backpressure.OnProposed(payload.Length);
-        return capacity.Defers(server.Cursors.Last, payload, payload.Length, isQueued: true)
-            ? ProposalRefusal.Deferred : capacity.Check(payload);
+        return capacity.Admission.TryReserve(server.Cursors.Last, payload, payload.Length, isQueued: true)
+            ? capacity.Admission.Check(payload) : ProposalRefusal.Deferred;
     }
 }

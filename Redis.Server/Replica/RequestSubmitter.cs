@@ -243,7 +243,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         // A leader also uses the forwarding queue for a write that must wait for eviction or a snapshot.
         bool forwards = isFollower || followsForwardedWrites
-            || capacity.Defers(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
+            || !capacity.Admission.TryReserve(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
         if (TryResolveWithoutEntry(run, forwards))
             return;
 
@@ -293,7 +293,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         // ForwardingRules checks the capacity for a forwarded write when the leader appends it.
         if (!forwards)
-            reply ??= capacity.RefusalOf(run);
+            reply ??= capacity.Admission.RefusalOf(run);
         if (reply is null)
             return false;
 

@@ -105,7 +105,7 @@ internal sealed class SimulatedMemoryTests
         cluster.Form();
         cluster.RunFor(1000);
         Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.EqualTo(96 << 20));
-        Assert.That(cluster[1].Server.Parts.Capacity.HeapForCopies, Is.EqualTo(192 << 20));
+        Assert.That(cluster[1].Server.Parts.Capacity.HeapForImports, Is.EqualTo(192 << 20));
 
         cluster.VersionLimit = GroupVersion.Newest;
         for (int step = 0; step < 300; step++)
@@ -116,7 +116,7 @@ internal sealed class SimulatedMemoryTests
         }
 
         Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.EqualTo(126 << 20));
-        Assert.That(cluster[1].Server.Parts.Capacity.HeapForCopies, Is.GreaterThan(192 << 20));
+        Assert.That(cluster[1].Server.Parts.Capacity.HeapForImports, Is.GreaterThan(192 << 20));
         Assert.That(cluster[2].Call("INFO raft"), Does.Contain("lowered from 1024 MB to 126 MB"));
     }
 

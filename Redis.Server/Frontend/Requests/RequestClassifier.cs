@@ -22,17 +22,18 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// Whether the command is an ordinary data command that needs none of this class's special cases. It is staged
     /// unchanged, and its flags say whether it is a read or a write.
     /// </summary>
-    public static bool IsPlain(Command command) => command.GetType() == typeof(Command) && command.Handler is not null
+    public static bool IsPlain(Command command) =>
+        command.GetType() == typeof(Command) // excludes subclasses, such as LocalCommand and ScriptCommand
+        && command.Handler is not null
         && (command.Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
         && (command.Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights)) == 0
-        && !command.IsForAllGroups && command != OnceCommand.Row;
+        && !command.IsForAllGroups
+        && command != OnceCommand.Row;
 
     /// <summary>
-    /// Whether a request may be staged while the pipeline holds back writes. It does so after an FCALL that was staged
-    /// as a read but may turn out to write, so that no later write overtakes that call. In doubt the result is false,
-    /// and the request waits. The request's own kind is chosen separately, by StageByKind.
+    /// Whether a request is known to be a read, so that it may be staged while the pipeline holds back writes.
     /// </summary>
-    public static bool IsRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args)
+    public static bool IsKnownRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args)
     {
         if (client.Transaction.IsOpen || command is null || !command.Accepts(args.Count))
             return false;
@@ -55,48 +56,23 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. For "RAFT.ONCE token command ...", the command and args are those
-    /// of the inner command, and the idempotency token arrives in one of two forms. Normally the frame still has that
-    /// prefix (IsInFrame). ACL SETUSER and DELUSER get a new frame here, so their token comes separately
-    /// (AclChangeToken), and WithToken restores the prefix. A request without a token has neither form.
+    /// of the inner command. The frame then still has that prefix (token.IsInFrame), except for a change of users,
+    /// whose idempotency token comes separately (token.AclChangeToken).
     /// </summary>
-    /// <remarks>
-    /// All nodes must apply the request alike, so facts about this client and node are put before the frame as headers.
-    /// Each of these calls returns the frame unchanged if its header is not needed:
-    /// <code>
-    /// WithCallerRights     the ACL rules of a restricted user
-    /// WithLimits           for a request with a token, a flag that this node is out of memory
-    /// LimitsPayload.Wrap   for a script, that flag and the limits on instructions and memory
-    /// </code>
-    /// </remarks>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         Affinity.Require(ThreadRole.Network);
 
-        // A LocalCommand normally runs on this node alone. Its role identifies the few that need special treatment.
+        // A LocalCommand normally runs on this node alone. A call that changes replicated state (ACL SETUSER, ACL
+        // DELUSER or CLIENT UNBLOCK) is replaced by an internal command that goes through the log.
         LocalRole? role = (command as LocalCommand)?.Role;
-
-        // ACL SETUSER with an invalid rule stays local and out of the log, because the rule may be a mistyped password.
-        bool setsUser = role == LocalRole.SetUser && node.Users.AreReplicated(node.Status)
-            && !node.UserEntries.HasInvalidRule(args);
-        bool changesUsers = setsUser || (role == LocalRole.DeleteUser && node.Users.AreReplicated(node.Status));
-        if (changesUsers && node.Control.HasPeers
-            && node.UserEntries.CheckPeerLockout(args, node.Options) is { } reason)
+        if (ChangesReplicatedUsers(role, args))
         {
-            pipeline.Transactions.Refuse(command, AclText.Bytes($"-{reason}\r\n"));
+            StageUserChange(command, args, token, isSetUser: role == LocalRole.SetUser);
             return;
         }
 
-        // ACL SETUSER, ACL DELUSER and CLIENT UNBLOCK can change replicated state. A call that does so is replaced by
-        // an internal command that goes through the log.
-        if (changesUsers)
-        {
-            // The entry has only the hashes of passwords, but an error must quote a rule as the client typed it.
-            client.Session.OriginalAclRules = setsUser ? UserEntries.TypedRulesByHash(args) : [];
-            (command, frame) = node.UserEntries.Rewrite(args, node.Group.Version);
-            if (token.AclChangeToken is { } userToken)
-                frame = OnceRules.WithToken(client, userToken, frame);
-        }
-        else if (role == LocalRole.Unblock && !client.Transaction.IsOpen
+        if (role == LocalRole.Unblock && !client.Transaction.IsOpen
             && UnblockEntry.Rewrite(node.Clients, node.Group, args) is { } unblock)
         {
             command = UnblockEntry.RowIn(node.Engine.Table);
@@ -105,40 +81,87 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         else if (!token.IsInFrame) // the Gate has already given a frame with a token its form for the log
         {
             frame = WithOriginalName(command, args, frame);
-
-            // The headers for the database and for RAFT.ONCE are encoded like commands. A real command with the name
-            // and arity of one would be misread when its entry is applied, so no such command may be added.
-            if (!Envelope.IsBareCommand(frame.Span))
-                throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
+            ThrowIfLikeHeader(command, frame.Span);
         }
 
-        if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
+        if (!TryQueueInMulti(command, args, frame))
+            StageWithHeaders(command, args, frame, token.IsInFrame);
+    }
+
+    /// <summary>
+    /// An entry's headers for the database and for RAFT.ONCE are encoded like commands. A real command with the name
+    /// and arity of one would be misread when its entry is applied, so no such command may be added.
+    /// </summary>
+    private static void ThrowIfLikeHeader(Command command, ReadOnlySpan<byte> frame)
+    {
+        if (!Envelope.IsBareCommand(frame))
+            throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
+    }
+
+    private bool ChangesReplicatedUsers(LocalRole? role, CommandArgs args) => role switch
+    {
+        // A call with an invalid rule stays local and out of the log, because the rule may be a mistyped password.
+        LocalRole.SetUser => node.Users.AreReplicated(node.Status) && !node.UserEntries.HasInvalidRule(args),
+        LocalRole.DeleteUser => node.Users.AreReplicated(node.Status),
+        _ => false,
+    };
+
+    private void StageUserChange(Command command, CommandArgs args, StagedToken token, bool isSetUser)
+    {
+        if (node.Control.HasPeers && node.UserEntries.CheckPeerLockout(args, node.Options) is { } reason)
         {
-            Enqueue(command, frame);
-            UpdateTransaction(command, args);
+            pipeline.Transactions.Refuse(command, AclText.Bytes($"-{reason}\r\n"));
             return;
         }
 
+        // The entry has only the hashes of passwords, but an error must quote a rule as the client typed it.
+        client.Session.OriginalAclRules = isSetUser ? UserEntries.TypedRulesByHash(args) : [];
+        (Command logCommand, ReadOnlyMemory<byte> frame) = node.UserEntries.Rewrite(args, node.Group.Version);
+        if (token.AclChangeToken is { } userToken)
+            frame = OnceRules.WithToken(client, userToken, frame);
+
+        if (TryQueueInMulti(logCommand, args, frame))
+            return;
+
+        StageWithHeaders(logCommand, args, frame, token.IsInFrame);
+        pipeline.DrainAfterThis();
+    }
+
+    /// <summary>Returns false if no MULTI is open, or the command runs at once even within one.</summary>
+    private bool TryQueueInMulti(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        if (!client.Transaction.IsOpen || command is LocalCommand { IsNeverQueued: true })
+            return false;
+
+        Enqueue(command, frame);
+        UpdateTransaction(command, args);
+        return true;
+    }
+
+    /// <summary>
+    /// All nodes must apply a request alike, so facts about this client and node are put before its frame as headers.
+    /// </summary>
+    private void StageWithHeaders(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, bool hasToken)
+    {
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
         if (command.NeedsCallerRights)
             frame = AccessCheck.WithCallerRights(client, node.Group.Version, frame);
 
         // A retry must get its stored reply even above maxmemory. So where other writes are refused before they enter
         // the log, one with a token is marked as out of memory, and judged when it is applied.
-        if (token.IsInFrame)
+        if (hasToken)
             frame = OnceRules.WithLimits(node.Capacity, command, frame);
 
         StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
-        staged.HasToken = token.IsInFrame;
+        staged.HasToken = hasToken;
 
-        // Choose what happens to the request in an outage. WAIT and commands such as SUBSCRIBE (those with a
-        // Subscription) then get a closed connection instead of an error.
-        bool getsNoErrorInOutage = role == LocalRole.Wait || command is LocalCommand { Subscription: not null };
-        staged.Classify(OutageRules.PolicyOf(command, args), getsNoErrorInOutage);
-        if (changesUsers)
-            pipeline.DrainAfterThis();
+        // In an outage, WAIT and commands such as SUBSCRIBE get a closed connection instead of an error.
+        bool disconnectsInOutage = command is LocalCommand { Role: LocalRole.Wait } || ChangesSubscriptions(command);
+        staged.Classify(OutageRules.PolicyOf(command, args), disconnectsInOutage);
     }
+
+    private static bool ChangesSubscriptions(Command command) => command is LocalCommand { Subscription: not null };
 
     /// <summary>
     /// Stages a request as node-local, blocking, read or write. <c>DrainAfterThis</c> makes the client's later requests
@@ -150,7 +173,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         {
             node.Handlers.Find(command)?.OnArrival?.Invoke(client, args);
             pipeline.Stage(RequestKind.Local, command, frame);
-            if (command is LocalCommand { Subscription: not null })
+            if (ChangesSubscriptions(command))
                 pipeline.HoldBackAllButSubscriptions();
             else if (command is not LocalCommand { AllowsPipelining: true })
                 pipeline.DrainAfterThis();
@@ -180,7 +203,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (ExceedsQueueMemory(command, queue.HasIdempotencyToken))
+        if (ExceedsQueueMemory(command, mayBeRetry: queue.HasIdempotencyToken))
         {
             pipeline.Transactions.Refuse(command, OutOfMemoryReply.Build(node.Engine.Databases));
             return;
@@ -195,7 +218,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         if (!queue.HasQueueError)
             queue.Add(command, frame.Span, client.Session.User.Rights); // after an error, EXEC aborts anyway
 
-        pipeline.Stage(RequestKind.Reply, null, Queued);
+        pipeline.Stage(RequestKind.Reply, command: null, Queued);
     }
 
     /// <summary>Records what a queued command means for its EXEC: in an outage, and for the log.</summary>
@@ -206,8 +229,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
         // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that
         // have arrived before it.
-        bool mayUnsubscribe =
-            command is LocalCommand { Subscription: not null } && client.ApplySide.Subscriptions.Total > 0;
+        bool mayUnsubscribe = ChangesSubscriptions(command) && client.ApplySide.Subscriptions.Total > 0;
         queue.HasWrite |= mayUnsubscribe;
     }
 

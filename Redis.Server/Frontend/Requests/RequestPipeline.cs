@@ -173,7 +173,7 @@ internal sealed class RequestPipeline
         // If the client is presumed gone, a popped element could be lost. Close the connection without a reply.
         if (!_client.Lifecycle.MayBeginBlocking)
         {
-            Stage(RequestKind.Reply, null, default);
+            Stage(RequestKind.Reply, command: null, bytes: default);
             _client.End(ConnectionState.Closing);
             return;
         }
@@ -390,7 +390,7 @@ internal sealed class RequestPipeline
     {
         if (status == ParseStatus.Error)
         {
-            Stage(RequestKind.Reply, null, Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
+            Stage(RequestKind.Reply, command: null, Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
             _client.End(ConnectionState.Closing);
         }
         else if (inputLength > _node.Options.ClientQueryBufferLimit)
@@ -463,7 +463,7 @@ internal sealed class RequestPipeline
         }
 
         bool holdsBackWrites = _writesWaitFor > _requests.LastAnswered;
-        if (holdsBackWrites && !RequestClassifier.IsRead(_client, Scripts.Of(_node.Engine), command, args))
+        if (holdsBackWrites && !RequestClassifier.IsKnownRead(_client, Scripts.Of(_node.Engine), command, args))
             return WaitReason.Replies;
 
         // The order is busy while a connection is queued, or a request such as SUBSCRIBE is pending. Reads and most

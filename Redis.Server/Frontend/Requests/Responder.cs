@@ -46,7 +46,8 @@ internal sealed class Responder
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.CanBeDropped = true; // a reply that may not grow is discarded, and Finish disconnects its client
         _pushesAfterReply = CreateWriter(canBeDropped: false);
-        _reads = new ReadRunner(loop, runner, meter, this, group, proposer, submitter);
+        ReadRetries retries = new(proposer, queue => Advance(queue, isInline: false));
+        _reads = new ReadRunner(loop, runner, meter, this, group, retries, submitter);
     }
 
     public Invalidations Invalidations { get; }
@@ -75,7 +76,7 @@ internal sealed class Responder
         Affinity.Require(ThreadRole.Apply);
 
         // Consecutive reads share a timestamp. Time has passed since the last call, so the next read needs a new one.
-        _reads.EndRun();
+        _reads.EndBatch();
         while (queue.Head is { } request && TryAnswer(queue, request, isInline))
         {
         }
@@ -314,7 +315,7 @@ internal sealed class Responder
         if (TrySuspendForOutput(queue))
             return false;
         if (request.Kind == RequestKind.Read)
-            return _reads.TryAnswer(queue, request, isInline);
+            return _reads.Run(queue, request, isInline) != ReadOutcome.Waiting;
 
         if (isInline && !request.Command!.IsQuick)
         {

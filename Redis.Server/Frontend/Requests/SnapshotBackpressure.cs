@@ -13,17 +13,17 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class SnapshotBackpressure(long windowBytes)
 {
-    // The debt is forgiven when writes have waited for MaxHoldTime in all, or for MaxStallTime without any progress of
+    // The debt is forgiven when writes have waited for MaxWaitTime in all, or for MaxStallTime without any progress of
     // the snapshot. Both are in milliseconds.
-    private const int MaxHoldTime = 2000;
+    private const int MaxWaitTime = 2000;
     private const int MaxStallTime = 500;
 
     private readonly Lock _gate = new();
     private volatile bool _isActive;
     private long _debt;
-    private long _admitted; // the bytes of writes that have entered the log since the last OnApplied
-    private long _writtenAt; // when the snapshot last made progress
-    private long? _heldSince; // when writes began to wait; null if none waits
+    private long _admittedBytes; // the bytes of writes that have entered the log since the last OnApplied
+    private long _lastProgressAt;
+    private long? _waitingSince; // when writes began to wait; null if none waits
 
     /// <summary>Called when the snapshot has caught up or ended, so that the writes that wait may be retried.</summary>
     public Action? Released { get; set; }
@@ -31,7 +31,7 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     /// <summary>Whether a snapshot is in progress in a nearly full heap.</summary>
     public bool IsActive => _isActive;
 
-    private bool IsLagging => _isActive && (_debt > windowBytes || _admitted >= windowBytes);
+    private bool IsLagging => _isActive && (_debt > windowBytes || _admittedBytes >= windowBytes);
 
     /// <summary>Whether the next write must wait. It also times the wait, and forgives the debt at a timeout.</summary>
     public bool MustDefer()
@@ -41,16 +41,15 @@ internal sealed class SnapshotBackpressure(long windowBytes)
             long now = Platform.TickCount;
             if (IsLagging)
             {
-                _heldSince ??= now;
-                long since = _heldSince.Value;
-                if (now - since <= MaxHoldTime && now - Math.Max(since, _writtenAt) <= MaxStallTime)
+                _waitingSince ??= now;
+                if (!HasTimedOut(_waitingSince.Value, now))
                     return true;
 
                 _debt = 0;
-                _admitted = 0;
+                _admittedBytes = 0;
             }
 
-            _heldSince = null;
+            _waitingSince = null;
             return false;
         }
     }
@@ -59,7 +58,7 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     public void OnAdmitted(int length)
     {
         lock (_gate)
-            _admitted += length;
+            _admittedBytes += length;
     }
 
     /// <summary>Called after each batch of entries, before the writes that wait are retried.</summary>
@@ -71,7 +70,7 @@ internal sealed class SnapshotBackpressure(long windowBytes)
         {
             _isActive = pace > 0;
             _debt = pace > 0 ? _debt + (allocated * pace) : 0;
-            _admitted = 0;
+            _admittedBytes = 0;
         }
     }
 
@@ -81,11 +80,11 @@ internal sealed class SnapshotBackpressure(long windowBytes)
         lock (_gate)
         {
             _debt = Math.Max(_debt - bytes, 0);
-            _writtenAt = Platform.TickCount;
-            if (_heldSince is null || IsLagging)
+            _lastProgressAt = Platform.TickCount;
+            if (_waitingSince is null || IsLagging)
                 return;
 
-            _heldSince = null;
+            _waitingSince = null;
         }
 
         Released?.Invoke();
@@ -96,6 +95,12 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     {
         // The first call clears the debt, so that the second releases the writes that wait.
         OnApplied(allocated: 0, pace: 0);
-        OnWritten(0);
+        OnWritten(bytes: 0);
+    }
+
+    private bool HasTimedOut(long waitingSince, long now)
+    {
+        long stalledSince = Math.Max(waitingSince, _lastProgressAt);
+        return now - waitingSince > MaxWaitTime || now - stalledSince > MaxStallTime;
     }
 }

@@ -64,7 +64,7 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
             return false;
         if (next.Command == first.Command && next.HasToken == first.HasToken)
             return true;
-        return MayShareEntry(next.Command) && NodeCapacity.JudgesAlike(first, next);
+        return MayShareEntry(next.Command) && WriteAdmission.JudgesAlike(first, next);
     }
 
     /// <summary>

@@ -75,12 +75,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else
         {
-            // The remaining command is WATCH.
-            // It counts as failed from OnWatchSent until its read has succeeded.
-            WatchSet watches = client.Requests.Watches ??= new WatchSet();
-            watches.OnWatchSent();
-            pipeline.Stage(RequestKind.Read, command, frame);
-            pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
+            StageWatch(command, frame);
         }
     }
 
@@ -100,6 +95,14 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             client.Transaction.HasQueueError = true;
 
         pipeline.Stage(RequestKind.Reply, command, reply).Refusal = kind;
+    }
+
+    private void StageWatch(Command watch, ReadOnlyMemory<byte> frame)
+    {
+        WatchSet watches = client.Requests.Watches ??= new WatchSet();
+        watches.OnWatchSent(); // the WATCH counts as failed until its read has succeeded
+        pipeline.Stage(RequestKind.Read, watch, frame);
+        pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
     }
 
     /// <summary>
@@ -187,6 +190,23 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     {
         // A queued CLIENT UNBLOCK may have to become an internal command, which all nodes apply.
         UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
+        ReadOnlyMemory<byte> payload = BuildPayload(queue, conditions);
+
+        // Local commands, such as AUTH, run on this node alone, from their unredacted frames. InFlight lets CLIENT LIST
+        // show the transaction until its reply.
+        client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
+        queue.InFlight = (queue.Frames.Count, queue.Bytes);
+        RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
+        ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
+        exec.HasToken = queue.HasIdempotencyToken;
+
+        // In an outage, EXEC is treated like the queued command that is most costly to abandon (Policy).
+        exec.Classify(queue.Policy, getsNoError: true); // an outage closes the connection instead
+        pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
+    }
+
+    private ReadOnlyMemory<byte> BuildPayload(TransactionQueue queue, ReadOnlyMemory<byte> conditions)
+    {
         ReadOnlyMemory<byte> payload = TransactionPayload.Build(
             [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
             conditions.Span);
@@ -200,17 +220,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
             payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
 
-        // Local commands, such as AUTH, run on this node alone, from their unredacted frames. InFlight lets CLIENT LIST
-        // show the transaction until its reply.
-        client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
-        queue.InFlight = (queue.Frames.Count, queue.Bytes);
-        RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
-        ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
-        exec.HasToken = queue.HasIdempotencyToken;
-
-        // In an outage, EXEC is treated like the queued command that is most costly to abandon (Policy).
-        exec.Classify(queue.Policy, getsNoError: true); // an outage closes the connection instead
-        pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
+        return payload;
     }
 
     /// <summary>

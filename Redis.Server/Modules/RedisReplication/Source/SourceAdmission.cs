@@ -36,7 +36,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private const long MaxPaddingPerEntry = 1 << 20;
 
     // SETRANGE and SETBIT pad a string up to their offset. These are the highest offsets so far, by the key's hash.
-    private readonly Dictionary<ulong, long> _lengths = [];
+    private readonly Dictionary<ulong, long> _highestOffsets = [];
 
     // For the commands that were inspected but not yet admitted: the bytes by which they may pad strings, and whether
     // any of them adds data.
@@ -45,7 +45,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
 
     // An upper estimate of the memory in use once the admitted commands are applied. UsedMemory alone would miss those
     // that are proposed but not yet applied.
-    private long _projected;
+    private long _projectedMemory;
 
     /// <summary>Whether the inspected commands pad so much that the link should end the entry and admit it.</summary>
     public bool IsBatchFull => _padding > MaxPaddingPerEntry;
@@ -62,14 +62,14 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
         using CancellationTokenSource limit = Platform.NewTimeout(timeout);
         long[] others = await Task.WhenAll((node.Group.Status?.Configuration.Members ?? [])
             .Where(member => member.IsVoter && member.Id != node.Group.Self.NodeId && node.Group.IsConnected(member.Id))
-            .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
+            .Select(member => FetchMemoryAsync(member.Address))).ConfigureAwait(false);
 
         // The data must fit on a majority. That must include the leader, which loads a full sync before completing it.
-        long own = node.Capacity.HeapForCopies; // the heap size that limits imported data
+        long own = node.Capacity.HeapForImports;
         long memory = Math.Min(own, GroupMemory.MajorityOf([.. others, own]));
         return new SourceAdmission(node, HeapBudget.DataCapacity(memory));
 
-        async Task<long> AskAsync(string address)
+        async Task<long> FetchMemoryAsync(string address)
         {
             try
             {
@@ -87,9 +87,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     /// <summary>Why a full sync cannot continue with a chunk of this length, or null.</summary>
     public string? CheckCopy(IncomingCopy? copy, int length)
     {
-        // The old data stays until the copy is complete, so what is loaded so far must fit beside it. The chunk itself
-        // counts as 0 bytes here.
-        if (copy is not null && !node.Capacity.HasMemoryFor(0, copy, capacity))
+        // The old data stays until the copy is complete, so what is loaded so far must fit beside it.
+        if (copy is not null && !node.Capacity.HasMemoryFor(bytes: 0, copy, capacity))
         {
             return $"{CopyTooLarge} beside the cluster's: {Shortage}, or first back the cluster up and run "
                 + "REPLICAOF NO ONE and FLUSHALL";
@@ -103,33 +102,17 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     /// <summary>
     /// Why no more of an unfinished command or transaction can be buffered, or null. Short input is not checked.
     /// </summary>
-    public string? CheckInput(int length) => length > MaxUncheckedInput ? Check((long)CommandCopies * length) : null;
+    public string? CheckInput(int length) =>
+        length > MaxUncheckedInput ? CheckMemory((long)CommandCopies * length) : null;
 
     /// <summary>Records a command for the next <see cref="AdmitAsync"/>.</summary>
     public void Inspect(CommandArgs args, bool addsData)
     {
         _addsData |= addsData;
-
-        // The offset of SETRANGE counts bytes, and that of SETBIT bits.
-        int unitsPerByte = args.Is(0, "setrange"u8) ? 1
-            : args.Is(0, "setbit"u8) ? 8
-            : 0;
-        if (unitsPerByte == 0 || !Numbers.TryParseInteger(args[2], out long offset))
-            return;
-
-        long length = Math.Min(offset / unitsPerByte, int.MaxValue);
-        ulong key = SipHash.Hash(args[1]);
-
-        // Count only the growth beyond the key's highest offset so far. Forgetting offsets merely overestimates it.
-        long known = _lengths.GetValueOrDefault(key, MinTrackedLength);
-        if (length <= known)
-            return;
-
-        if (_lengths.Count == MaxTrackedKeys)
-            _lengths.Clear();
-
-        _lengths[key] = length;
-        _padding += length - known;
+        if (args.Is(0, "setrange"u8) && Numbers.TryParseInteger(args[2], out long byteOffset))
+            CountPadding(args[1], byteOffset);
+        else if (args.Is(0, "setbit"u8) && Numbers.TryParseInteger(args[2], out long bitOffset))
+            CountPadding(args[1], bitOffset / 8);
     }
 
     /// <summary>
@@ -155,18 +138,35 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
             return null;
 
         long growth = ((long)MaxExpansion * length) + padding;
-        _projected = Math.Max(_projected, node.Capacity.UsedMemory) + growth;
-        if (_projected <= capacity)
+        _projectedMemory = Math.Max(_projectedMemory, node.Capacity.UsedMemory) + growth;
+        if (_projectedMemory <= capacity)
             return null;
 
         // The estimate is only an upper bound. Before refusing, measure what the earlier commands have really added.
         await proposer.SettledAsync().ConfigureAwait(false);
-        _projected = node.Capacity.UsedMemory + growth;
+        _projectedMemory = node.Capacity.UsedMemory + growth;
 
         // A refusal is based on the commands' plain size, without the pessimistic MaxExpansion.
-        return Check(length + padding);
+        return CheckMemory(length + padding);
     }
 
-    private string? Check(long bytes) =>
-        !node.Capacity.HasMemoryFor(bytes, limit: capacity) ? $"its writes do not fit in memory: {Shortage}" : null;
+    private void CountPadding(ReadOnlySpan<byte> key, long byteOffset)
+    {
+        long length = Math.Min(byteOffset, int.MaxValue);
+        ulong hash = SipHash.Hash(key);
+
+        // Count only the growth beyond the key's highest offset so far. Forgetting offsets merely overestimates it.
+        long known = _highestOffsets.GetValueOrDefault(hash, MinTrackedLength);
+        if (length <= known)
+            return;
+
+        if (_highestOffsets.Count == MaxTrackedKeys)
+            _highestOffsets.Clear();
+
+        _highestOffsets[hash] = length;
+        _padding += length - known;
+    }
+
+    private string? CheckMemory(long bytes) =>
+        node.Capacity.HasMemoryFor(bytes, limit: capacity) ? null : $"its writes do not fit in memory: {Shortage}";
 }
