@@ -28,7 +28,7 @@ internal sealed class ArchiveInventoryTests
     {
         AddSegment(1, 2);
         Damage(AddSegment(3, 6), isDamaged);
-        return Refreshed().Reach(verified).Index;
+        return Refreshed().FindReplayEnd(verified).Index;
     }
 
     [TestCase('a', 6, 0, false, ExpectedResult = 8)]
@@ -45,7 +45,7 @@ internal sealed class ArchiveInventoryTests
         if (isUnfinished)
             _store.Files[backup + BackupName.Unfinished] = [];
 
-        return Refreshed().Reach(8).Index;
+        return Refreshed().FindReplayEnd(8).Index;
     }
 
     [Test]

@@ -38,7 +38,7 @@ internal sealed class ArchiveListingTests
         OldStore store = new(300) { FailsAtRead = 200 };
         ArchiveInventory inventory = new(store, Group, default);
         inventory.Refresh();
-        Assert.Throws<IOException>(() => inventory.Measure(TimeSpan.MaxValue));
+        Assert.Throws<IOException>(() => inventory.TryFetchSizes(TimeSpan.MaxValue));
         inventory.Refresh();
         inventory.LogBytesAfter(0);
         inventory.Refresh();
@@ -61,7 +61,7 @@ internal sealed class ArchiveListingTests
 
         ArchiveInventory inventory = new(store, Group, default);
         inventory.Refresh();
-        Assert.That(inventory.Reach(files).Index, Is.EqualTo(files));
+        Assert.That(inventory.FindReplayEnd(files).Index, Is.EqualTo(files));
         store.Sample();
         Assert.That(ArchiveCatalog.Lines(inventory.Files).Last(), Does.StartWith($"  entries 1 to {files},"));
         Dictionary<string, LogPoint> backup = new() { [Group] = LogPoint.Of(OldStore.Entry(files - 1)) };

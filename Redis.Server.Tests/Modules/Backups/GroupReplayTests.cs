@@ -61,7 +61,7 @@ internal sealed class GroupReplayTests
     {
         History history = new([]);
         history.OnFailed(new FailedDownload("file", group, time, "no route"));
-        Assert.That(() => history.RequireDownloadsFrom("aaaaaaaa", 5),
+        Assert.That(() => history.ThrowIfDownloadFailedSince("aaaaaaaa", 5),
             blocks ? Throws.InstanceOf<IOException>() : Throws.Nothing);
     }
 

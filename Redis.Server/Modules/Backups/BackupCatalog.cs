@@ -1,22 +1,13 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The backups in a store, by cluster: which one to restore, and which ones to delete. A backup holds a snapshot of
-/// each Raft group (shard) of a cluster, and a manifest that lists those groups. Two backups belong to the same cluster
-/// if they have a group in common, so a cluster keeps its backups when groups are added or removed.
+/// The backups in a store, by cluster, and the choice of the one to restore. A backup holds a snapshot of each Raft
+/// group (shard) of a cluster, and a manifest that lists those groups.
 /// </summary>
 /// <remarks>
-/// A backup's file name has its time and, except from old releases, the id of one of its groups (NamedGroup). The file
-/// is read on demand, by properties such as Summary, which has the manifest (Contents) and is null if reading fails.
-/// <code>
-/// state        meaning                                restore, if it is the newest   prune
-/// complete     written to its end                     chooses it                     counts it toward "keep"
-/// unreadable   the store has failed to read it        chooses it, and reads again    leaves it, uncounted
-/// damaged      a read has found bad contents          chooses it, and fails          deletes it, unless recent
-/// unfinished   damaged, and has its upload's marker   skips it                       deletes it, unless recent
-/// </code>
-/// Once Prune has counted enough backups, it deletes the cluster's older ones in any state. IsComplete usually reads
-/// little or nothing of the file, so a damaged or unreadable backup can be complete too, and is then counted.
+/// A backup's Summary is read on demand. It has the manifest (Contents), and is null if reading fails. A backup is
+/// unfinished if its upload is still running or was interrupted. Only such a backup is skipped: one that is damaged or
+/// unreadable is still chosen, so that the restore reports the failure.
 /// </remarks>
 internal sealed class BackupCatalog
 {
@@ -25,7 +16,7 @@ internal sealed class BackupCatalog
     // The empty ".unfinished" files that accompany uploads to a store that can expose partly written files.
     private readonly HashSet<string> _markers;
     private readonly List<StoredBackup> _all; // the newest first
-    private readonly List<Cluster> _clusters = [];
+    private readonly BackupClusters _clusters;
 
     /// <exception cref="IOException">The store cannot be listed.</exception>
     public BackupCatalog(IBackupStore store)
@@ -39,9 +30,7 @@ internal sealed class BackupCatalog
             .. listing.Backups
                 .Select(name => new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))),
         ];
-        _all.ForEach(Assign);
-        if (_clusters.Count > 1)
-            MergeByOldestManifests();
+        _clusters = new BackupClusters(_all);
     }
 
     /// <summary>The files of the log archive.</summary>
@@ -50,7 +39,8 @@ internal sealed class BackupCatalog
     public bool IsEmpty => _all.Count == 0;
 
     /// <summary>The clusters that have a finished backup.</summary>
-    public IEnumerable<ClusterFacts> Clusters => _clusters.Where(cluster => cluster.Finished.Any()).Select(FactsOf);
+    public IEnumerable<ClusterFacts> Clusters =>
+        _clusters.All.Where(cluster => cluster.Finished.Any()).Select(FactsOf);
 
     /// <summary>A heading, and a line for each backup, the newest first.</summary>
     public IEnumerable<string> Lines()
@@ -60,7 +50,7 @@ internal sealed class BackupCatalog
         foreach (StoredBackup backup in _all)
         {
             string description = Describe(backup);
-            yield return $"{backup.Name.PadRight(width)}  {ClusterOf(backup)?.Id ?? "?",-8}  {description}";
+            yield return $"{backup.Name.PadRight(width)}  {_clusters.ClusterOf(backup)?.Id ?? "?",-8}  {description}";
         }
     }
 
@@ -84,26 +74,20 @@ internal sealed class BackupCatalog
     /// <exception cref="IOException">The choice is ambiguous; the message lists the candidates.</exception>
     public string? Choose(string clusterId, Func<IEnumerable<string>> targetGroups, Action<string> output)
     {
-        List<Cluster> candidates = _clusters.FindAll(cluster => cluster.Finished.Any()
-            && cluster.Groups.Any(group => BackupName.Matches(group, clusterId)));
+        List<BackupCluster> candidates = [.. _clusters.All.Where(cluster => IsCandidate(cluster, clusterId))];
         if (candidates.Count == 0 && clusterId.Length > 0)
             return null;
 
         // Without a candidate, only backups whose cluster is unknown remain.
-        Cluster? chosen = candidates.FirstOrDefault();
-        if (candidates.Count > 1)
-        {
-            List<ClusterFacts> facts = candidates.ConvertAll(FactsOf);
-            chosen = candidates[facts.IndexOf(ClusterChoice.Choose(facts, targetGroups, "backups", output))];
-        }
-
-        List<StoredBackup> backups = OwnAndUnknownBackups(chosen);
+        BackupCluster? chosen = candidates.Count > 1
+            ? InferCluster(candidates, targetGroups, output)
+            : candidates.FirstOrDefault();
+        List<StoredBackup> backups = _clusters.OwnAndUnknownBackups(chosen);
         foreach (StoredBackup unfinished in backups.TakeWhile(backup => backup.IsUnfinished))
             output($"skipping {unfinished.Name}, which is unfinished");
 
         StoredBackup? newest = backups.Find(backup => !backup.IsUnfinished);
-        if (newest?.Summary is { HasKeys: false }
-            && chosen?.Finished.FirstOrDefault(backup => backup.Summary is { HasKeys: true }) is { } earlier)
+        if (newest?.Summary is { HasKeys: false } && chosen?.FindNewestWithKeys() is { } earlier)
         {
             throw new IOException($"the newest backup, {newest.Name}, has no keys. The last one with keys is "
                 + $"{earlier.Name}: choose with --name");
@@ -117,7 +101,7 @@ internal sealed class BackupCatalog
     {
         if (_all.Find(backup => backup.Name == name) is not { } known)
             return null;
-        List<StoredBackup> newestFirst = ClusterOf(known)?.Backups ?? _all;
+        List<StoredBackup> newestFirst = _clusters.ClusterOf(known)?.Backups ?? _all;
         IEnumerable<StoredBackup> older = newestFirst.SkipWhile(backup => backup != known).Skip(1);
         return older.FirstOrDefault(backup => !backup.IsUnfinished)?.Name;
     }
@@ -134,199 +118,42 @@ internal sealed class BackupCatalog
     /// <param name="output">Receives a line for each file that cannot be deleted.</param>
     public void Prune(string written, BackupContents contents, int keep, Action<string> output)
     {
-        Cluster own = GetOrMergeCluster(GroupsIn(contents));
-        List<StoredBackup> kept = PruneBackups(own, written, keep, output);
+        BackupCluster own = _clusters.GetOrMerge(BackupClusters.GroupsIn(contents));
+        BackupPruner pruner = new(_store, Archive, own, output);
+        List<StoredBackup> others = _clusters.OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written);
+        List<StoredBackup> kept = pruner.PruneBackups(written, others, keep);
 
         // Until enough backups exist, even the archived entries before the oldest one stay.
         if (kept.Count == keep)
-            PruneArchive(own, contents, oldestKept: kept[^1], output);
+            pruner.PruneArchive(contents, oldestKept: kept[^1]);
 
-        DeleteOldMarkers(own, written, output);
+        pruner.DeleteOldMarkers(_markers, written);
     }
 
-    /// <summary>Returns the complete backups that stay: the one just written, and then the newest first.</summary>
-    private List<StoredBackup> PruneBackups(Cluster own, string written, int keep, Action<string> output)
+    private static bool IsCandidate(BackupCluster cluster, string clusterId) =>
+        cluster.Finished.Any() && cluster.Groups.Any(group => BackupName.Matches(group, clusterId));
+
+    private BackupCluster InferCluster(
+        List<BackupCluster> candidates, Func<IEnumerable<string>> targetGroups, Action<string> output)
     {
-        List<StoredBackup> kept = [new StoredBackup(_store, written, isMarked: false)];
-        List<StoredBackup> others = OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written);
-
-        // The backup just written is one of the "keep", which leaves keep - 1 for the others. The recent ones are thus
-        // those that would stay if all were complete.
-        HashSet<StoredBackup> recent = [.. others.Take(keep - 1)];
-        foreach (StoredBackup backup in others)
-        {
-            bool isOwn = own.Backups.Contains(backup);
-            if (isOwn && kept.Count < keep && backup.IsComplete)
-            {
-                kept.Add(backup);
-                continue;
-            }
-
-            // IsDamaged reads nothing: it is false until a read has found damage, so it must come after IsComplete.
-            // A recent backup may only look damaged, because another process is still writing it.
-            bool isDamagedForGood = backup.IsDamaged && !recent.Contains(backup);
-            bool isSurplus = isOwn && kept.Count == keep;
-            if (isSurplus || isDamagedForGood)
-            {
-                if (isOwn)
-                    RememberGroups(own, backup);
-
-                Delete(backup, output);
-            }
-        }
-
-        return kept;
+        List<ClusterFacts> facts = candidates.ConvertAll(FactsOf);
+        ClusterFacts chosen = ClusterChoice.Choose(facts, targetGroups, "backups", output);
+        return candidates[facts.IndexOf(chosen)];
     }
 
-    /// <summary>
-    /// A backup that is about to be deleted may be the last that lists a removed group. PruneArchive must know that
-    /// group, or its files would stay forever.
-    /// </summary>
-    private void RememberGroups(Cluster own, StoredBackup backup)
+    private ClusterFacts FactsOf(BackupCluster cluster)
     {
-        bool archiveHasOtherGroups = !own.Groups.IsSupersetOf(Archive.Groups);
-        if (archiveHasOtherGroups)
-            own.Groups.UnionWith(GroupsIn(backup.Summary?.Contents));
+        // A backup's name has whole seconds, while the archive has milliseconds. Without rounding up, a cluster that
+        // replaces another within the same second would seem to overlap with it.
+        long began = cluster.Oldest.Time + TimeSpan.MillisecondsPerSecond - 1;
+        IEnumerable<long> archivedUntil = cluster.Groups.SelectMany(Archive.Of).Select(file => file.To);
+        long ended = archivedUntil.Append(cluster.Newest.Time).Max();
+        bool mayHaveKeys = cluster.Finished.Any(backup => backup.Summary is null or { HasKeys: true });
+        return new ClusterFacts(
+            cluster.Id, cluster.Groups, began, ended, mayHaveKeys, OriginsOf(cluster), cluster.Newest.Name);
     }
-
-    private void PruneArchive(Cluster own, BackupContents newest, StoredBackup oldestKept, Action<string> output)
-    {
-        // Positions has the log position of each group's snapshot, and is null if the backup is unreadable.
-        if (Archive.IsEmpty || oldestKept.Positions is not { } positions)
-            return;
-
-        HashSet<string> removedGroups = [.. own.Groups.Except(GroupsIn(newest))];
-        foreach (ArchiveName file in ArchiveCatalog.Obsolete(Archive, positions, removedGroups))
-        {
-            if (!TryDelete($"{file}", output))
-                break;
-        }
-    }
-
-    /// <summary>Deletes the markers from before the cluster's oldest listed backup. Names sort by time.</summary>
-    private void DeleteOldMarkers(Cluster own, string written, Action<string> output)
-    {
-        string oldest = own.Backups.LastOrDefault()?.Name ?? written;
-        foreach (string name in _markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
-        {
-            if (BackupName.IsBackup(name) && own.Groups.Contains(BackupName.GroupOf(name) ?? "")
-                && string.CompareOrdinal(name, oldest) < 0)
-            {
-                TryDelete(name + BackupName.Unfinished, output);
-            }
-        }
-    }
-
-    /// <summary>
-    /// Describes a cluster for ClusterChoice. Began is rounded up, because a backup's name has only whole seconds,
-    /// while the archive has milliseconds. If cluster A's archive ends at 7.2 s, and its replacement B is first backed
-    /// up at 7.8 s, the name says 7 s, and the two would seem to overlap. With 7.999 s, A has ended before B began.
-    /// </summary>
-    private ClusterFacts FactsOf(Cluster cluster) => new(cluster.Id, cluster.Groups,
-        Began: cluster.Backups[^1].Time + TimeSpan.MillisecondsPerSecond - 1,
-        Ended: cluster.Groups.SelectMany(Archive.Of).Select(file => file.To)
-            .Append(cluster.Backups[0].Time).Max(),
-        MayHaveKeys: cluster.Finished.Any(backup => backup.Summary is not { HasKeys: false }),
-        OriginsOf(cluster),
-        cluster.Backups[0].Name);
 
     /// <summary>The groups from whose backups the cluster was restored, by its newest readable backup.</summary>
-    private static IReadOnlyList<string> OriginsOf(Cluster cluster) =>
+    private static IReadOnlyList<string> OriginsOf(BackupCluster cluster) =>
         cluster.Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault()?.Origins ?? [];
-
-    /// <summary>
-    /// Adds a backup to its cluster. The manifest is read only if the file name matches no known cluster.
-    /// </summary>
-    private void Assign(StoredBackup backup)
-    {
-        Cluster? cluster = _clusters.Find(known => known.Groups.Contains(backup.NamedGroup ?? ""));
-        if (cluster is null)
-        {
-            IEnumerable<string> listed = GroupsIn(backup.Summary?.Contents);
-            string[] groups = backup.NamedGroup is { } named ? [.. listed, named] : [.. listed];
-            cluster = groups.Length > 0 ? GetOrMergeCluster(groups) : null;
-        }
-
-        cluster?.Backups.Add(backup);
-    }
-
-    /// <summary>
-    /// Assign skips most manifests, so one cluster can look like two. Suppose that its backups were named after group
-    /// A, and later after B, and that A has been removed. The newest backup of each name may then list just that group,
-    /// while the oldest one named after B still lists both.
-    /// </summary>
-    private void MergeByOldestManifests()
-    {
-        foreach (StoredBackup oldest in _clusters.ConvertAll(cluster => cluster.Backups[^1]))
-        {
-            if (oldest.Summary is { } summary)
-                GetOrMergeCluster(GroupsIn(summary.Contents));
-        }
-    }
-
-    private static IEnumerable<string> GroupsIn(BackupContents? manifest) =>
-        manifest?.Groups.Select(group => group.ShortId) ?? [];
-
-    /// <summary>Finds or creates the cluster with these groups, and merges clusters that share one of them.</summary>
-    private Cluster GetOrMergeCluster(IEnumerable<string> groups)
-    {
-        HashSet<string> ids = [.. groups];
-        List<Cluster> same = _clusters.FindAll(cluster => cluster.Groups.Overlaps(ids));
-        if (same.Count == 0)
-        {
-            _clusters.Add(new Cluster(ids.First(), ids));
-            return _clusters[^1];
-        }
-
-        same[0].Groups.UnionWith(ids);
-        foreach (Cluster other in same.Skip(1))
-        {
-            same[0].Groups.UnionWith(other.Groups);
-            same[0].Backups.AddRange(other.Backups);
-            same[0].Backups.Sort((a, b) => string.CompareOrdinal(b.Name, a.Name));
-            _clusters.Remove(other);
-        }
-
-        return same[0];
-    }
-
-    private Cluster? ClusterOf(StoredBackup backup) => _clusters.Find(cluster => cluster.Backups.Contains(backup));
-
-    /// <summary>The backups of a cluster, and those whose name and manifest give no group. The newest first.</summary>
-    private List<StoredBackup> OwnAndUnknownBackups(Cluster? cluster) =>
-        _all.FindAll(backup => ClusterOf(backup) is not { } owner || owner == cluster);
-
-    private void Delete(StoredBackup backup, Action<string> output)
-    {
-        if (TryDelete(backup.Name, output) && backup.HasUnfinishedMarker)
-            TryDelete(backup.Name + BackupName.Unfinished, output);
-    }
-
-    private bool TryDelete(string name, Action<string> output)
-    {
-        try
-        {
-            _store.Delete(name);
-            return true;
-        }
-        catch (IOException exception)
-        {
-            output($"{name} could not be deleted: {exception.Message}");
-            return false;
-        }
-    }
-
-    /// <param name="id">The id of the first group in the cluster's newest backup.</param>
-    /// <param name="groups">The short ids of its present and former groups, as far as manifests have been read.</param>
-    private sealed class Cluster(string id, HashSet<string> groups)
-    {
-        public string Id => id;
-
-        public HashSet<string> Groups => groups;
-
-        /// <summary>The newest first.</summary>
-        public List<StoredBackup> Backups { get; } = [];
-
-        public IEnumerable<StoredBackup> Finished => Backups.Where(backup => !backup.IsUnfinished);
-    }
 }

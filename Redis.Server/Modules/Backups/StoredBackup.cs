@@ -67,16 +67,13 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     /// absence of a marker file proves completeness. The exception is a backup whose name has no group id: it comes
     /// from an old release, which wrote no markers. Such a backup, or one with a marker, is read in full and verified.
     /// </summary>
-    public bool IsComplete
+    public bool CheckComplete()
     {
-        get
-        {
-            if (store.IsAtomic)
-                return Summary is not null;
+        if (store.IsAtomic)
+            return Summary is not null;
 
-            bool isMarkerDeleted = !isMarked && NamedGroup is not null;
-            return isMarkerDeleted || Verify();
-        }
+        bool isMarkerDeleted = !isMarked && NamedGroup is not null;
+        return isMarkerDeleted || Verify();
     }
 
     /// <summary>Whether the backup is readable, and has a snapshot of the group with this short id.</summary>

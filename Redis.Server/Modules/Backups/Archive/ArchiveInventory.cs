@@ -84,7 +84,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// Finds the sizes of the segments. Returns false if the time limit passed before all were found.
     /// </summary>
     /// <exception cref="IOException">A file cannot be read. The sizes that were found before it are kept.</exception>
-    public bool Measure(TimeSpan limit)
+    public bool TryFetchSizes(TimeSpan limit)
     {
         long startedAt = Platform.Timestamp;
 
@@ -119,7 +119,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// <summary>The size of the segments that have entries after an index. Unknown sizes are fetched first.</summary>
     public long LogBytesAfter(long index)
     {
-        Measure(TimeSpan.MaxValue);
+        TryFetchSizes(TimeSpan.MaxValue);
         return Files.WithSizes.Where(file => !file.Name.IsBase && file.Name.Last > index).Sum(file => file.Size ?? 0);
     }
 
@@ -151,7 +151,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         bool mayLack = false;
 
         // The segment with entry 1 shows whether the group began under a release that did not archive its import.
-        if (Files.Containing(group, 1).LastOrDefault(file => !file.IsBase) is { } first && IsIntact(first))
+        if (Files.Containing(group, index: 1).LastOrDefault(file => !file.IsBase) is { } first && IsIntact(first))
             store.Read($"{first}", file => mayLack = ArchiveSegment.MayLackImport(ArchiveSegment.Read(file).Entries));
 
         return mayLack && NewestStart() is null;
@@ -162,19 +162,19 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// 100 and the segments 90-150 and 200-250, that is entry 150.
     /// </summary>
     /// <remarks>
-    /// Entries up to <paramref name="verified"/> were read back after their upload. A segment that straddles that index
-    /// is read first, because a leader that was killed may have left it truncated. Later segments are ignored.
+    /// Entries up to <paramref name="verifiedThrough"/> were read back after their upload. A segment that straddles
+    /// that index is read first, because a killed leader may have left it truncated. Later segments are ignored.
     /// </remarks>
-    public (long Index, long Time) Reach(long verified)
+    public (long Index, long Time) FindReplayEnd(long verifiedThrough)
     {
         // A range stands for consecutive segments without a gap.
         List<ArchiveName> ranges = ArchiveCatalog.Ranges(
-            Files.Where(file => file.Last <= verified || (file.First <= verified && IsIntact(file))));
+            Files.Where(file => file.Last <= verifiedThrough || (file.First <= verifiedThrough && IsIntact(file))));
 
         // A shortcut: a replay reaches the end of the newest range if that range begins at entry 1 or, judging by the
         // timestamps, before a backup. This avoids NewestStart, which may have to download the data of all other groups
         // to find this group's index in a backup.
-        if (ranges is [.., var newest] && newest.Last >= verified
+        if (ranges is [.., var newest] && newest.Last >= verifiedThrough
             && (newest.First == 1 || SurelyHasBackupAfter(newest.From)))
         {
             return (newest.Last, newest.To);
@@ -191,8 +191,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
 
     private bool IsListed(ArchiveName file) => Files.Containing(group, file.First).Contains(file);
 
-    private bool SurelyHasBackupAfter(long time) =>
-        _backups.Exists(backup => backup.Time > time + ClockTolerance && backup.Contains(group) && backup.IsComplete);
+    private bool SurelyHasBackupAfter(long time) => _backups.Exists(
+        backup => backup.Time > time + ClockTolerance && backup.Contains(group) && backup.CheckComplete());
 
     /// <summary>
     /// Deletes the oldest files up to the next start, so that all remaining entries can still be replayed. The start is
@@ -233,7 +233,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             else if (hasMore && known.Current.Name == file)
                 yield return new SizedFile(file, known.Current.Size);
             else
-                yield return new SizedFile(file, null);
+                yield return new SizedFile(file, Size: null);
         }
     }
 
@@ -245,7 +245,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     {
         foreach (StoredBackup backup in backups)
         {
-            if (backup.Contains(group) && backup is { IsDamaged: false, IsComplete: true }
+            if (backup.Contains(group) && !backup.IsDamaged && backup.CheckComplete()
                 && backup.Positions?[group] is { } last)
             {
                 yield return new ArchiveStart(last.Index, last.Time, backup.Verify);
@@ -255,7 +255,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
 
     /// <summary>The base snapshots that are not known to be damaged, the newest first.</summary>
     private IEnumerable<ArchiveStart> Bases() => Files
-        .Where(file => file.IsBase && _isIntact.GetValueOrDefault(file, true)).Reverse()
+        .Where(file => file.IsBase && _isIntact.GetValueOrDefault(file, defaultValue: true)).Reverse()
         .Select(file => new ArchiveStart(file.Last, file.To, () => IsIntact(file)));
 
     private bool IsIntact(ArchiveName file)

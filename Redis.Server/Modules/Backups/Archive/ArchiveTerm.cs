@@ -52,8 +52,7 @@ internal sealed class ArchiveTerm : IDisposable
     private long? _uploadedAt; // when the last successful Upload began; null before this term's first
     private long? _gapBridgedAt;
     private bool _isStoreFull;
-    private bool _isImportCheckDue; // set by each inspection, until CoverImport has succeeded
-    private bool _isImportCovered;
+    private ImportCheck _importCheck;
     private long _loggedGapEnd;
     private long _lackedFilesAt; // when an inspection last found archived entries missing
     private volatile bool _lacksBackup;
@@ -90,6 +89,14 @@ internal sealed class ArchiveTerm : IDisposable
         _retainAfter = Position.Index;
     }
 
+    /// <summary>The progress of <see cref="CoverImport"/>.</summary>
+    private enum ImportCheck
+    {
+        AwaitsInspection,
+        Due,
+        Done,
+    }
+
     /// <summary>The last entry that is stored and verified.</summary>
     public LogPoint Position => _writer.Position;
 
@@ -115,18 +122,21 @@ internal sealed class ArchiveTerm : IDisposable
         }
     }
 
-    /// <summary>
-    /// Whether to upload now. In a full store, uploads pause during a backup, so that they do not take the space that
-    /// the backup has freed for itself.
-    /// </summary>
-    public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog())
-        && !(_isStoreFull && Backups.IsRunningAt(_node.Group.Time));
+    /// <summary>Whether to upload now.</summary>
+    public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog()) && !IsPausedForBackup;
 
     private ArchiveCheckpoint Checkpoint => ArchiveState.Of(_node.Engine).Current;
 
     private BackupTimes Backups => BackupTimes.Of(_node.Engine);
 
     private TimeSpan Interval => _node.Options.Backups.ArchiveEvery;
+
+    private bool HasSnapshot => _node.Control.Snapshots.Latest.Last.Index != 0;
+
+    private bool IsBackupRunning => Backups.IsRunningAt(_node.Group.Time);
+
+    /// <summary>Uploads to a full store must not take the space that a running backup has freed for itself.</summary>
+    private bool IsPausedForBackup => _isStoreFull && IsBackupRunning;
 
     private bool IsInspectionDue =>
         HasElapsed(_inspection?.At, IntervalsBetweenInspections) || _inspection?.BackupTime != Backups.LastAt;
@@ -149,13 +159,7 @@ internal sealed class ArchiveTerm : IDisposable
         {
             try
             {
-                _skips.Store(_node.Control.Holds.Skipped);
-                bool isInLog = TryCopyFromLog(through);
-                if (_writer.Flush()) // false if no entries were buffered
-                    CommitCheckpoint("ARCHIVED");
-
-                if (!isInLog)
-                    BridgeGapWithBase();
+                UploadNextFile(through);
             }
             catch (IOException exception) when (BackupStores.IsFull(exception))
             {
@@ -190,7 +194,7 @@ internal sealed class ArchiveTerm : IDisposable
         _inventory.Refresh();
 
         // If measuring the files takes too long, continue after the next upload.
-        if (!_inventory.Measure(Interval / 2))
+        if (!_inventory.TryFetchSizes(Interval / 2))
         {
             _isBudgetCheckRequested = true;
             return;
@@ -214,19 +218,29 @@ internal sealed class ArchiveTerm : IDisposable
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()
     {
-        // An index of 0 means that this node has no snapshot yet.
-        if (!_isImportCheckDue || _node.Control.Snapshots.Latest.Last.Index == 0 || !AgreesWithAllVoters())
+        if (_importCheck != ImportCheck.Due || !HasSnapshot || !AgreesWithAllVoters())
             return;
 
-        _isImportCheckDue = false;
+        _importCheck = ImportCheck.AwaitsInspection; // in case the store fails
         _inventory.Refresh();
         if (_inventory.MayLackImport())
             WriteBase(after: 0);
 
-        _isImportCovered = true;
+        _importCheck = ImportCheck.Done;
     }
 
     public void Dispose() => _writer.Dispose();
+
+    private void UploadNextFile(long through)
+    {
+        _skips.Store(_node.Control.Holds.Skipped);
+        bool isInLog = TryCopyFromLog(through);
+        if (_writer.Flush()) // false if no entries were buffered
+            CommitCheckpoint("ARCHIVED");
+
+        if (!isInLog)
+            BridgeGapWithBase();
+    }
 
     /// <summary>
     /// Deletes the oldest files that exceed the budget. Entries can only be deleted up to a backup or base, so this
@@ -295,7 +309,7 @@ internal sealed class ArchiveTerm : IDisposable
         {
             _inventory.Refresh();
             _skips.OnListed(_inventory.Names);
-            replayEnd = _inventory.Reach(Position.Index); // the last entry that a restore could reach
+            replayEnd = _inventory.FindReplayEnd(Position.Index);
         }
         catch (IOException)
         {
@@ -303,7 +317,9 @@ internal sealed class ArchiveTerm : IDisposable
         }
 
         _isBudgetCheckRequested = true;
-        _isImportCheckDue = !_isImportCovered;
+        if (_importCheck == ImportCheck.AwaitsInspection)
+            _importCheck = ImportCheck.Due;
+
         _lacksBackup = scheduledAt > 0 && !_inventory.HasBackupSince(scheduledAt);
         if (replayEnd.Index >= Position.Index)
         {
@@ -311,7 +327,7 @@ internal sealed class ArchiveTerm : IDisposable
             if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
                 ReportGap(gap.From, gap.To);
         }
-        else if (_uploadedAt is null || !Backups.IsRunningAt(_node.Group.Time))
+        else if (_uploadedAt is null || !IsBackupRunning)
         {
             // The store lacks archived entries, so store them again. After this term's first upload, that is deferred
             // during a backup, which may have deleted them to make space.

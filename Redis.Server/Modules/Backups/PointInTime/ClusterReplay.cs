@@ -80,8 +80,8 @@ internal sealed class ClusterReplay(
             .AggregateBy(range => range.Group, (From: long.MaxValue, To: long.MinValue),
                 (span, range) => (Math.Min(span.From, range.From), Math.Max(span.To, range.To))))
         {
-            groups.Add(new ClusterFacts(
-                id, new HashSet<string> { id }, began, ended, MayHaveKeys: true, [], LogPoint.Format(ended)));
+            groups.Add(new ClusterFacts(id, new HashSet<string> { id }, began, ended, MayHaveKeys: true, Origins: [],
+                Newest: LogPoint.Format(ended)));
         }
 
         if (target.IsLatest)
@@ -151,10 +151,9 @@ internal sealed class ClusterReplay(
                 $"there are logs of several groups: {string.Join(", ", groups)}. Choose with --cluster");
         }
 
-        // If the cluster that is restored into existed at the target time, use its own history. The exception is a
-        // cluster that had no keys then and began after another had ended, because it may be that one's replacement.
+        // If the cluster that is restored into existed at the target time, use its own history.
         if (!target.IsLatest && FindClusters(destinationGroups, destinations) is [var destination]
-            && (destination.MayHaveKeys || !groups.Exists(other => other.EndedBefore(destination))))
+            && !MayBeEmptyReplacement(destination, groups))
         {
             return destination.Id;
         }
@@ -162,37 +161,46 @@ internal sealed class ClusterReplay(
         return ClusterChoice.Choose(FindClusters(groups, destinations), () => destinations, "logs", output).Id;
     }
 
+    private static bool MayBeEmptyReplacement(ClusterFacts cluster, List<ClusterFacts> groups) =>
+        !cluster.MayHaveKeys && groups.Exists(other => other.EndedBefore(cluster));
+
     /// <summary>Replays groups to learn which of them belong together, and returns one item for each cluster.</summary>
     private List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> destinations)
     {
-        // A group without slots may have left its cluster. So where two descriptions overlap, the last loop prefers the
-        // one from a group that is known to have had slots.
         List<ClusterFacts> withSlots = [];
         List<ClusterFacts> others = [];
         foreach (ClusterFacts group in groups)
         {
-            if (!destinations.Contains(group.Id) && withSlots.Exists(known => known.Succeeds(group)))
+            bool wasReplaced = !destinations.Contains(group.Id) && withSlots.Exists(known => known.Succeeds(group));
+            if (wasReplaced)
             {
-                others.Add(group); // it was replaced, so it need not be replayed
+                others.Add(group); // it need not be replayed
             }
             else if (!withSlots.Exists(known => known.Groups.Contains(group.Id)))
             {
-                (ClusterFacts examined, bool hasSlots) = Examine(group, groups);
+                (ClusterFacts described, bool hasSlots) = DescribeByReplay(group, groups);
                 if (hasSlots)
-                    withSlots.Add(examined);
+                    withSlots.Add(described);
                 else
-                    others.Add(examined);
+                    others.Add(described);
             }
         }
 
+        // A group without slots may have left its cluster, so the description by a group with slots is preferred.
+        List<ClusterFacts> clusters = WithoutOverlaps(withSlots.Concat(others));
+        return clusters.ConvertAll(cluster => WithKeysOfBackups(cluster, clusters));
+    }
+
+    private static List<ClusterFacts> WithoutOverlaps(IEnumerable<ClusterFacts> preferredFirst)
+    {
         List<ClusterFacts> clusters = [];
-        foreach (ClusterFacts facts in withSlots.Concat(others))
+        foreach (ClusterFacts facts in preferredFirst)
         {
             if (!clusters.Exists(known => known.Groups.Overlaps(facts.Groups)))
                 clusters.Add(facts);
         }
 
-        return clusters.ConvertAll(cluster => WithKeysOfBackups(cluster, clusters));
+        return clusters;
     }
 
     /// <summary>A cluster without keys may have been flushed, so it counts as having keys if its backups do.</summary>
@@ -210,7 +218,7 @@ internal sealed class ClusterReplay(
     /// Describes a group's cluster by replaying it to the target, or to the end of its log if that is earlier. HasSlots
     /// is about this group alone. It is also false if the replay fails, in which case any backups supply the facts.
     /// </summary>
-    private (ClusterFacts Facts, bool HasSlots) Examine(ClusterFacts group, List<ClusterFacts> groups)
+    private (ClusterFacts Facts, bool HasSlots) DescribeByReplay(ClusterFacts group, List<ClusterFacts> groups)
     {
         if (TryReplay(group.Id, MomentOf(group.Id)) is not { } first)
         {

@@ -56,35 +56,16 @@ internal sealed class GroupReplay(
         string path = Path.Combine(directory, ReplayNode.SnapshotName);
         (string name, string groupId, LogPoint start) = FetchBase(path);
 
-        // Index 0 means a replay from the empty state, which misses data that was imported only into a snapshot.
-        if (start.Index == 0 && ArchiveSegment.MayLackImport(history.Read(group, 0, start, problems: [])))
-        {
-            context.Report($"warning: group {group} was formed by 0.3.0 or earlier, and has no snapshot that is as old "
-                + "as the target. If it began with an RDB or append-only file, the result lacks the keys of that file");
-        }
+        bool startsFromEmptyState = start.Index == 0;
+        if (startsFromEmptyState)
+            WarnIfImportIsMissing(start);
 
         using ReplayNode node = new(context, directory, groupId, start.Id, history.FindSkips(group), stop);
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems, target).GetEnumerator();
-        IEnumerable<LogRange> files = history.RangesToFetch(group, start.Index, target);
-        LogPoint last = start;
-        long reportedAt = Platform.Timestamp;
-        bool hasMore = entries.MoveNext();
-        while (hasMore && target.Includes(entries.Current.Index, entries.Current.Time))
-        {
-            node.Append(entries.Current);
-            last = LogPoint.Of(entries.Current);
-            if (Platform.ElapsedSince(reportedAt) > ReportInterval)
-            {
-                ReportProgress(files, last);
-                reportedAt = Platform.Timestamp;
-            }
-
-            hasMore = entries.MoveNext();
-        }
-
-        long? nextEntryTime = hasMore ? entries.Current.Time : null;
-        if (hasMore)
+        (LogPoint last, long? nextEntryTime) = AppendUpToTarget(node, entries, start);
+        bool logContinues = nextEntryTime is not null;
+        if (logContinues)
             AppendScriptAnswers(node, entries, last);
         else if (!ReachesTarget(last.Index, last.Time, history.FindEnd(group, last.Index)))
             throw Unreachable(last.Index, last.Time, problems);
@@ -92,13 +73,51 @@ internal sealed class GroupReplay(
         if (target.IsLatest)
         {
             // Fail if a newer file, such as a backup, could not be fetched.
-            history.RequireDownloadsFrom(group, last.Time + 1);
+            history.ThrowIfDownloadFailedSince(group, last.Time + 1);
             problems.ForEach(problem => context.Report($"warning: skipping {problem}"));
         }
 
         ITopology? topology = node.Finish();
         context.Report($"group {group}: replayed {last.Index - start.Index} entries on {name}, up to {last}");
         return new ReplayedGroup(groupId, path, EndOfState(last, nextEntryTime), topology);
+    }
+
+    /// <summary>Data that was imported at bootstrap is only in snapshots, so the log alone lacks it.</summary>
+    private void WarnIfImportIsMissing(LogPoint start)
+    {
+        if (ArchiveSegment.MayLackImport(history.Read(group, index: 0, start, problems: [])))
+        {
+            context.Report($"warning: group {group} was formed by 0.3.0 or earlier, and has no snapshot that is as old "
+                + "as the target. If it began with an RDB or append-only file, the result lacks the keys of that file");
+        }
+    }
+
+    /// <summary>
+    /// Returns the last entry that was appended, and the time of the first entry after the target, on which the
+    /// enumerator is left. That time is null if the log ends first.
+    /// </summary>
+    private (LogPoint Last, long? NextEntryTime) AppendUpToTarget(
+        ReplayNode node, IEnumerator<LogEntry> entries, LogPoint start)
+    {
+        IEnumerable<LogRange> files = history.RangesToFetch(group, start.Index, target);
+        LogPoint last = start;
+        long reportedAt = Platform.Timestamp;
+        while (entries.MoveNext())
+        {
+            LogEntry entry = entries.Current;
+            if (!target.Includes(entry.Index, entry.Time))
+                return (last, entry.Time);
+
+            node.Append(entry);
+            last = LogPoint.Of(entry);
+            if (Platform.ElapsedSince(reportedAt) > ReportInterval)
+            {
+                ReportProgress(files, last);
+                reportedAt = Platform.Timestamp;
+            }
+        }
+
+        return (last, null);
     }
 
     /// <summary>
@@ -149,7 +168,7 @@ internal sealed class GroupReplay(
             long endIndex = end?.Last ?? found.Index;
             long endTime = end?.To ?? found.Time;
             if (!ReachesTarget(endIndex, endTime, end))
-                throw Unreachable(endIndex, endTime, []);
+                throw Unreachable(endIndex, endTime, problems: []);
 
             // There is no file to copy if the replay starts from the empty state before the first entry.
             if (found.CopyTo is null)
@@ -174,7 +193,7 @@ internal sealed class GroupReplay(
             }
         }
 
-        history.RequireDownloadsFrom(group, 0); // throws if the cause is a failed download
+        history.ThrowIfDownloadFailedSince(group, time: 0);
         throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
     }
 
@@ -217,7 +236,7 @@ internal sealed class GroupReplay(
     /// </summary>
     private IOException Unreachable(long index, long time, List<string> problems)
     {
-        history.RequireDownloadsFrom(group, time);
+        history.ThrowIfDownloadFailedSince(group, time);
         string end = $"entry {index} ({LogPoint.Format(time)})";
         LogRange? next = history.Ranges.Where(range => range.Group == group && range.First > index + 1)
             .MinBy(range => range.First);

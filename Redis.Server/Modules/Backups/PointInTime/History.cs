@@ -13,7 +13,7 @@ namespace Redis.Server.Modules.Backups;
 /// Ranges may overlap or leave gaps. With 1-50, 1-80, 81-90 and 120-130, Read uses the second and third, and stops at
 /// entry 90, because a replay must not miss an entry. ReadForward and ReadBackward serve searches, and cross the gap.
 /// If a file cannot be read, they all add a line to "problems" and try another file instead of throwing. They also
-/// remember the failure, which affects later calls of HasEntriesAfter and RequireDownloadsFrom.
+/// remember the failure, which affects later calls of HasEntriesAfter and ThrowIfDownloadFailedSince.
 /// </remarks>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
@@ -55,7 +55,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// end before such a file, because restoring only that far would drop writes that the store has.
     /// </summary>
     /// <exception cref="IOException">There is such a file.</exception>
-    public void RequireDownloadsFrom(string group, long time)
+    public void ThrowIfDownloadFailedSince(string group, long time)
     {
         FailedDownload? failed = _failedDownloads.Values.Concat(sources.SelectMany(source => source.FailedBackups))
             .Where(file => (file.Group is null || file.Group == group) && file.Time >= time)
@@ -95,7 +95,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         {
             // A node's log counts even if it ends exactly at the index, because it shows that nothing happened after
             // that entry.
-            if (range.First <= index + 1 && (range.Last > index || (range.Last == index && range.IsNodeLog)))
+            bool reachesFurther = range.Last > index || (range.Last == index && range.IsNodeLog);
+            bool leavesGap = range.First > index + 1;
+            if (reachesFurther && !leavesGap)
             {
                 end = range;
                 index = range.Last;
@@ -155,7 +157,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public IEnumerable<LogEntry> ReadForward(string group, long since, long until, List<string> problems)
     {
         IEnumerable<LogRange> plan =
-            RangesToFetch(group, 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
+            RangesToFetch(group, index: 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
         ReadAhead files = new(plan, Downloads);
         long highestRead = 0;
         foreach (LogRange range in plan)
@@ -277,23 +279,28 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
             {
-                if (exception is InvalidDataException)
-                    _damaged.Add(next.Name);
-
-                // A running leader may have replaced its newest segment with a longer one. List the ranges again, and
-                // report a problem only if this one still exists.
-                _listings = [.. sources.Select(source => source.ListRanges())];
-                if (!Containing(group, index).Any(range => range.Name == next.Name))
-                    continue;
-
-                problems.Add($"{next.Name}: {exception.Message}");
-                if (exception is IOException)
-                    OnFailed(new FailedDownload(next.Name, group, next.To, exception.Message));
+                OnReadFailed(group, index, next, exception, problems);
             }
         }
 
         return null;
 
         bool IsUntried(LogRange range) => !tried.Exists(other => other.Name == range.Name);
+    }
+
+    private void OnReadFailed(string group, long index, LogRange range, Exception failure, List<string> problems)
+    {
+        if (failure is InvalidDataException)
+            _damaged.Add(range.Name);
+
+        // A running leader may have replaced its newest segment with a longer one, which is no problem.
+        _listings = [.. sources.Select(source => source.ListRanges())];
+        bool isStillListed = Containing(group, index).Any(listed => listed.Name == range.Name);
+        if (!isStillListed)
+            return;
+
+        problems.Add($"{range.Name}: {failure.Message}");
+        if (failure is IOException)
+            OnFailed(new FailedDownload(range.Name, group, range.To, failure.Message));
     }
 }

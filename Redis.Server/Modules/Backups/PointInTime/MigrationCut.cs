@@ -100,7 +100,7 @@ internal sealed class MigrationCut(
         // The log is read backward, so the last match is the earliest entry. The index is 0 if there is none.
         long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
             entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
-        history.RequireDownloadsFrom(id, time + 1); // throws if the search has missed a file that it could not fetch
+        history.ThrowIfDownloadFailedSince(id, time + 1);
         return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
     }
 

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>
 /// The internal commands RAFT.BACKUP and RAFT.RESTORE, which go through the Raft log. The backup and restore tools, the
 /// backup schedule and the log archiver (which copies the log for point-in-time recovery) send them to change the
-/// replicated state.
+/// replicated state. When TryInteger fails, it has written the error reply.
 /// </summary>
 internal static class BackupCommands
 {
@@ -21,51 +21,63 @@ internal static class BackupCommands
         RestoreRow,
     ];
 
-    /// <summary>
-    /// Implements RAFT.BACKUP.
-    /// <para>BEGIN node interval: acquires or renews the lease that lets one node take the scheduled backup. Replies 1
-    /// on success, otherwise 0. The interval between backups is in milliseconds.</para>
-    /// <para>DONE: records a completed backup.</para>
-    /// <para>ARCHIVED term index time: records that the log has been archived up to that entry.</para>
-    /// <para>GAP term index time: like ARCHIVED, but the archive lacks some earlier entries.</para>
-    /// <para>MISSING from to: records that the archive lacks the entries between two timestamps.</para>
-    /// </summary>
     private static void Backup(CommandContext context, CommandArgs args)
     {
+        bool hasArchive = context.Version >= GroupVersion.LogArchive;
         if (args.Count == 4 && args.Is(1, "begin"u8))
-        {
-            if (context.TryInteger(args[3], 1, long.MaxValue / 2, out long interval))
-                context.Reply.Integer(BackupTimes.Of(context).TryBegin(NameOf(args[2]), interval) ? 1 : 0);
-        }
+            AcquireLease(context, args);
         else if (args.Count == 2 && args.Is(1, "done"u8))
+            RecordCompletedBackup(context);
+        else if (args.Count == 5 && hasArchive && args.Is(1, "archived"u8))
+            AdvanceArchive(context, args, isAfterGap: false);
+        else if (args.Count == 5 && hasArchive && args.Is(1, "gap"u8))
+            AdvanceArchive(context, args, isAfterGap: true);
+        else if (args.Count == 4 && context.Version >= GroupVersion.ArchiveInspection && args.Is(1, "missing"u8))
+            RecordMissingEntries(context, args);
+        else
+            context.Reply.Error(Errors.Syntax);
+    }
+
+    /// <summary>
+    /// BEGIN node interval: acquires or renews the lease that lets one node take the scheduled backup. Replies 1 on
+    /// success, otherwise 0. The interval between backups is in milliseconds.
+    /// </summary>
+    private static void AcquireLease(CommandContext context, CommandArgs args)
+    {
+        const long maxInterval = long.MaxValue / 2; // so that adding it to a timestamp cannot overflow
+        if (context.TryInteger(args[3], min: 1, maxInterval, out long interval))
+            context.Reply.Integer(BackupTimes.Of(context).TryBegin(NameOf(args[2]), interval) ? 1 : 0);
+    }
+
+    private static void RecordCompletedBackup(CommandContext context)
+    {
+        BackupTimes.Of(context).Done();
+        context.Reply.Ok();
+    }
+
+    /// <summary>
+    /// ARCHIVED term index time: records that the log has been archived up to that entry, which must precede the one
+    /// that is being applied. GAP does the same for an archive that lacks some earlier entries.
+    /// </summary>
+    private static void AdvanceArchive(CommandContext context, CommandArgs args, bool isAfterGap)
+    {
+        if (context.TryInteger(args[2], min: 0, max: context.Step.Entry.Term, out long term)
+            && context.TryInteger(args[3], min: 0, max: context.Step.Entry.Index - 1, out long index)
+            && context.TryInteger(args[4], min: 0, max: context.Now, out long time))
         {
-            BackupTimes.Of(context).Done();
+            ArchiveState.Of(context).Advance(new LogPoint(new EntryId(term, index), time), isAfterGap);
             context.Reply.Ok();
         }
-        else if (args.Count == 5 && context.Version >= GroupVersion.LogArchive
-            && (args.Is(1, "archived"u8) || args.Is(1, "gap"u8)))
+    }
+
+    /// <summary>MISSING from to: records that the archive lacks the entries between two timestamps.</summary>
+    private static void RecordMissingEntries(CommandContext context, CommandArgs args)
+    {
+        if (context.TryInteger(args[2], min: 0, max: context.Now, out long from)
+            && context.TryInteger(args[3], min: from, max: context.Now, out long to))
         {
-            if (context.TryInteger(args[2], 0, context.Step.Entry.Term, out long term)
-                && context.TryInteger(args[3], 0, context.Step.Entry.Index - 1, out long index)
-                && context.TryInteger(args[4], 0, context.Now, out long time))
-            {
-                ArchiveState.Of(context).Advance(new LogPoint(new EntryId(term, index), time),
-                    isAfterGap: args.Is(1, "gap"u8));
-                context.Reply.Ok();
-            }
-        }
-        else if (args.Count == 4 && context.Version >= GroupVersion.ArchiveInspection && args.Is(1, "missing"u8))
-        {
-            if (context.TryInteger(args[2], 0, context.Now, out long from)
-                && context.TryInteger(args[3], from, context.Now, out long to))
-            {
-                ArchiveState.Of(context).AddGap(from, to);
-                context.Reply.Ok();
-            }
-        }
-        else
-        {
-            context.Reply.Error(Errors.Syntax);
+            ArchiveState.Of(context).AddGap(from, to);
+            context.Reply.Ok();
         }
     }
 
@@ -81,13 +93,13 @@ internal static class BackupCommands
     private static void Restore(CommandContext context, CommandArgs args)
     {
         RestoreState restoring = RestoreState.Of(context);
-        if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
+        bool replaces = args.Count == 3 && args.Is(2, "replace"u8);
+        if (args.Is(1, "begin"u8) && (args.Count == 2 || replaces))
         {
-            long newId = restoring.Begin(replaces: args.Count == 3, out string error);
-            if (newId > 0)
-                context.Reply.Integer(newId);
+            if (restoring.RefusalOfBegin(replaces) is { } refusal)
+                context.Reply.Error(refusal);
             else
-                context.Reply.Error(error);
+                BeginRestore(context, restoring);
         }
         else if (args.Count == 2 && args.Is(1, "abort"u8))
         {
@@ -104,6 +116,12 @@ internal static class BackupCommands
         }
     }
 
+    private static void BeginRestore(CommandContext context, RestoreState restoring)
+    {
+        long id = restoring.Begin();
+        context.Reply.Integer(id);
+    }
+
     /// <summary>Runs PIECE, CHECK or END, the subcommands that name a restore by its id.</summary>
     private static void ContinueRestore(CommandContext context, CommandArgs args, RestoreState restoring, long id)
     {
@@ -112,17 +130,17 @@ internal static class BackupCommands
             if (context.TryInteger(args[3], out long offset))
             {
                 string? refusal = restoring.Add(id, offset, args[4]);
-                Reply(context, refusal, restoring.IsFull ? 1 : 0);
+                Reply(context, refusal, restoring.IsLoaderLagging ? 1 : 0);
             }
         }
         else if (args.Count == 3 && args.Is(1, "check"u8))
         {
-            Reply(context, restoring.Complete(id), 0);
+            Reply(context, restoring.WaitUntilLoaded(id), value: 0);
         }
         else if (args.Count == 3 && args.Is(1, "end"u8))
         {
             string? refusal = restoring.End(id);
-            Reply(context, refusal, context.Databases.Count);
+            Reply(context, refusal, context.Databases.Count); // the keys of all databases
         }
         else
         {

@@ -20,8 +20,8 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 /// is complete. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
 /// <remarks>
-/// The steps are <see cref="Begin"/>, <see cref="Add"/> for each chunk, <see cref="Complete"/> and <see cref="End"/>. A
-/// restore's id is the log index of the entry that began it.
+/// The steps are <see cref="Begin"/>, <see cref="Add"/> for each chunk, <see cref="WaitUntilLoaded"/> and
+/// <see cref="End"/>. A restore's id is the log index of the entry that began it.
 /// </remarks>
 internal sealed class RestoreState(CommandContext context)
 {
@@ -29,13 +29,13 @@ internal sealed class RestoreState(CommandContext context)
 
     // The RDB file that is being received. DataReplacement loads a file and swaps it in as the new dataset.
     // The restore is in progress only while DataReplacement is loading this same file.
-    private IncomingCopy? _copy;
+    private IncomingCopy? _file;
     private long _id;
-    private volatile RestoreProgress _progress = new(0, 0);
-    private long _completedId; // the last successful restore, so that End recognizes a retry
+    private volatile RestoreProgress _progress = new(Received: 0, ActiveAt: 0);
+    private long _lastRestoredId; // lets End recognize a retry
 
     /// <summary>Whether a restore is in progress, during which clients cannot write. Thread-safe.</summary>
-    public bool IsInProgress => Volatile.Read(ref _copy) is { } copy && copy == DataReplacement.Of(context).Copy;
+    public bool IsInProgress => Volatile.Read(ref _file) is { } file && file == DataReplacement.Of(context).Copy;
 
     /// <summary>Null unless a restore is in progress. Thread-safe.</summary>
     public RestoreProgress? Progress => IsInProgress ? _progress : null;
@@ -49,28 +49,25 @@ internal sealed class RestoreState(CommandContext context)
     public static RestoreState Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new RestoreState(owner));
 
-    /// <summary>
-    /// Starts a restore, and discards any unfinished earlier restore. Returns its id, or 0 with an error.
-    /// </summary>
+    /// <summary>The error reply if no restore may begin; otherwise null.</summary>
     /// <param name="replaces">Whether existing keys may be deleted.</param>
-    /// <param name="error">The error reply if it cannot start.</param>
-    public long Begin(bool replaces, out string error)
+    public string? RefusalOfBegin(bool replaces)
     {
         long keys = UserData.CountKeys(context);
         if (context.State.IsReplica)
-            error = "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE";
-        else if (!replaces && keys > 0)
-            error = $"ERR the cluster has {keys} keys";
-        else
-            error = "";
+            return "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE";
+        if (!replaces && keys > 0)
+            return $"ERR the cluster has {keys} keys";
+        return null;
+    }
 
-        if (error.Length > 0)
-            return 0;
-
+    /// <summary>Starts a restore, and discards any unfinished earlier restore. Returns its id.</summary>
+    public long Begin()
+    {
         context.State.Waiting.UnblockAll();
         _id = context.Step.Entry.Index;
-        _progress = new RestoreProgress(0, context.Now);
-        Volatile.Write(ref _copy, DataReplacement.Of(context).BeginCopy());
+        _progress = new RestoreProgress(Received: 0, context.Now);
+        Volatile.Write(ref _file, DataReplacement.Of(context).BeginCopy());
         Begun?.Invoke();
         return _id;
     }
@@ -78,7 +75,7 @@ internal sealed class RestoreState(CommandContext context)
     /// <summary>Adds a chunk, and ignores one that was sent again. Returns an error reply, or null.</summary>
     public string? Add(long id, long offset, ReadOnlySpan<byte> chunk)
     {
-        if (Find(id) is not { } copy)
+        if (FileInProgress(id) is not { } file)
             return NotInProgress;
 
         if (offset > _progress.Received)
@@ -86,31 +83,31 @@ internal sealed class RestoreState(CommandContext context)
 
         if (offset == _progress.Received)
         {
-            copy.Add(chunk);
+            file.Add(chunk);
             _progress = new RestoreProgress(offset + chunk.Length, context.Now);
         }
 
-        return copy.Refusal is { } refusal ? $"ERR {refusal}" : null;
+        return file.Refusal is { } refusal ? $"ERR {refusal}" : null;
     }
 
     /// <summary>
     /// Whether this node's loader lags, so that the sender should slow down. The value differs between nodes, so it may
     /// affect only the reply.
     /// </summary>
-    public bool IsFull => Volatile.Read(ref _copy) is { IsFull: true };
+    public bool IsLoaderLagging => Volatile.Read(ref _file) is { IsFull: true };
 
     /// <summary>
     /// Waits until the file is loaded. Returns an error reply, or null if <see cref="End"/> can follow.
     /// </summary>
-    public string? Complete(long id)
+    public string? WaitUntilLoaded(long id)
     {
-        if (Find(id) is not { } copy)
+        if (FileInProgress(id) is not { } file)
             return NotInProgress;
 
         // TryFinish waits for the parser, and fails for lack of memory. Complete reports a corrupt or unsupported file.
-        if (!copy.TryFinish())
+        if (!file.TryFinish())
             return "OOM this node has no memory for the backup. Cancel the restore with RAFT.RESTORE ABORT";
-        if (copy.Complete() is { } refusal)
+        if (file.Complete() is { } refusal)
             return $"ERR {refusal}";
         return null;
     }
@@ -118,24 +115,28 @@ internal sealed class RestoreState(CommandContext context)
     /// <summary>Switches to the restored keys, users, functions and scripts. Returns an error reply, or null.</summary>
     public string? End(long id)
     {
-        if (Find(id) is not { } copy)
-            return id == _completedId && !IsInProgress ? null : NotInProgress; // a repeated END succeeds
-
-        // Adopt swaps in the keys and functions. The other parts of the state, such as users, then restore themselves
-        // from the file's auxiliary fields (Extras).
-        string? refusal = DataReplacement.Of(context).Adopt(copy);
-        if (refusal is null)
+        if (FileInProgress(id) is not { } file)
         {
-            foreach (ISnapshotPart part in context.State.SnapshotParts)
-                part.RestoreBackup(copy.Extras);
-
-            // With sharding, all groups share users and scripts, so that module must learn of the change.
-            context.State.SharedItemObserver?.OnBackupRestored();
-            _completedId = id;
+            bool isRetry = id == _lastRestoredId && !IsInProgress;
+            return isRetry ? null : NotInProgress;
         }
 
-        Close(isRestored: refusal is null);
-        return refusal is null ? null : $"ERR {refusal}";
+        // Adopt swaps in the keys and functions.
+        if (DataReplacement.Of(context).Adopt(file) is { } refusal)
+        {
+            Close(isRestored: false);
+            return $"ERR {refusal}";
+        }
+
+        // The other parts of the state, such as users, restore themselves from the file's auxiliary fields.
+        foreach (ISnapshotPart part in context.State.SnapshotParts)
+            part.RestoreBackup(file.Extras);
+
+        // With sharding, all groups share users and scripts, so that module must learn of the change.
+        context.State.SharedItemObserver?.OnBackupRestored();
+        _lastRestoredId = id;
+        Close(isRestored: true);
+        return null;
     }
 
     /// <summary>Cancels the restore, and keeps the current data.</summary>
@@ -149,8 +150,8 @@ internal sealed class RestoreState(CommandContext context)
             Ended?.Invoke(isRestored);
         }
 
-        Volatile.Write(ref _copy, null);
+        Volatile.Write(ref _file, null);
     }
 
-    private IncomingCopy? Find(long id) => IsInProgress && id == _id ? _copy : null;
+    private IncomingCopy? FileInProgress(long id) => IsInProgress && id == _id ? _file : null;
 }

@@ -1,0 +1,107 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Deletes what one cluster no longer needs from a store: backups, files of the log archive, and markers. A marker is
+/// the empty ".unfinished" file that accompanies an upload. The output gets a line for each failed deletion.
+/// </summary>
+internal sealed class BackupPruner(
+    IBackupStore store, ArchiveListing archive, BackupCluster cluster, Action<string> output)
+{
+    /// <summary>
+    /// Keeps the cluster's newest complete backups, and deletes its older ones in any state. A backup that is found to
+    /// be damaged is deleted too, unless it is recent.
+    /// </summary>
+    /// <param name="written">The backup that was just written, which always stays.</param>
+    /// <param name="others">The cluster's other backups, and those of no known cluster. The newest first.</param>
+    /// <param name="keep">The number of complete backups to keep, including the one just written.</param>
+    /// <returns>The complete backups that stay: the one just written, and then the newest first.</returns>
+    public List<StoredBackup> PruneBackups(string written, List<StoredBackup> others, int keep)
+    {
+        List<StoredBackup> kept = [new StoredBackup(store, written, isMarked: false)];
+
+        // These would stay if all were complete. One may only look damaged, because another process is writing it.
+        HashSet<StoredBackup> recent = [.. others.Take(keep - 1)];
+        foreach (StoredBackup backup in others)
+        {
+            bool isOwn = cluster.Backups.Contains(backup);
+            if (isOwn && kept.Count < keep && backup.CheckComplete())
+            {
+                kept.Add(backup);
+                continue;
+            }
+
+            // IsDamaged reads nothing. It reports what earlier reads, such as that of CheckComplete, have found.
+            bool isDamagedForGood = backup.IsDamaged && !recent.Contains(backup);
+            bool isSurplus = isOwn && kept.Count == keep;
+            if (isSurplus || isDamagedForGood)
+            {
+                if (isOwn)
+                    RememberGroups(backup);
+
+                Delete(backup);
+            }
+        }
+
+        return kept;
+    }
+
+    /// <summary>Deletes the archived log files that no kept backup needs. Call it after PruneBackups.</summary>
+    public void PruneArchive(BackupContents newest, StoredBackup oldestKept)
+    {
+        // Positions has the log position of each group's snapshot, and is null if the backup is unreadable.
+        if (archive.IsEmpty || oldestKept.Positions is not { } positions)
+            return;
+
+        HashSet<string> removedGroups = [.. cluster.Groups.Except(BackupClusters.GroupsIn(newest))];
+        foreach (ArchiveName file in ArchiveCatalog.Obsolete(archive, positions, removedGroups))
+        {
+            if (!TryDelete($"{file}"))
+                break;
+        }
+    }
+
+    /// <summary>Deletes the markers from before the cluster's oldest listed backup. Names sort by time.</summary>
+    public void DeleteOldMarkers(IEnumerable<string> markers, string written)
+    {
+        string oldest = cluster.Backups.LastOrDefault()?.Name ?? written;
+        foreach (string name in markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
+        {
+            if (BackupName.IsBackup(name) && cluster.Groups.Contains(BackupName.GroupOf(name) ?? "")
+                && string.CompareOrdinal(name, oldest) < 0)
+            {
+                TryDelete(name + BackupName.Unfinished);
+            }
+        }
+    }
+
+    /// <summary>
+    /// A backup that is about to be deleted may be the last that lists a removed group. PruneArchive must know that
+    /// group, or its files would stay forever.
+    /// </summary>
+    private void RememberGroups(StoredBackup backup)
+    {
+        bool archiveHasOtherGroups = !cluster.Groups.IsSupersetOf(archive.Groups);
+        if (archiveHasOtherGroups)
+            cluster.Groups.UnionWith(BackupClusters.GroupsIn(backup.Summary?.Contents));
+    }
+
+    private void Delete(StoredBackup backup)
+    {
+        if (TryDelete(backup.Name) && backup.HasUnfinishedMarker)
+            TryDelete(backup.Name + BackupName.Unfinished);
+    }
+
+    private bool TryDelete(string name)
+    {
+        try
+        {
+            store.Delete(name);
+            return true;
+        }
+        catch (IOException exception)
+        {
+            output($"{name} could not be deleted: {exception.Message}");
+            return false;
+        }
+    }
+}
