@@ -23,7 +23,7 @@ internal sealed class HotKeysCommands(CommandMeter meter, ModuleHooks hooks)
 
     private void Start(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (meter.HotKeys is { IsActive: true })
+        if (meter.HotKeys?.CheckActive() == true)
         {
             reply.Error("ERR hotkey tracking session already in progress"u8);
         }
@@ -36,7 +36,7 @@ internal sealed class HotKeysCommands(CommandMeter meter, ModuleHooks hooks)
 
     private void Stop(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (meter.HotKeys is { IsActive: true } tracker)
+        if (meter.HotKeys is { } tracker && tracker.CheckActive())
         {
             tracker.Stop();
             reply.Ok();
@@ -57,7 +57,7 @@ internal sealed class HotKeysCommands(CommandMeter meter, ModuleHooks hooks)
 
     private void Reset(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (meter.HotKeys is { IsActive: true })
+        if (meter.HotKeys?.CheckActive() == true)
         {
             reply.Error("ERR hotkey tracking session in progress, stop tracking first"u8);
             return;

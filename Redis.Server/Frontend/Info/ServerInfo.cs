@@ -213,7 +213,7 @@ internal sealed class ServerInfo
     {
         InfoText.Section(text, "Hotkeys");
         if (_meter.HotKeys is { } search)
-            InfoText.Fields(text, ("hotkeys-tracking-active", search.IsActive ? 1 : 0));
+            InfoText.Fields(text, ("hotkeys-tracking-active", search.CheckActive() ? 1 : 0));
     }
 
     private void WritePersistence(StringBuilder text)

@@ -16,6 +16,7 @@ internal sealed class HotKeyTracker
     private readonly Random _random = Platform.NewRandom();
     private Environment.ProcessCpuUsage _cpuAtStop;
     private TimeSpan _duration;
+    private bool _isActive = true;
 
     // Three cost totals: all commands, the commands in the selected slots, and the sampled commands in those slots.
     private Costs _all;
@@ -29,21 +30,14 @@ internal sealed class HotKeyTracker
         _topByBytes = options.CountsBytes ? new TopKeys() : null;
     }
 
-    /// <summary>Whether tracking is still running. Reading it stops a session whose duration has elapsed.</summary>
-    public bool IsActive
+    /// <summary>Stops the session if its duration has elapsed, and returns whether it is still running.</summary>
+    public bool CheckActive()
     {
-        get
-        {
-            if (field && _options.DurationSeconds > 0
-                && Platform.ElapsedSince(_startTimestamp).TotalSeconds >= _options.DurationSeconds)
-            {
-                Stop();
-            }
-            return field;
-        }
+        if (_isActive && HasDurationElapsed())
+            Stop();
 
-        private set;
-    } = true;
+        return _isActive;
+    }
 
     /// <summary>Stops tracking and keeps the results.</summary>
     public void Stop()
@@ -51,14 +45,14 @@ internal sealed class HotKeyTracker
         Affinity.Require(ThreadRole.Apply);
         _duration = Platform.ElapsedSince(_startTimestamp);
         _cpuAtStop = ProcessUsage.Cpu;
-        IsActive = false;
+        _isActive = false;
     }
 
     /// <summary>Records an executed command.</summary>
     public void OnExecuted(Command command, CommandArgs args, long nanoseconds, long bytes)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (!IsActive)
+        if (!CheckActive())
             return;
         _all.Add(nanoseconds, bytes);
         _keys.Clear();
@@ -69,7 +63,7 @@ internal sealed class HotKeyTracker
         }
 
         _selected.Add(nanoseconds, bytes);
-        if (_options.SampleRatio > 1 && _random.NextInt64(_options.SampleRatio) > 0)
+        if (!DrawSample())
             return;
         _sampled.Add(nanoseconds, bytes);
         foreach (KeyPosition key in _keys)
@@ -83,25 +77,25 @@ internal sealed class HotKeyTracker
     public void Write(RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        bool isActive = IsActive;
+        bool isActive = CheckActive();
         Environment.ProcessCpuUsage used = isActive ? ProcessUsage.Cpu : _cpuAtStop;
         TimeSpan duration = isActive ? Platform.ElapsedSince(_startTimestamp) : _duration;
         bool hasSlots = _options.Slots is not null;
-        bool isSampled = hasSlots && _options.SampleRatio > 1;
+        bool reportsSampledTotals = hasSlots && _options.SampleRatio > 1;
         reply.ArrayHeader(1);
-        int header = reply.BeginDeferred();
+        int mapHeader = reply.BeginDeferred(); // written at the end, when the number of fields is known
         int fields = 0;
         Field("tracking-active"u8, isActive ? 1 : 0);
         Field("sample-ratio"u8, _options.SampleRatio);
         reply.BulkString("selected-slots"u8);
         _options.WriteSlots(reply);
         fields++;
-        if (isSampled)
+        if (reportsSampledTotals)
             Field("sampled-commands-selected-slots-us"u8, _sampled.Microseconds);
         if (hasSlots)
             Field("all-commands-selected-slots-us"u8, _selected.Microseconds);
         Field("all-commands-all-slots-us"u8, _all.Microseconds);
-        if (isSampled)
+        if (reportsSampledTotals)
             Field("net-bytes-sampled-commands-selected-slots"u8, _sampled.Bytes);
         if (hasSlots)
             Field("net-bytes-all-commands-selected-slots"u8, _selected.Bytes);
@@ -121,7 +115,7 @@ internal sealed class HotKeyTracker
             Keys("by-cpu-time-us"u8, _topByTime, unit: 1000);
         if (_topByBytes is not null)
             Keys("by-net-bytes"u8, _topByBytes, unit: 1);
-        reply.EndDeferred(header, '%', fields);
+        reply.EndDeferred(mapHeader, '%', fields);
 
         void Field(ReadOnlySpan<byte> name, long value)
         {
@@ -144,6 +138,12 @@ internal sealed class HotKeyTracker
             fields++;
         }
     }
+
+    private bool HasDurationElapsed() =>
+        _options.DurationSeconds > 0 && Platform.ElapsedSince(_startTimestamp).TotalSeconds >= _options.DurationSeconds;
+
+    /// <summary>Picks one in SampleRatio commands at random.</summary>
+    private bool DrawSample() => _options.SampleRatio <= 1 || _random.NextInt64(_options.SampleRatio) == 0;
 
     private struct Costs
     {

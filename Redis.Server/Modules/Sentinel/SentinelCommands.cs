@@ -48,7 +48,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
     private LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
     {
         string name = Encoding.UTF8.GetString(args[2]);
-        if (view.AcceptsName(name))
+        if (view.TryAcceptName(name))
             answer(client, name, reply);
         else
             reply.Error(NoSuchMaster);
@@ -59,7 +59,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
 
     private void Address(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!view.AcceptsName(Encoding.UTF8.GetString(args[2])))
+        if (!view.TryAcceptName(Encoding.UTF8.GetString(args[2])))
         {
             reply.NullArray();
             return;
@@ -74,7 +74,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
     private void Masters(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // The one master may be known under several names.
-        IReadOnlyList<string> names = view.NamesMaster ? view.Names : [];
+        IReadOnlyList<string> names = view.ReportsMaster ? view.Names : [];
         reply.ArrayHeader(names.Count);
         foreach (string name in names)
             Master(client, name, reply);
@@ -147,7 +147,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
 
     private LocalResult CheckQuorum(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!view.AcceptsName(Encoding.UTF8.GetString(args[2])))
+        if (!view.TryAcceptName(Encoding.UTF8.GetString(args[2])))
         {
             reply.Error(NoSuchMaster);
             return LocalResult.Replied;

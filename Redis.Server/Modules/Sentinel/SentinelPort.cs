@@ -47,7 +47,7 @@ internal sealed class SentinelPort(SentinelOptions options, CommandTable command
 
     private void WriteInfo(StringBuilder text)
     {
-        IReadOnlyList<string> names = view.NamesMaster ? view.Names : [];
+        IReadOnlyList<string> names = view.ReportsMaster ? view.Names : [];
         InfoText.Section(text, "Sentinel",
             ("sentinel_masters", names.Count),
             ("sentinel_tilt", 0),

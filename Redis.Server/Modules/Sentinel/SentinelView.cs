@@ -15,11 +15,10 @@ internal sealed class SentinelView(
 
     // Without sentinel-name any name is accepted, and events are published under each name that a client has used.
     private readonly List<string> _names = [DefaultName];
-    private Raft.Core.Member? _master;
+    private Raft.Core.Member? _announcedMaster;
 
-    // The last known leader's id. It is stored separately from _master, because a node that has just joined learns this
-    // id before it learns the members.
-    private int _lastLeader;
+    // A node that has just joined learns the leader's id before it learns the members.
+    private int _lastLeaderId;
 
     // Whether the master has been announced as down, and no leader has been announced since.
     private bool _isDown;
@@ -42,20 +41,20 @@ internal sealed class SentinelView(
     /// Whether this node reports a master to clients. It stops doing so after a long outage, because client libraries
     /// trust the first Sentinel that names a master.
     /// </summary>
-    public bool NamesMaster => Master is not null && group.Outage != OutageStage.Expired;
+    public bool ReportsMaster => Master is not null && group.Outage != OutageStage.Expired;
 
     public int Majority => Raft.Storage.Majority.Of(Group.LeaderFirst.Count(member => member.IsVoter));
 
     private Raft.Core.Member? PreviousMaster =>
-        _master ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeader);
+        _announcedMaster ?? Group.LeaderFirst.FirstOrDefault(member => member.Id == _lastLeaderId);
 
     /// <summary>
     /// Whether a master name refers to this cluster. If sentinel-name is not set, every name does, and the name is
-    /// remembered for publishing events. False unless <see cref="NamesMaster"/>.
+    /// remembered for publishing events. False unless <see cref="ReportsMaster"/>.
     /// </summary>
-    public bool AcceptsName(string name)
+    public bool TryAcceptName(string name)
     {
-        if (!NamesMaster)
+        if (!ReportsMaster)
             return false;
 
         if (options.Sentinel.Name.Length == 0 && _names.Count < MaxNames && !_names.Contains(name))
@@ -84,21 +83,24 @@ internal sealed class SentinelView(
         Affinity.Require(ThreadRole.Apply);
         Raft.Core.Member? previous = PreviousMaster;
         if (leaderId != 0)
-            _lastLeader = leaderId;
-        if (Group.Leader is not { } leader)
-        {
-            if (previous is not null && !_isDown)
-            {
-                _isDown = true;
-                Publish("+sdown", (name, endpoint) => $"master {name} {endpoint(previous)}");
-                Publish("+odown",
-                    (name, endpoint) => $"master {name} {endpoint(previous)} #quorum {Majority}/{Majority}");
-            }
+            _lastLeaderId = leaderId;
 
-            return;
-        }
+        if (Group.Leader is { } leader)
+            AnnounceLeader(leader, previous);
+        else if (previous is not null && !_isDown)
+            AnnounceDown(previous);
+    }
 
-        _master = leader;
+    private void AnnounceDown(Raft.Core.Member master)
+    {
+        _isDown = true;
+        Publish("+sdown", (name, endpoint) => $"master {name} {endpoint(master)}");
+        Publish("+odown", (name, endpoint) => $"master {name} {endpoint(master)} #quorum {Majority}/{Majority}");
+    }
+
+    private void AnnounceLeader(Raft.Core.Member leader, Raft.Core.Member? previous)
+    {
+        _announcedMaster = leader;
         if (previous is not null && previous.Address != leader.Address)
         {
             Publish("+switch-master", (name, endpoint) => $"{name} {endpoint(previous)} {endpoint(leader)}");
@@ -111,6 +113,7 @@ internal sealed class SentinelView(
             Publish("-odown", (name, endpoint) => $"master {name} {endpoint(leader)}");
         }
 
+        // A message on this channel makes StackExchange.Redis check the roles of its servers again.
         if (_isDown || previous?.Address != leader.Address)
             PublishToClients(ReportedRole.StackExchangeChannel, endpoint => endpoint(leader).Replace(' ', ':'));
 

@@ -12,6 +12,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     /// <summary>The status of a member to which this node has no connection.</summary>
     public const string Unreachable = "does not answer";
 
+    private const string NoTrouble = "";
     private const string Busy = "is busy: no answer in time";
     private const string OldRelease = "runs an earlier release, which sends no report";
 
@@ -20,13 +21,13 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
-    // By node id: the latest report, the tick count at its arrival, and the seconds by which the member's clock is
-    // ahead of this node's.
-    private readonly Dictionary<int, (NodeReport Report, long At, double ClockAhead)> _latest = [];
+    private readonly Dictionary<int, CachedReport> _latest = []; // by node id
     private Task<ClusterReport>? _collection;
     private long _collectedAt;
 
     private NodeIdentity Self => node.Group.Self;
+
+    private bool HasJoinedCluster => Self.ClusterId.Length > 0;
 
     /// <summary>Returns a report that is at most a second old, or the one being collected.</summary>
     public Task<ClusterReport> ReportAsync()
@@ -58,9 +59,9 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
 
         MemberReport[] reports = await Task.WhenAll(members.OrderBy(member => member.Id).Select(MemberReportAsync))
             .ConfigureAwait(false);
-        return ClusterReport.Of(Self.NodeId, Self.ClusterId, reports, Self.ClusterId.Length == 0 ? []
-            : ClusterReport.GroupsOf(node.Hooks.Topology, Self.ClusterId,
-                [.. members.Select(member => member.Address)]));
+        string[] addresses = [.. members.Select(member => member.Address)];
+        return ClusterReport.Of(Self.NodeId, Self.ClusterId, reports,
+            HasJoinedCluster ? ClusterReport.GroupsOf(node.Hooks.Topology, Self.ClusterId, addresses) : []);
     }
 
     private async Task<MemberReport> MemberReportAsync(Raft.Core.Member member)
@@ -72,21 +73,22 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
         lock (_lock)
         {
             if (report is not null)
-            {
-                // To estimate the clock skew, assume that the member read its clock halfway through the round trip.
-                // ClockOffset is a skew that tests simulate.
-                double halfway =
-                    Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset - ((now - started) / 2.0);
-                _latest[member.Id] = (report, now, (report.Time - halfway) / 1000);
-            }
+                _latest[member.Id] = new CachedReport(report, now, EstimateSkewSeconds(report, now - started));
 
-            bool isKnown = _latest.TryGetValue(member.Id, out (NodeReport Report, long At, double ClockAhead) latest);
-            string role = RoleOf(member);
-            double age = isKnown ? (now - latest.At) / 1000.0 : 0;
-            NodeReport? latestReport = isKnown ? latest.Report : null;
-            return new MemberReport(
-                member.Id, member.Address, role, trouble, age, latest.ClockAhead, latestReport, Lag: null);
+            CachedReport? latest = _latest.GetValueOrDefault(member.Id);
+            double ageSeconds = latest is null ? 0 : (now - latest.ReceivedAt) / 1000.0;
+            return new MemberReport(member.Id, member.Address, RoleOf(member), trouble, ageSeconds,
+                latest?.SkewSeconds ?? 0, latest?.Report, Lag: null);
         }
+    }
+
+    /// <summary>How far a member's clock is ahead, assuming that it was read halfway through the round trip.</summary>
+    private double EstimateSkewSeconds(NodeReport report, long roundTripMilliseconds)
+    {
+        // ClockOffset is a skew that tests simulate.
+        double halfway =
+            Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset - (roundTripMilliseconds / 2.0);
+        return (report.Time - halfway) / 1000;
     }
 
     private static string RoleOf(Raft.Core.Member member)
@@ -103,7 +105,8 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
         TaskCompletionSource<SlowLogEntry[]> slow = new(TaskCreationOptions.RunContinuationsAsynchronously);
         node.ApplyLoop.Post(() => slow.SetResult([.. node.Meter.SlowLog.Entries]));
         Task first = await Task.WhenAny(slow.Task, Platform.Delay(RequestTimeout)).ConfigureAwait(false);
-        return (ownReport(first == slow.Task ? await slow.Task.ConfigureAwait(false) : []), "");
+        SlowLogEntry[] slowLog = first == slow.Task ? await slow.Task.ConfigureAwait(false) : [];
+        return (ownReport(slowLog), NoTrouble);
     }
 
     /// <summary>Requests another member's report. On failure, Report is null and Trouble says why.</summary>
@@ -125,7 +128,7 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
 
             NodeReport report = JsonSerializer.Deserialize(reply.Text, ReportJson.Default.NodeReport)!;
             return report.Id == member.Id && report.Cluster == Self.ClusterId
-                ? (report, "") : (null, "a different node responds at its address");
+                ? (report, NoTrouble) : (null, "a different node responds at its address");
         }
         catch (IOException)
         {
@@ -136,4 +139,6 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
             return (null, $"sent an unreadable report: {exception.Message}");
         }
     }
+
+    private sealed record CachedReport(NodeReport Report, long ReceivedAt, double SkewSeconds);
 }

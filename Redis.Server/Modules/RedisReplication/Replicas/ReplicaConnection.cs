@@ -50,7 +50,9 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// Whether the replica sent SYNC after REPLCONF rdb-only, and so needs no feed. PSYNC always needs one, because its
     /// reply has an offset.
     /// </summary>
-    public bool WantsOnlyRdb => _description.IsRdbOnly && replicationId is null;
+    public bool WantsOnlyRdb => _description.IsRdbOnly && !UsesPsync;
+
+    private bool UsesPsync => replicationId is not null;
 
     /// <summary>Serves the replica until either side closes the connection.</summary>
     public async Task RunAsync(Transport transport)
@@ -117,14 +119,20 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             }
 
             _description.State = ReplicaState.Online;
-            byte[] buffer = new byte[ChunkSize];
-            while (backlog.TryRead(reader, buffer, out int count))
-            {
-                if (count > 0)
-                    await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
-                else
-                    await backlog.WaitForDataAsync(reader).WaitAsync(cancellation).ConfigureAwait(false);
-            }
+            await StreamBacklogAsync(transport, backlog, reader, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    private static async Task StreamBacklogAsync(
+        Transport transport, Backlog backlog, BacklogReader reader, CancellationToken cancellation)
+    {
+        byte[] buffer = new byte[ChunkSize];
+        while (backlog.TryRead(reader, buffer, out int count))
+        {
+            if (count > 0)
+                await transport.SendAsync(buffer.AsMemory(0, count)).ConfigureAwait(false);
+            else
+                await backlog.WaitForDataAsync(reader).WaitAsync(cancellation).ConfigureAwait(false);
         }
     }
 
@@ -205,10 +213,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         bool hasSupplement = hasKeys && !_description.IsRdbOnly
             && replicas.GroupVersion >= GroupVersion.ReplicatedFieldExpiries
             && await ScanSnapshotAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
-        if (replicationId is not null)
+        if (UsesPsync)
         {
             long supplementLength = hasSupplement
-                ? await ScanSnapshotAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) // a dry run
+                ? await ScanSnapshotAsync(MeasureSupplement).ConfigureAwait(false)
                 : 0;
             string reply = FullResyncReply(position.ReplicationId, position.Offset, supplementLength);
             await SendAsync(transport, reply).ConfigureAwait(false);
@@ -220,6 +228,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             await OnPoolAsync(() => SendSupplement(BlockingSend(transport)), cancellation).ConfigureAwait(false);
 
         long SendSupplement(Action<ReadOnlyMemory<byte>> send) => FullSyncSupplement.Send(snapshot, send, cancellation);
+
+        long MeasureSupplement() => SendSupplement(send: _ => { });
 
         Task<T> ScanSnapshotAsync<T>(Func<T> parse) =>
             AwaitWithKeepaliveAsync(OnPoolAsync(parse, cancellation), transport, cancellation);

@@ -101,34 +101,7 @@ internal sealed class SourceLink : IDisposable
     public async Task RunAsync()
     {
         await HandshakeAsync().ConfigureAwait(false);
-        bool canResume = _source.ReplicationId.Length > 0;
-        string knownId = canResume ? _source.ReplicationId : "?";
-        long nextOffset = canResume ? _source.Offset + 1 : -1;
-        string reply = await RequestAsync("PSYNC", knownId, nextOffset.ToString(CultureInfo.InvariantCulture))
-            .ConfigureAwait(false);
-        long offset = _source.Offset;
-        switch (reply.Split(' '))
-        {
-            // If the source reports this cluster's own replication id, then it replicates from this cluster: a loop.
-            case ["+FULLRESYNC", var replicationId, _]
-                when DerivedReplicationId.AreSame(replicationId, ReplicaFeed.Of(_context).Backlog.ReplicationId):
-                await BreakLoopAndThrowAsync("it is a replica of this cluster").ConfigureAwait(false);
-                break;
-            case ["+FULLRESYNC", var replicationId, var start]:
-                offset = long.Parse(start, CultureInfo.InvariantCulture);
-                await FullSyncAsync(replicationId, offset).ConfigureAwait(false);
-                break;
-            case ["+CONTINUE", var replicationId] when replicationId != _source.ReplicationId:
-                await _proposer.AddAsync(
-                    SourceStep.ReplicationIdChanged, offset, Encoding.ASCII.GetBytes(replicationId))
-                    .ConfigureAwait(false);
-                break;
-            case ["+CONTINUE", ..]:
-                break;
-            default:
-                throw new IOException($"it replied to PSYNC with '{reply}'");
-        }
-
+        long offset = await SynchronizeAsync().ConfigureAwait(false);
         _logger.LogInformation("Replicating from {Host}:{Port} at offset {Offset}", _source.Host, _source.Port, offset);
         State = SourceLinkState.Connected;
         Acknowledge();
@@ -167,6 +140,40 @@ internal sealed class SourceLink : IDisposable
             .ConfigureAwait(false);
         if (LoopDetection.IsLoop(loop))
             await BreakLoopAndThrowAsync("it belongs to this cluster, or follows it").ConfigureAwait(false);
+    }
+
+    /// <summary>Sends PSYNC, receives any full sync, and returns the offset at which the commands begin.</summary>
+    private async Task<long> SynchronizeAsync()
+    {
+        bool canResume = _source.ReplicationId.Length > 0;
+        string knownId = canResume ? _source.ReplicationId : "?";
+        long nextOffset = canResume ? _source.Offset + 1 : -1;
+        string reply = await RequestAsync("PSYNC", knownId, nextOffset.ToString(CultureInfo.InvariantCulture))
+            .ConfigureAwait(false);
+        long offset = _source.Offset;
+        switch (reply.Split(' '))
+        {
+            // If the source reports this cluster's own replication id, then it replicates from this cluster: a loop.
+            case ["+FULLRESYNC", var replicationId, _]
+                when DerivedReplicationId.AreSame(replicationId, ReplicaFeed.Of(_context).Backlog.ReplicationId):
+                await BreakLoopAndThrowAsync("it is a replica of this cluster").ConfigureAwait(false);
+                break;
+            case ["+FULLRESYNC", var replicationId, var start]:
+                offset = long.Parse(start, CultureInfo.InvariantCulture);
+                await FullSyncAsync(replicationId, offset).ConfigureAwait(false);
+                break;
+            case ["+CONTINUE", var replicationId] when replicationId != _source.ReplicationId:
+                await _proposer.AddAsync(
+                    SourceStep.ReplicationIdChanged, offset, Encoding.ASCII.GetBytes(replicationId))
+                    .ConfigureAwait(false);
+                break;
+            case ["+CONTINUE", ..]:
+                break;
+            default:
+                throw new IOException($"it replied to PSYNC with '{reply}'");
+        }
+
+        return offset;
     }
 
     private async Task<string> RequestAsync(params IReadOnlyList<string> words)
@@ -290,11 +297,8 @@ internal sealed class SourceLink : IDisposable
 
             // If parsing stopped at a full entry, the buffer may hold further commands, so do not wait for input.
             bool needsMoreInput = FitsAnotherCommand(readyBytes);
-            if (needsMoreInput && _input.Unread.Length - _parsedBytes > MaxCommandLength)
-                refusal ??= $"the source ran a command of more than {MaxCommandLength >> 20} MB";
-
             if (needsMoreInput)
-                refusal ??= _admission.CheckInput(_input.Unread.Length - readyBytes);
+                refusal ??= CheckIncompleteInput(readyBytes);
 
             // The commands before a refused one are still proposed.
             if (readyBytes > 0)
@@ -321,6 +325,16 @@ internal sealed class SourceLink : IDisposable
             if (needsMoreInput)
                 await _input.ReceiveAsync().ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Why no more of an unfinished command or transaction can be buffered, or null.</summary>
+    private string? CheckIncompleteInput(int readyBytes)
+    {
+        int unparsedBytes = _input.Unread.Length - _parsedBytes;
+        if (unparsedBytes > MaxCommandLength)
+            return $"the source ran a command of more than {MaxCommandLength >> 20} MB";
+
+        return _admission.CheckInput(_input.Unread.Length - readyBytes);
     }
 
     /// <summary>
