@@ -14,7 +14,8 @@ using System.Xml.Linq;
     ("holds", "/Holds/|HoldHost|HeldCommand|SkipCommand|RefusalRecord"),
     ("leases", "Core/Reads/|/Leadership.cs|/Election.cs|/Lease"),
     ("eviction", "Evict|VictimSampler"),
-    ("migration", "/Migration/|/Resharding/|MigrateCommand|ImportCommand|SlotMigration|SlotGuard|ShardState"),
+    ("migration", "/Migration/|/Resharding/|MigrateCommand|ImportCommand|SlotMigration|SlotGuard|ShardState"
+        + "|InspectedRequest"),
     ("permissions",
         "Acl|/Permissions/|Security/.*(User|Login|Protected)|Authenticator|WaiterRights|/Gate|PeerAcceptor"),
     ("tokens", "/Once|/Token(Entry|Results)|ImportReplies|StoredReplies|AppliedProposals|ProposalDeduplicator"),

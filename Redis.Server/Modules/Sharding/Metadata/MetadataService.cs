@@ -11,8 +11,8 @@ namespace Redis.Server.Modules.Sharding;
 /// only, except where documented otherwise.
 /// </summary>
 /// <remarks>
-/// A messenger is fresh if its digest was requested after the last Refresh. Its Failure is empty unless its connection
-/// has failed. It is exempt if it has failed and its group has no slots, so that a change need not wait for it. A group
+/// A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its connection has
+/// failed and its group has no slots, so that a change need not wait for it. A group
 /// "has" slots (Ranges) even while it imports them, but "serves" them only afterwards.
 /// <para>
 /// One group, the coordinator, orders all changes. A position is a point in their history. Its Owner is the
@@ -41,7 +41,7 @@ internal sealed class MetadataService : IDisposable
     private Task _proposal = Task.CompletedTask;
 
     // This group's status at the last call of Reconcile.
-    private (Fence, bool MayBeStale, bool IsCoordinator) _status;
+    private (Fence, bool MayBeStale, bool IsCoordinator) _lastStatus;
 
     public MetadataService(ModuleContext node, ShardProposals proposals, GroupFinder finder, ILogger logger)
     {
@@ -64,6 +64,9 @@ internal sealed class MetadataService : IDisposable
     public TimeSpan Timeout => _node.Options.Raft.ConnectionTimeout + _node.Options.Raft.ResponseTimeout;
 
     private Coordination Coordination => _state.Coordination;
+
+    private (Fence, bool MayBeStale, bool IsCoordinator) Status =>
+        (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
 
     /// <summary>The reply to a change that has been committed here, but not confirmed by the given groups.</summary>
     public static string UnconfirmedChangeError(string groups) =>
@@ -88,12 +91,7 @@ internal sealed class MetadataService : IDisposable
         // These are the pub/sub messages that are retained for the other groups.
         _state.Messages.Trim(_node.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
-
-        // When this group's status changes, request new digests. Later decisions must not rest on older ones.
-        if (_status != (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator))
-            Array.ForEach(_messengers, messenger => messenger.Refresh());
-
-        _status = (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
+        RefreshDigestsIfStatusChanged();
 
         // A follower has no messengers, and so proposes nothing.
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
@@ -149,9 +147,10 @@ internal sealed class MetadataService : IDisposable
                 return "the others (the leader or the groups have changed)";
 
             // A position from before the first epoch cannot be compared with later ones. If that epoch has begun during
-            // the wait and this group serves slots (all of them, without a table), the change was merged into the
-            // coordinator's history. Then wait for the current position instead.
-            if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
+            // the wait and this group serves slots, the change was merged into the coordinator's history. Then wait for
+            // the current position instead.
+            bool hasFirstEpochBegun = !position.IsOrdered && Coordination.IsOrdered;
+            if (hasFirstEpochBegun && _state.Table is null or { Own.ServesSlots: true })
                 position = Coordination.Position;
 
             return DescribeGroups(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
@@ -168,7 +167,7 @@ internal sealed class MetadataService : IDisposable
             UpdateMessengers();
             Array.ForEach(_messengers, messenger => messenger.Refresh());
             return WaitAsync(_node.Options.Raft.ResponseTimeout,
-                () => DescribeGroups(messenger => !messenger.IsFresh && messenger.Failure.Length == 0));
+                () => DescribeGroups(messenger => !messenger.IsFresh && !HasFailed(messenger)));
         }).ConfigureAwait(false);
         await waiting.ConfigureAwait(false);
         return await apply.RunAsync(
@@ -182,24 +181,23 @@ internal sealed class MetadataService : IDisposable
         Array.ForEach(_messengers, messenger => messenger.Dispose());
     }
 
+    /// <summary>Decisions must not rest on digests from before a change of this group's status.</summary>
+    private void RefreshDigestsIfStatusChanged()
+    {
+        if (_lastStatus != Status)
+            Array.ForEach(_messengers, messenger => messenger.Refresh());
+
+        _lastStatus = Status;
+    }
+
     /// <summary>
     /// The first entry that is due, or null: this group's node list, the end of its catching up, or a change of the
     /// coordinator.
     /// </summary>
     private ShardWriter? NextEntry(ShardTable table)
     {
-        // Record this group's members in the table if they have changed, or have no version yet. The leader comes
-        // first, because other groups redirect clients to the first node.
-        List<ShardNode> nodes = _node.Group.Members.Nodes;
-        bool publishesNodes = _node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0;
-        if (publishesNodes
-            && table.Find(table.Own.Id) is { } own
-            && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
-        {
-            // The list gets its version when the entry is applied.
-            return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
-        }
-
+        if (NodeListIfDue(table) is { } nodeList)
+            return nodeList;
         if (_node.Engine.Version < GroupVersion.OrderedMetadata)
             return null; // this leader is about to raise the version
 
@@ -212,6 +210,23 @@ internal sealed class MetadataService : IDisposable
 
         MetadataPosition position = Coordination.Position;
         return position.Owner == table.Own.Id ? HandOverIfDue(table, position) : TakeOverIfDue(table, position);
+    }
+
+    /// <summary>Records this group's members in the table if they have changed, or have no version yet.</summary>
+    private ShardWriter? NodeListIfDue(ShardTable table)
+    {
+        // The leader comes first, because other groups redirect clients to the first node.
+        List<ShardNode> nodes = _node.Group.Members.Nodes;
+        bool publishesNodes = _node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0;
+        if (!publishesNodes || table.Find(table.Own.Id) is not { } own)
+            return null;
+
+        bool isRecorded = own.Version != EntryId.None && nodes.SequenceEqual(own.Nodes);
+        if (isRecorded)
+            return null;
+
+        // The list gets its version when the entry is applied.
+        return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
     }
 
     private bool MayLiftFence(ShardTable table)
@@ -252,7 +267,7 @@ internal sealed class MetadataService : IDisposable
             return null;
 
         GroupMessenger? next = Array.Find(_messengers,
-            peer => peer.Failure.Length == 0 && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
+            peer => !HasFailed(peer) && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
         return next is null ? null : HandOverTo(next.Group);
 
         static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
@@ -432,7 +447,7 @@ internal sealed class MetadataService : IDisposable
 
         string ReasonOf(GroupMessenger peer)
         {
-            if (peer.Failure.Length > 0)
+            if (HasFailed(peer))
                 return peer.Failure;
             if (peer.Digest is { Position: null } && Coordination.IsOrdered)
                 return "it must be upgraded";
@@ -441,6 +456,8 @@ internal sealed class MetadataService : IDisposable
             return "it does not answer";
         }
     }
+
+    private static bool HasFailed(GroupMessenger peer) => peer.Failure.Length > 0;
 
     private void UpdateMessengers()
     {

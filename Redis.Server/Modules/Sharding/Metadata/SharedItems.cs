@@ -32,7 +32,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     // The latest tombstones stay at any age, so that a former group that joins again does not bring their items back.
     private const int KeptTombstones = 1000;
 
-    private const string Field = "raft-common";
+    private const string SnapshotField = "raft-common";
 
     // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
     private const long OrderedStamp = long.MaxValue;
@@ -183,13 +183,13 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     /// <summary>Whether a gossiping group has a later change of a user or library.</summary>
     public bool IsBehind(GroupDigest theirs) =>
-        theirs.Stamps.Any(pair => !IsScript(pair.Key) && IsLater(pair.Key, pair.Value));
+        theirs.Stamps.Any(pair => !IsScript(pair.Key) && IsUnknownOrLater(pair.Key, pair.Value));
 
     /// <summary>Takes the items that are unknown here or have a later stamp. Returns the last error, if any.</summary>
     public string Merge(List<SharedItem> items)
     {
         string error = "";
-        foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.VersionOrStamp)))
+        foreach (SharedItem item in items.Where(item => IsUnknownOrLater(KeyOf(item), item.VersionOrStamp)))
         {
             // One repeat is expected, because the client's own copy of the command may still reach this group.
             _changes[KeyOf(item)] = new Change(Stamp: item.VersionOrStamp, NoVersion, Repeats: 1);
@@ -231,20 +231,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         foreach (SharedItem item in items)
             _changes[KeyOf(item)] = new Change(OrderedStamp, item.VersionOrStamp, Repeats: 0);
 
-        // Skip the unchanged items. Delete old libraries first, because a function may have moved from one to another.
-        items.RemoveAll(item => item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true);
-        foreach (SharedItem item in items.Where(item => item.Kind == SharedItemKind.Library))
-            Scripts.Libraries.Delete(item.Name);
-
-        string error = "";
-        foreach (SharedItem item in items)
-        {
-            string failure = Store(item);
-            if (failure.Length > 0)
-                error = failure;
-        }
-
-        return error;
+        items.RemoveAll(IsUnchanged);
+        return StoreAll(items);
     }
 
     public static string KeyOf(SharedItem item) => KeyOf(item.Kind, item.Name);
@@ -264,13 +252,13 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         foreach ((string key, Change change) in _changes)
             writer.Text(key).Number(change.Stamp).Number(change.Version).Byte((byte)change.Repeats);
 
-        extras.Add(Field, writer.Count(0).ToArray()); // release 0.1.0 had another list here
+        extras.Add(SnapshotField, writer.Count(0).ToArray()); // release 0.1.0 had another list here
     }
 
     public void Restore(RdbExtras extras)
     {
         Clear();
-        ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
+        ShardReader.Restore(extras, SnapshotField, (ref ShardReader reader) =>
         {
             Latest = reader.Number();
             for (int left = reader.Count(); left > 0; left--)
@@ -304,7 +292,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             .Skip(KeptTombstones).Where(key => _changes[key].Version <= OldestBasis)];
         foreach (string key in old)
         {
-            if (KindOf(key) != SharedItemKind.User || !ReplicatedUsers.Of(context).TryFind(NameOf(key), out _))
+            bool isDeletionRecorded =
+                KindOf(key) == SharedItemKind.User && ReplicatedUsers.Of(context).TryFind(NameOf(key), out _);
+            if (!isDeletionRecorded)
                 _changes.Remove(key);
         }
     }
@@ -321,13 +311,17 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         }
     }
 
-    private bool IsLater(string key, long stamp) => !_changes.TryGetValue(key, out Change known) || stamp > known.Stamp;
+    private bool IsUnknownOrLater(string key, long stamp) =>
+        !_changes.TryGetValue(key, out Change known) || stamp > known.Stamp;
 
     private void RecordOrderedChange(string key)
     {
-        // Changes are numbered by the coordinator, or by a group that is alone (AcceptsChanges). If a group is alone
-        // and still needs its branch, the item is a script: for other kinds, OnItemChanged has begun the branch.
-        if (!Coordination.AcceptsChanges || (!state.HasOthers && Coordination.NeedsBranch))
+        if (!Coordination.AcceptsChanges)
+            return;
+
+        // This applies only to a script, because a change of any other kind has already begun the branch.
+        bool isAloneWithoutBranch = !state.HasOthers && Coordination.NeedsBranch;
+        if (isAloneWithoutBranch)
             return;
 
         int otherGroups = (state.Table?.Groups.Count ?? 1) - 1;
@@ -376,6 +370,27 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
         // Portable rules are those that release 0.2.0 can parse.
         return AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights));
+    }
+
+    private bool IsUnchanged(SharedItem item) =>
+        item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true;
+
+    /// <summary>Returns the last error, or an empty string.</summary>
+    private string StoreAll(List<SharedItem> items)
+    {
+        // Delete old libraries first, because a function may have moved from one to another.
+        foreach (SharedItem item in items.Where(item => item.Kind == SharedItemKind.Library))
+            Scripts.Libraries.Delete(item.Name);
+
+        string error = "";
+        foreach (SharedItem item in items)
+        {
+            string failure = Store(item);
+            if (failure.Length > 0)
+                error = failure;
+        }
+
+        return error;
     }
 
     /// <summary>Applies a received value or deletion to this group. Returns an error, or an empty string.</summary>

@@ -15,9 +15,9 @@ internal sealed class LiveCopy : IDisposable
     private readonly byte[] _key;
     private readonly RespWriter _output = new();
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private readonly List<KeyPosition> _found = []; // the keys of the command being examined
+    private readonly List<KeyPosition> _commandKeys = []; // the keys of the command being examined
     private readonly Queue<byte[]> _changes = [];
-    private RedisObject? _value; // the original collection, to detect its replacement; null for a string
+    private RedisObject? _collection; // the original collection, to detect its replacement; null for a string
     private IEnumerator<bool>? _chunks;
     private long _backlogBytes;
 
@@ -45,7 +45,7 @@ internal sealed class LiveCopy : IDisposable
     {
         LiveCopy copy = new(context, key);
         RedisValue value = copy._keyspace.Peek(key);
-        copy._value = value.Object;
+        copy._collection = value.Object;
         copy._chunks = ValueCommands.Write(key, value, copy._output)?.GetEnumerator();
         if (copy._chunks is null)
             return null;
@@ -104,53 +104,61 @@ internal sealed class LiveCopy : IDisposable
     /// <summary>Receives the changes that a log entry has made, in the form of write commands.</summary>
     private void OnEntryApplied(ReadOnlySpan<byte> commands)
     {
-        bool namesKey = false;
+        bool hasKeyChanged = false;
         while (!commands.IsEmpty && !IsBroken)
         {
             _parser.Parse(commands, out int length);
-            namesKey |= QueueIfNamesKey(_parser.Args(commands[..length]));
+            CommandArgs args = _parser.Args(commands[..length]);
+            _commandKeys.Clear();
+            if (_context.Table.Lookup(args) is { } command && KeyFinder.TryFind(command, args, _commandKeys))
+            {
+                bool writesAllKeys = _commandKeys.Count == 0 && command.IsWrite; // such as FLUSHALL
+                IsBroken |= writesAllKeys;
+                if (NamesKey(args))
+                {
+                    hasKeyChanged = true;
+                    RecordChange(command, args);
+                }
+            }
+
             commands = commands[length..];
         }
 
-        if (!namesKey)
+        if (!hasKeyChanged)
             return;
 
         // The copy breaks if the value was replaced, if it now has fields that could expire at the target, or if too
         // many commands are queued.
         RedisObject? value = _keyspace.Peek(_key).Object;
-        IsBroken |= value != _value || value is HashValue { Expiry: not null } || _backlogBytes > MaxBacklogBytes;
+        IsBroken |= value != _collection || value is HashValue { Expiry: not null }
+            || _backlogBytes > MaxBacklogBytes;
         if (IsBroken)
             _changes.Clear();
     }
 
-    /// <summary>Queues a command if it names the key, and returns whether it does.</summary>
-    private bool QueueIfNamesKey(CommandArgs args)
+    private bool NamesKey(CommandArgs args)
     {
-        _found.Clear();
-        if (_context.Table.Lookup(args) is not { } command || !KeyFinder.TryFind(command, args, _found))
-            return false;
-
-        IsBroken |= _found.Count == 0 && command.IsWrite; // FLUSHALL
-        bool isNamed = false;
-        foreach (KeyPosition position in _found)
-            isNamed |= args[position.Position].SequenceEqual(_key);
-
-        if (!isNamed)
-            return false;
-
-        // If the key holds a string (_value is null), a command that replaces the string breaks the copy, because the
-        // command may also set an expiry time. The target's copy could then expire early, and the next replayed command
-        // would recreate it with the wrong content. Commands that only set the expiry time are not queued, because the
-        // method Last sends the final expiry time.
-        bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
-        bool replacesString = _value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry;
-        IsBroken |= _found.Count > 1 || replacesString;
-        if (!setsExpiry)
+        foreach (KeyPosition position in _commandKeys)
         {
-            _changes.Enqueue(args.Frame.ToArray());
-            _backlogBytes += args.Frame.Length;
+            if (args[position.Position].SequenceEqual(_key))
+                return true;
         }
 
-        return true;
+        return false;
+    }
+
+    private void RecordChange(Command command, CommandArgs args)
+    {
+        bool involvesOtherKeys = _commandKeys.Count > 1;
+        IsBroken |= involvesOtherKeys;
+        if (command.Has(CommandTraits.ReplicatesExpiry))
+            return; // Last sends the final expiry time
+
+        // A command that replaces a string may also set an expiry time. The target's copy could then expire early, and
+        // the next replayed command would recreate it with the wrong content.
+        bool isString = _collection is null;
+        IsBroken |= isString && !command.Has(CommandTraits.ModifiesStringInPlace);
+        _changes.Enqueue(args.Frame.ToArray());
+        _backlogBytes += args.Frame.Length;
     }
 }

@@ -31,6 +31,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     /// </summary>
     public bool IsCrossShard { get; private set; }
 
+    private bool IsWatching => client.Requests.Watches is not null;
+
     /// <summary>
     /// Chooses the link for a request. Returns false if the earlier requests must be answered first. The caller then
     /// passes the same request again, so whatever is recorded before that return must be safe to repeat. The client is
@@ -47,12 +49,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
-        // Requests are numbered in order. If the last one that was redirected is unanswered, do not overtake it.
-        if (!isIdle && client.Requests.Routing.Redirect is { } redirect
-            && redirect.Number > client.Requests.LastAnswered)
-        {
+        if (!isIdle && IsRedirectUnanswered())
             return false;
-        }
 
         // Without a table, this group is alone and has all slots.
         if (shards.Table is not { } table)
@@ -68,10 +66,11 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
 
+        TrackWatches(command, isExec, slot, table);
+
         // WatchedAt is null unless the transaction's WATCH was redirected to another link.
-        bool hasEarlierWatch = TrackWatches(command, isExec, slot, table);
         bool needsAsking = false;
-        if (isExec && hasEarlierWatch && client.Requests.Routing.WatchedAt is { } watchedAt)
+        if (isExec && IsWatching && client.Requests.Routing.WatchedAt is { } watchedAt)
         {
             link = watchedAt; // EXEC must use the link to which the WATCH was redirected
             needsAsking = isMoving; // an importing group serves the slot only after ASKING
@@ -96,28 +95,29 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
         (slot is { } known ? table.Serving(known) : null) ?? table.Own;
 
+    private bool IsRedirectUnanswered() =>
+        client.Requests.Routing.Redirect is { } redirect && redirect.Number > client.Requests.LastAnswered;
+
     /// <summary>
     /// A transaction must run in the group that has its watched keys. So this records the slot of its first WATCH, and
-    /// sets IsCrossShard at each later WATCH and at the EXEC. Returns true for a WATCH or EXEC that follows a WATCH.
+    /// sets IsCrossShard at each later WATCH and at the EXEC.
     /// </summary>
-    private bool TrackWatches(Command command, bool isExec, int? slot, ShardTable table)
+    private void TrackWatches(Command command, bool isExec, int? slot, ShardTable table)
     {
-        // Watches is null while the client watches no keys. The proxy may redirect just the first WATCH, because
-        // redirecting a later one would split the watched keys between two groups.
+        // Only the first WATCH may be redirected, or the watched keys would be split between two groups.
         bool isWatch = command.Has(CommandTraits.Watches);
-        client.Requests.Routing.IsFirstWatch = isWatch && client.Requests.Watches is null;
+        client.Requests.Routing.IsFirstWatch = isWatch && !IsWatching;
 
-        if ((isExec || isWatch) && client.Requests.Watches is not null)
+        if ((isExec || isWatch) && IsWatching)
         {
             // Look up both slots in the current table. If the watched slot has moved since the WATCH, the EXEC goes to
             // its new owner. That group has not seen the WATCH, and aborts the transaction.
             IsCrossShard = slot is not null && GroupOf(slot, table) != GroupOf(_watchedSlot, table);
-            return true;
         }
-
-        if (isWatch)
+        else if (isWatch)
+        {
             OnFirstWatch(slot);
-        return false;
+        }
     }
 
     private void OnFirstWatch(int? slot)

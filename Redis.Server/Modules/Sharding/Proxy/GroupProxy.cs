@@ -90,7 +90,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
 
         link.Flush();
         if (queue.Lifecycle.HasInputEnded)
-            link.Notify(queue, ProxyNote.End); // a blocking command must not wait for a client that has left
+            link.OnInputEnded(queue); // a blocking command must not wait for a client that has left
 
         if (hasLocalRequests)
             applyLoop.Add(Work.Advance(queue));
@@ -117,7 +117,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     {
         bool isWaiting = false;
         foreach (ProxyLink link in _links)
-            isWaiting |= link.Notify(queue, note);
+            isWaiting |= note == ProxyNote.End ? link.OnInputEnded(queue) : link.Unblock(queue, note);
 
         return isWaiting;
     }
@@ -146,7 +146,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         // Keep the link after TRYAGAIN: a leader that is transferring leadership is the first to know its successor.
         if (refusal?.Has(RefusalTraits.NodeUnavailable) == true)
         {
-            Skip(link);
+            SwitchToNextNode(link);
         }
         else if (refusal?.Address is { } address
             && shards.Table?.GroupAt(link.Address) is { } group && shards.Table.GroupAt(address) == group)
@@ -157,12 +157,12 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
 
     public void OnEnded(ProxyLink link)
     {
-        Skip(link);
+        SwitchToNextNode(link);
         Forget(link);
     }
 
     /// <summary>Makes the next request try another node of the link's group.</summary>
-    public void Skip(ProxyLink link)
+    public void SwitchToNextNode(ProxyLink link)
     {
         lock (_lock)
         {

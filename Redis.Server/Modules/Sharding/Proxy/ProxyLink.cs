@@ -27,8 +27,10 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
-    private long _closeAt = long.MaxValue; // until Retire sets the tick count at which the grace period ends
-    private long _lastReplyAt = long.MinValue; // a tick count
+
+    // Both times are tick counts.
+    private long? _graceEndsAt; // null until the link is retired
+    private long _lastReplyAt = long.MinValue;
 
     public ProxyLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
@@ -70,47 +72,41 @@ internal sealed class ProxyLink : IPeerReceiver
                 return;
             }
 
-            ProxySession session = SessionOf(queue);
+            ProxySession session = GetOrAddSession(queue);
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
-            {
-                // WatchesOfExec is set for an EXEC after WATCH, and WatchesToExtend for a WATCH. The other group
-                // watches the keys on behalf of this session.
-                if (candidate.WatchesOfExec is { } watched && !EndWatchAndVerify(session, watched))
-                {
-                    _counters.OnReplied();
-                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, queue.NullReply)); // aborts the EXEC
-                    continue;
-                }
-
-                ProxyTraits traits = candidate.Traits;
-                if (candidate.MayBlock)
-                    traits |= ProxyTraits.MayBlock;
-
-                if (candidate.WatchesToExtend is { } watching)
-                    traits |= session.Watch(watching);
-
-                session.AddCall(candidate.QueueNumber, candidate.MayBlock);
-                _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
-            }
+                AddToSession(session, candidate);
 
             if (_sending.Count > 0)
-            {
-                // A login is sent once in a session, and again if it or its permissions change.
-                if (queue.Client.Login is { } login && session.TryRecordNewLogin(login))
-                    ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
-
-                ProxyCodec.WriteRequests(_output, session.Id, queue.ProtocolVersion, queue.Client.UserName, _sending);
-            }
+                WriteRequests(session);
         }
     }
 
     /// <summary>
-    /// Tells the other group that a client's input has ended (the note End, which ends the session), or that CLIENT
-    /// UNBLOCK was called for it. Returns true if the note was sent and the client's oldest request on this link is a
-    /// blocking command.
+    /// Tells the other group that a client's input has ended, and ends its session. If the client still needs the
+    /// session, nothing happens, so callers repeat this after each later Send. Returns true if it has ended a session
+    /// that waits in a blocking command.
     /// </summary>
-    public bool Notify(RequestQueue queue, ProxyNote note)
+    public bool OnInputEnded(RequestQueue queue)
+    {
+        bool isBlocked;
+        lock (_lock)
+        {
+            if (!_byClient.TryGetValue(queue, out ProxySession? session) || IsNeededAfterInputEnded(session))
+                return false;
+
+            isBlocked = session.IsBlocked;
+            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End);
+            _byClient.Remove(queue);
+            ForgetIfDone(session);
+        }
+
+        _output.Flush();
+        return isBlocked;
+    }
+
+    /// <summary>Relays CLIENT UNBLOCK. Returns whether the client waits in a blocking command on this link.</summary>
+    public bool Unblock(RequestQueue queue, ProxyNote note)
     {
         bool isBlocked;
         lock (_lock)
@@ -118,22 +114,8 @@ internal sealed class ProxyLink : IPeerReceiver
             if (!_byClient.TryGetValue(queue, out ProxySession? session))
                 return false;
 
-            // A client that has closed just its sending side may have more requests in its input buffer
-            // (MayBeginRequest). They need the session for its watched keys and their order, so End is skipped, and
-            // callers repeat it after each later Send. But a blocking command must not wait for such a client.
-            if (note == ProxyNote.End && queue.Lifecycle.MayBeginRequest
-                && !session.Calls.Any(static one => one.MayBlock))
-            {
-                return false;
-            }
-
-            isBlocked = session.Calls.TryPeek(out ProxiedCall call) && call.MayBlock;
+            isBlocked = session.IsBlocked;
             ProxyCodec.WriteNote(_output, session.Id, note);
-            if (note == ProxyNote.End)
-            {
-                _byClient.Remove(queue);
-                ForgetIfDone(session);
-            }
         }
 
         _output.Flush();
@@ -144,39 +126,31 @@ internal sealed class ProxyLink : IPeerReceiver
     public void Retire(TimeSpan grace)
     {
         lock (_lock)
-            _closeAt = Platform.TickCount + (long)grace.TotalMilliseconds;
+            _graceEndsAt = Platform.TickCount + (long)grace.TotalMilliseconds;
     }
 
-    /// <summary>Fails requests older than <paramref name="limit"/>. Returns false once the link is closed.</summary>
-    public bool Tick(TimeSpan limit)
+    /// <summary>Fails requests older than <paramref name="timeout"/>. Returns false once the link is closed.</summary>
+    public bool Tick(TimeSpan timeout)
     {
         long now = Platform.TickCount;
-        bool shouldClose, isSilent;
+        bool shouldClose, hasStoppedReplying;
         ProxySession[] timedOut;
         lock (_lock)
         {
-            // A session is overdue if its oldest request has exceeded the limit. The link is silent if, in addition, no
-            // session has had a reply for that long.
-            ProxySession[] overdue = [.. _byId.Values.Where(session => IsOverdue(session, now, limit))];
-            isSilent = overdue.Length > 0 && _lastReplyAt < now - limit.TotalMilliseconds;
+            ProxySession[] overdue = [.. _byId.Values.Where(session => IsOverdue(session, now, timeout))];
+            hasStoppedReplying = overdue.Length > 0 && _lastReplyAt < now - timeout.TotalMilliseconds;
 
             // An overdue session times out, unless OutageRules lets one of its requests, such as a pop, wait longer.
-            // The abandonment tells the other group that the session has timed out.
-            timedOut = Array.FindAll(overdue, session => !session.WaitsPastTimeout(limit, _lastReplyAt));
+            timedOut = Array.FindAll(overdue, session => !session.WaitsPastTimeout(timeout, _lastReplyAt));
             foreach (ProxySession session in timedOut)
-            {
-                ProxyCodec.WriteAbandonment(_output, session.Id);
-                FailAll(session, Refusal.NoReply);
-                Forget(session);
-            }
+                TimeOut(session);
 
-            shouldClose = _isBroken || HasFinishedRetiring(now, limit);
+            shouldClose = _isBroken || HasFinishedRetiring(now, timeout);
         }
 
-        // Try another node if this one has stopped replying. A frozen node keeps its connections open, even while its
-        // group elects another leader.
-        if (isSilent)
-            _owner.Skip(this);
+        // A frozen node keeps its connections open, even while its group elects another leader.
+        if (hasStoppedReplying)
+            _owner.SwitchToNextNode(this);
 
         if (shouldClose)
             Close();
@@ -199,14 +173,59 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         ProxyFrame kind = ProxyCodec.KindOf(frame);
         if (kind == ProxyFrame.Probe)
-        {
             AnswerProbe(ProxyCodec.ReadProbe(frame));
-            return;
+        else if (kind == ProxyFrame.Reply)
+            OnReply(frame, scratch);
+        else
+            throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
+    }
+
+    void IPeerReceiver.Disconnected(int from)
+    {
+        MarkBrokenAndFailAll();
+        _owner.OnEnded(this);
+        _output.Close();
+        _applyLoop.Signal();
+    }
+
+    /// <summary>Records a request as in flight and adds it to _sending, unless it is an EXEC that must abort.</summary>
+    private void AddToSession(ProxySession session, in ProxyCandidate candidate)
+    {
+        if (candidate.WatchesOfExec is { } watchedByClient)
+        {
+            // The other group could miss a conflict if a WATCH has failed, or was sent in another session.
+            WatchSet? watchedByOtherGroup = session.EndWatch();
+            if (watchedByClient != watchedByOtherGroup || watchedByClient.HasUnconfirmedWatch)
+            {
+                _counters.OnReplied();
+                _applyLoop.Add(Work.Resolve(session.Queue, candidate.QueueNumber, session.Queue.NullReply));
+                return;
+            }
         }
 
-        if (kind != ProxyFrame.Reply)
-            throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
+        ProxyTraits traits = candidate.Traits;
+        if (candidate.MayBlock)
+            traits |= ProxyTraits.MayBlock;
 
+        if (candidate.WatchesToExtend is { } watching)
+            traits |= session.Watch(watching);
+
+        session.AddCall(candidate.QueueNumber, candidate.MayBlock);
+        _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
+    }
+
+    private void WriteRequests(ProxySession session)
+    {
+        // A login is sent once in a session, and again if it or its permissions change.
+        RequestQueue queue = session.Queue;
+        if (queue.Client.Login is { } login && session.TryRecordNewLogin(login))
+            ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
+
+        ProxyCodec.WriteRequests(_output, session.Id, queue.ProtocolVersion, queue.Client.UserName, _sending);
+    }
+
+    private void OnReply(ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
+    {
         (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(frame);
 
         // A refusal is an error such as MOVED or LOADING. It may make the owner use another node for later requests.
@@ -238,14 +257,6 @@ internal sealed class ProxyLink : IPeerReceiver
         _applyLoop.Signal();
     }
 
-    void IPeerReceiver.Disconnected(int from)
-    {
-        MarkBrokenAndFailAll();
-        _owner.OnEnded(this);
-        _output.Close();
-        _applyLoop.Signal();
-    }
-
     /// <summary>
     /// Confirms to the other group that a blocked client still waits. If the client has left, nothing is sent, because
     /// an End note reports that.
@@ -262,34 +273,30 @@ internal sealed class ProxyLink : IPeerReceiver
     }
 
     /// <summary>
-    /// Ends the session's watch for an EXEC. Returns false if one of its WATCH commands has failed, or was sent in
-    /// another session. The other group then does not know all the watched keys, and could miss a conflict.
+    /// A client that has closed just its sending side may have more requests in its input buffer. They need the session
+    /// for its watched keys and their order. But a blocking command must not wait for such a client.
     /// </summary>
-    private static bool EndWatchAndVerify(ProxySession session, WatchSet watched)
-    {
-        WatchSet? watchedByOtherGroup = session.EndWatch();
-        return watched == watchedByOtherGroup && !watched.HasUnconfirmedWatch;
-    }
+    private static bool IsNeededAfterInputEnded(ProxySession session) =>
+        session.Queue.Lifecycle.MayBeginRequest && !session.Calls.Any(static call => call.MayBlock);
 
-    /// <summary>Whether the oldest request has exceeded the limit. A blocking command has no limit.</summary>
-    private static bool IsOverdue(ProxySession session, long now, TimeSpan limit) =>
-        session.Calls.TryPeek(out ProxiedCall call) && !call.MayBlock && now - call.SentAt > limit.TotalMilliseconds;
+    /// <summary>Whether the oldest request has exceeded the timeout. A blocking command has no timeout.</summary>
+    private static bool IsOverdue(ProxySession session, long now, TimeSpan timeout) =>
+        session.Calls.TryPeek(out ProxiedCall call) && !call.MayBlock && now - call.SentAt > timeout.TotalMilliseconds;
 
-    private bool HasFinishedRetiring(long now, TimeSpan limit)
+    private bool HasFinishedRetiring(long now, TimeSpan timeout)
     {
-        bool isRetired = _closeAt != long.MaxValue;
-        if (!isRetired)
+        if (_graceEndsAt is not { } graceEndsAt)
             return false;
 
         // Within the grace period, any unanswered request keeps the link open. Afterwards, it takes one that may wait
         // beyond its timeout.
-        bool isGraceOver = now > _closeAt;
+        bool isGraceOver = now > graceEndsAt;
         return isGraceOver
-            ? !_byId.Values.Any(session => session.WaitsPastTimeout(limit, _lastReplyAt))
+            ? !_byId.Values.Any(session => session.WaitsPastTimeout(timeout, _lastReplyAt))
             : _byId.Values.All(session => session.Calls.Count == 0);
     }
 
-    private ProxySession SessionOf(RequestQueue queue)
+    private ProxySession GetOrAddSession(RequestQueue queue)
     {
         if (!_byClient.TryGetValue(queue, out ProxySession? session))
         {
@@ -307,17 +314,14 @@ internal sealed class ProxyLink : IPeerReceiver
         {
             _isBroken = true;
 
-            // TryAbandon succeeds if nothing was sent yet, and prevents later sends. Then no request has run, so
-            // all get NotRelayed (NOTLEADER) instead of NoReply (TIMEOUT). That includes a refused handshake
-            // (WasRefused), because sending begins after the handshake.
-            bool hasSentNothing = _transport.TryAbandon();
-            bool isInDoubt = !_transport.WasRefused && !hasSentNothing;
-            Refusal refusal = hasSentNothing ? Refusal.NotRelayed : Refusal.NoReply;
+            // TryAbandon succeeds if nothing was sent yet, and prevents later sends.
+            bool hasSent = !_transport.TryAbandon();
+            bool mayHaveRun = !_transport.WasRefused && hasSent;
+            Refusal refusal = hasSent ? Refusal.NoReply : Refusal.NotRelayed;
             foreach (ProxySession session in _byId.Values)
             {
-                // If its requests may have run, the client is disconnected, unless it has subscriptions.
-                if (isInDoubt && session.Calls.Count > 0)
-                    _applyLoop.Add(Work.Run(session.OnLinkBroken));
+                if (mayHaveRun && session.Calls.Count > 0)
+                    _applyLoop.Add(Work.Run(session.DisconnectUnlessSubscribed));
 
                 FailAll(session, refusal);
             }
@@ -325,6 +329,13 @@ internal sealed class ProxyLink : IPeerReceiver
             _byId.Clear();
             _byClient.Clear();
         }
+    }
+
+    private void TimeOut(ProxySession session)
+    {
+        ProxyCodec.WriteAbandonment(_output, session.Id);
+        FailAll(session, Refusal.NoReply);
+        Forget(session);
     }
 
     private void FailAll(ProxySession session, Refusal refusal)
@@ -350,16 +361,17 @@ internal sealed class ProxyLink : IPeerReceiver
             return;
 
         if (session.IsRefused)
-            EndSession(session);
-        else if (!_byClient.ContainsKey(session.Queue))
-            _byId.Remove(session.Id);
+        {
+            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
+            Forget(session);
+        }
+        else if (HasClientLeft(session))
+        {
+            Forget(session);
+        }
     }
 
-    private void EndSession(ProxySession session)
-    {
-        ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
-        Forget(session);
-    }
+    private bool HasClientLeft(ProxySession session) => !_byClient.ContainsKey(session.Queue);
 
     private void Forget(ProxySession session)
     {

@@ -48,6 +48,9 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     /// <summary>The requests in flight, in order.</summary>
     public Queue<ProxiedCall> Calls { get; } = [];
 
+    /// <summary>Whether the oldest request in flight is a blocking command.</summary>
+    public bool IsBlocked => Calls.TryPeek(out ProxiedCall call) && call.MayBlock;
+
     /// <summary>
     /// Set once the leader has refused a request. The leader then refuses all later requests of this session, so
     /// retries use a new session.
@@ -96,7 +99,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays
     /// connected, and gets the errors with which the caller, <c>ProxyLink</c>, fails all requests in flight.
     /// </summary>
-    public void OnLinkBroken()
+    public void DisconnectUnlessSubscribed()
     {
         Affinity.Require(ThreadRole.Apply);
         if (queue.Subscriber is { Subscriptions.Total: 0 })

@@ -50,14 +50,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         // A group that is not the coordinator refuses a change of users or functions with NoCoordinator.
         bool isForCoordinator = earlier?.IsForCoordinator ?? (refusal == Refusal.NoCoordinator);
-
-        // A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
-        // the coordinator, and only a transaction's first WATCH is redirected.
-        if (isForCoordinator && head.Watches is not null)
-            return false;
-
-        bool isLaterWatch = IsWatch(head) && !routing.IsFirstWatch;
-        if (!isForCoordinator && (!proxy.IsEnabled || isLaterWatch)) // IsEnabled requires raft.follower-proxy
+        if (!MayRedirect(head, routing, isForCoordinator))
             return false;
 
         RedirectState state = earlier ?? Begin(head, routing, isForCoordinator);
@@ -66,39 +59,62 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         // Only a redirect, such as MOVED or ASK, has an address.
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
-        // The first few redirects need no delay, and neither does the first attempt at the coordinator.
-        bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
-
-        // After the deadline, returning false gives the client this refusal. A request for the coordinator must end
-        // with NoCoordinator instead. Refuse, below, substitutes that error, which then comes here and is passed on.
-        bool hasExpired = !isImmediate
-            && Platform.TickCount >= (queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.Deadline);
-        if (hasExpired && (!isForCoordinator || refusal == Refusal.NoCoordinator))
-            return false;
-
-        // Rebuild the payload without the last attempt's headers and ASKING mark (Take removes it). It gets that mark
-        // again if this refusal is an ASK. The state Relayed makes the request wait for the next attempt's reply.
+        bool isEarlyHop = state.Hops is > 0 and <= ImmediateHops;
+        bool isFirstAttemptAtCoordinator = isForCoordinator && earlier is null;
         bool isAsk = refusal.Is(Refusal.Ask);
-        ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
-        AskingPayload.Take(ref plain);
-        head.MarkRelayed(isAsk ? AskingPayload.Wrap(plain) : plain.ToArray());
-        if (hasExpired)
+        if (isEarlyHop || isFirstAttemptAtCoordinator)
         {
-            Refuse(queue, Refusal.NoCoordinator.Reply); // clearer than the last attempt's error
-        }
-        else if (isImmediate)
-        {
+            PrepareRetry(head, payload, isAsk);
             Send(queue, state, address);
+            return true;
         }
-        else
+
+        long deadline = queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.Deadline;
+        if (Platform.TickCount < deadline)
         {
             // After a delay, only the address of an ASK is used. Otherwise Send chooses the group anew.
-            state.Delay = Math.Clamp(2 * state.Delay, MinDelayMilliseconds, MaxDelayMilliseconds);
-            Platform.Delay(TimeSpan.FromMilliseconds(state.Delay)).ConfigureAwait(false).GetAwaiter()
-                .OnCompleted(() => applyLoop.Post(() => Send(queue, state, isAsk ? address : null)));
+            PrepareRetry(head, payload, isAsk);
+            SendAfterBackoff(queue, state, isAsk ? address : null);
+            return true;
         }
 
-        return true;
+        // The retries are over. For a change of users or functions, NoCoordinator is clearer than the last error.
+        if (isForCoordinator && refusal != Refusal.NoCoordinator)
+        {
+            PrepareRetry(head, payload, isAsk);
+            Refuse(queue, Refusal.NoCoordinator.Reply);
+            return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
+    /// the coordinator, and only a transaction's first WATCH is redirected.
+    /// </summary>
+    private bool MayRedirect(ClientRequest request, RoutingState routing, bool isForCoordinator)
+    {
+        if (isForCoordinator)
+            return request.Watches is null;
+
+        bool isLaterWatch = IsWatch(request) && !routing.IsFirstWatch;
+        return proxy.IsEnabled && !isLaterWatch;
+    }
+
+    /// <summary>Makes a request wait for another reply, and strips the last attempt's headers and ASKING.</summary>
+    private static void PrepareRetry(ClientRequest request, ReadOnlyMemory<byte> payload, bool needsAsking)
+    {
+        ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
+        AskingPayload.Take(ref plain);
+        request.MarkRelayed(needsAsking ? AskingPayload.Wrap(plain) : plain.ToArray());
+    }
+
+    private void SendAfterBackoff(RequestQueue queue, RedirectState state, string? address)
+    {
+        state.Delay = Math.Clamp(2 * state.Delay, MinDelayMilliseconds, MaxDelayMilliseconds);
+        Platform.Delay(TimeSpan.FromMilliseconds(state.Delay)).ConfigureAwait(false).GetAwaiter()
+            .OnCompleted(() => applyLoop.Post(() => Send(queue, state, address)));
     }
 
     private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
@@ -133,24 +149,27 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (queue.Head is not { State: RequestState.Relayed } head || head.Number != state.Number)
             return;
 
-        ShardTable? groups = shards.Table;
-        ShardGroup? group = groups is null ? null : TargetOf(head, state, address, groups);
-
-        ProxyLink? link = null;
-        if (group is not null && queue.Lifecycle.MayPropose)
-        {
-            if (address is null && group == groups!.Own)
-                address = ownLeader();
-
-            link = proxy.LinkTo(group, address);
-        }
-
-        if (link is null)
-        {
+        if (LinkFor(queue, head, state, address) is { } link)
+            Relay(queue, head, link);
+        else
             Refuse(queue, Refusal.NoLeader.Reply);
-            return;
-        }
+    }
 
+    private ProxyLink? LinkFor(RequestQueue queue, ClientRequest head, RedirectState state, string? address)
+    {
+        if (shards.Table is not { } groups || TargetOf(head, state, address, groups) is not { } group)
+            return null;
+        if (!queue.Lifecycle.MayPropose)
+            return null;
+
+        if (group == groups.Own)
+            address ??= ownLeader();
+
+        return proxy.LinkTo(group, address);
+    }
+
+    private static void Relay(RequestQueue queue, ClientRequest head, ProxyLink link)
+    {
         bool isWatch = IsWatch(head);
         if (isWatch)
         {
@@ -164,12 +183,12 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         ProxyTraits traits = (isWatch ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
         link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
-            isWatch ? queue.Watches : null, head.Watches)]);
+            WatchesToExtend: isWatch ? queue.Watches : null, WatchesOfExec: head.Watches)]);
         link.Flush();
 
         // If the client has disconnected already, the new target has missed that notice, which ends a blocking command.
         if (queue.Lifecycle.HasInputEnded)
-            link.Notify(queue, ProxyNote.End);
+            link.OnInputEnded(queue);
     }
 
     private ShardGroup? TargetOf(ClientRequest request, RedirectState state, string? address, ShardTable groups)

@@ -65,7 +65,8 @@ internal sealed class ShardState : ISnapshotPart
     public const string UnfinishedMoveError =
         "ERR this shard group was restored while the slot was migrating: run reshard --back";
 
-    private const string Field = "raft-shards";
+    private const string SnapshotField = "raft-shards";
+    private const string Success = "";
 
     private readonly CommandContext _context;
     private readonly Imports _imports;
@@ -131,7 +132,7 @@ internal sealed class ShardState : ISnapshotPart
     public PublishedMessages Messages { get; }
 
     /// <summary>The error reply of the last entry that <see cref="Apply"/> applied; empty if it succeeded.</summary>
-    public string Refusal { get; private set; } = "";
+    public string Refusal { get; private set; } = Success;
 
     /// <summary>A sharded cluster has only database 0, like Redis Cluster.</summary>
     private Keyspace Keyspace => _context.Databases[0];
@@ -147,7 +148,7 @@ internal sealed class ShardState : ISnapshotPart
     public static ShardState Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ShardState(owner));
 
-    /// <summary>Applies an entry. Each handler returns an error reply, or an empty string on success.</summary>
+    /// <summary>Applies an entry. Each handler returns an error reply, or Success.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ShardReader reader = new(payload[1..]);
@@ -189,7 +190,7 @@ internal sealed class ShardState : ISnapshotPart
     /// Unlocks the keys that the previous leader was migrating, because that leader cannot finish. The keys stay marked
     /// as "in doubt": the target group may or may not have a copy of them.
     /// </summary>
-    public void BeginTerm() => Moving.Release(null, isInDoubt: true);
+    public void BeginTerm() => UnlockAllAsInDoubt();
 
     /// <summary>Begins to copy a large value as of the last entry. Null if it is absent or cannot be split.</summary>
     public LiveCopy? BeginCopy(byte[] key) => LiveCopy.TryBegin(_context, key);
@@ -209,7 +210,7 @@ internal sealed class ShardState : ISnapshotPart
         if (_table is { } table && SupportsSlotVersions)
             writer.Table(table).Byte((byte)Fence);
 
-        extras.Add(Field, writer.ToArray());
+        extras.Add(SnapshotField, writer.ToArray());
     }
 
     public void Restore(RdbExtras extras)
@@ -230,7 +231,7 @@ internal sealed class ShardState : ISnapshotPart
         LoadSnapshotField(extras); // only to load the migrating keys
         // Forget each slot's latest import. Its id refers to the source group's log, which may no longer exist.
         _imports.Clear();
-        Moving.Release(null, isInDoubt: true);
+        UnlockAllAsInDoubt();
         Moving.RetainMigrating(table);
     }
 
@@ -247,16 +248,18 @@ internal sealed class ShardState : ISnapshotPart
         (long, ShardTable?, Fence) read = default;
         Moving.Clear();
         _imports.Clear();
-        ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
+        ShardReader.Restore(extras, SnapshotField, (ref ShardReader reader) =>
         {
             long revision = reader.Number();
             string ownId = reader.Text();
             List<ShardGroup> groups = reader.Groups();
             Moving.Read(ref reader);
             _imports.Read(ref reader);
-            // The older format ends here, without slot versions and fence.
-            read = reader.IsAtEnd ? (revision, ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null, Fence.None)
-                : (revision, reader.Table(), (Fence)reader.Byte());
+            bool isOlderFormat = reader.IsAtEnd;
+            if (isOlderFormat)
+                read = (revision, ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null, Fence.None);
+            else
+                read = (revision, reader.Table(), (Fence)reader.Byte());
         });
         return read;
     }
@@ -319,7 +322,7 @@ internal sealed class ShardState : ISnapshotPart
     private string SetForcedTable(ShardTable known, ShardTable next)
     {
         string error = SetTable(next);
-        if (error.Length > 0)
+        if (error != Success)
             return error;
 
         // If an operator forces this group to serve slots before it has caught up, record that the group may lack
@@ -329,7 +332,7 @@ internal sealed class ShardState : ISnapshotPart
             Coordination.OnForcedToServe();
 
         Fence = Fence.None;
-        return "";
+        return Success;
     }
 
     /// <summary>Sets the table of a REPLACEIF, and fences a group that begins to import its first slots.</summary>
@@ -341,14 +344,14 @@ internal sealed class ShardState : ISnapshotPart
             return JoiningError;
 
         string error = SetTable(next);
-        if (error.Length > 0)
+        if (error != Success)
             return error;
 
         bool onlyImports = next.Own is { Ranges.Count: > 0, ServesSlots: false };
         if (HasOthers && onlyImports && MayHaveHadNoSlots(known, next, highestVersion))
             Fence = Fence.Joining;
 
-        return "";
+        return Success;
     }
 
     /// <summary>
@@ -381,7 +384,7 @@ internal sealed class ShardState : ISnapshotPart
 
         // With resetsNodes, a restored group's node list loses its version, because that group's log starts again.
         ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsAllFences);
-        return next == known ? "" : SetTable(next, isRemote: true);
+        return next == known ? Success : SetTable(next, isRemote: true);
     }
 
     /// <summary>
@@ -412,8 +415,9 @@ internal sealed class ShardState : ISnapshotPart
             Coordination.OnForcedToServe();
 
         bool wasRestored = Fence is Fence.Restored or Fence.MigratingSlots;
-        Fence = !isForced && wasRestored && IsMigrating ? Fence.MigratingSlots : Fence.None;
-        return "";
+        bool keepsMigratingSlotsFenced = !isForced && wasRestored && IsMigrating;
+        Fence = keepsMigratingSlotsFenced ? Fence.MigratingSlots : Fence.None;
+        return Success;
     }
 
     /// <summary>Sets a group's node list. This group's own list gets a new version instead of the given one.</summary>
@@ -426,7 +430,7 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         _table = _table?.WithNodes(id, nodes, version);
-        return "";
+        return Success;
     }
 
     private EntryId NextVersionOfNodes(ShardGroup own)
@@ -445,14 +449,8 @@ internal sealed class ShardState : ISnapshotPart
     private string SetTable(ShardTable next, bool isRemote = false)
     {
         ShardTable? before = _table;
-        if (!next.IsSingleGroupWithAllSlots && _context.State.IsReplica)
-            return "ERR the cluster follows a Redis, which has all slots: end that with REPLICAOF NO ONE";
-
-        if (!next.IsSingleGroupWithAllSlots && HasOtherDatabases())
-            return "ERR several groups can use only database 0, but another database has keys";
-
-        if (!isRemote && Moving.Keys.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
-            return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
+        if (RefusalOfTable(next, isRemote) is { } refusal)
+            return refusal;
 
         // The revision is normally the entry's index. A restored group's log indexes start again, so the revision must
         // also exceed its previous value. A remote change raises it only if this group's own slots have changed.
@@ -471,7 +469,21 @@ internal sealed class ShardState : ISnapshotPart
             OnLocalChange();
 
         OnSlotsChanged(before, next);
-        return "";
+        return Success;
+    }
+
+    private string? RefusalOfTable(ShardTable next, bool isRemote)
+    {
+        if (!next.IsSingleGroupWithAllSlots && _context.State.IsReplica)
+            return "ERR the cluster follows a Redis, which has all slots: end that with REPLICAOF NO ONE";
+
+        if (!next.IsSingleGroupWithAllSlots && HasOtherDatabases())
+            return "ERR several groups can use only database 0, but another database has keys";
+
+        if (!isRemote && Moving.Keys.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
+            return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
+
+        return null;
     }
 
     private void LiftFenceIfMigrationEnded(ShardTable next)
@@ -555,7 +567,7 @@ internal sealed class ShardState : ISnapshotPart
         foreach (byte[] key in keys.Where(HasKeyToMigrate))
             mark(key);
 
-        return "";
+        return Success;
     }
 
     private string RemoveMoved(EntryId lockEntry, List<byte[]> keys)
@@ -570,14 +582,16 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         RedirectBlockedClients();
-        return "";
+        return Success;
     }
 
     private string Release(EntryId lockEntry, bool isInDoubt)
     {
         Moving.Release(lockEntry, isInDoubt);
-        return "";
+        return Success;
     }
+
+    private void UnlockAllAsInDoubt() => Moving.Release(null, isInDoubt: true);
 
     private void RemoveKey(byte[] key)
     {

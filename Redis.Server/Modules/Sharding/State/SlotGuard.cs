@@ -28,34 +28,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private const string MixedTransaction = "EXECABORT Transaction discarded because of: users and functions are "
         + "changed in the coordinator's shard group, so they need a transaction of their own";
 
-    private const int NoSlot = -1;
-
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly List<KeyPosition> _keyPositions = [];
-    private readonly List<byte[]> _declaredKeys = [];
-
-    // What Inspect has found in the commands of the current request since Reset. FindRefusal decides from it. Keys
-    // count as present, absent or locked (being sent to another group) only in a migrating slot.
-    private int _slot;
-    private bool _hasPresentKey;
-    private bool _hasAbsentKey;
-    private bool _isCrossSlot;
-    private bool _isAsking;
-    private bool _writes;
-    private bool _writesLockedKey;
-    private CommandKinds _kinds;
-
-    /// <summary>The kinds of commands in a request. Data means the ACL categories @keyspace and @scripting.</summary>
-    [Flags]
-    private enum CommandKinds : byte
-    {
-        None = 0,
-        UserOrFunction = 1,
-        ScriptLoad = 2,
-        Metadata = UserOrFunction | ScriptLoad,
-        Data = 4,
-        Other = 8,
-    }
+    private readonly InspectedRequest _request = new(context, state);
 
     public byte[] LastRefusal { get; private set; } = [];
 
@@ -87,20 +62,14 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (command.SingleKeyPosition > 0 && state.Fence == Fence.None
             && Table.PlaceOf(KeySlot.Of(args[command.SingleKeyPosition])) == SlotPlace.Here)
         {
-            context.Keyspace.Slots?.Step(); // the index of keys by slot is built a little with each request
+            AdvanceSlotIndex();
             return true;
         }
 
-        Reset(context.Request.IsAsking);
-        Inspect(command, args);
-        if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
-        {
-            // Run it only to cache the script, so that EVALSHA works here even while the coordinator is unreachable.
-            // Its reply is discarded, because AdmitOrRefuse refuses it next, so that it is relayed to the coordinator.
-            int replyAt = context.Reply.Length;
-            context.Run(command, args);
-            context.Reply.Truncate(replyAt);
-        }
+        _request.Reset(context.Request.IsAsking);
+        _request.Inspect(command, args);
+        if (InspectedRequest.IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
+            CacheScript(command, args);
 
         return AdmitOrRefuse();
     }
@@ -108,12 +77,12 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     /// <summary>Decides on the commands of a transaction together.</summary>
     public bool AdmitsAll(ReadOnlySpan<byte> frames)
     {
-        Reset(context.Request.IsAsking);
+        _request.Reset(context.Request.IsAsking);
         while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             CommandArgs args = _parser.Args(frames[..length]);
             if (context.Table.Lookup(args) is { } command && command.Accepts(args.Count) && NeedsInspection(command))
-                Inspect(command, args);
+                _request.Inspect(command, args);
 
             frames = frames[length..];
         }
@@ -132,8 +101,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         _parser.Parse(client.Frame, out _);
         CommandArgs args = _parser.Args(client.Frame);
-        Reset(isAsking: true); // a command that was admitted to an importing slot keeps waiting
-        Inspect(context.Table.Lookup(args)!, args);
+        _request.Reset(isAsking: true); // a command that was admitted to an importing slot keeps waiting
+        _request.Inspect(context.Table.Lookup(args)!, args);
         return FindRefusal();
     }
 
@@ -149,16 +118,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         foreach (KeyPosition position in _keyPositions)
         {
-            ReadOnlySpan<byte> key = args[position.Position];
-            bool isHere = Table.PlaceOf(KeySlot.Of(key)) switch
-            {
-                SlotPlace.Here => true,
-                SlotPlace.Importing => _isAsking,
-                SlotPlace.Migrating => IsDeclared(key)
-                    || (IsPresent(key) && !(command.MayWrite && state.Moving.IsLocked(key))),
-                _ => false,
-            };
-            if (!isHere)
+            if (!MayScriptAccess(command, args[position.Position]))
                 return "ERR Script attempted to access a non local key in a cluster node";
         }
 
@@ -182,70 +142,46 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private static bool NeedsInspection(Command command) =>
         command.Handler is not null || command.Has(CommandTraits.EndsTransaction);
 
-    private void Reset(bool isAsking)
+    /// <summary>
+    /// Runs a SCRIPT LOAD that is about to be relayed to the coordinator, and discards its reply. EVALSHA then works
+    /// here even while the coordinator is unreachable.
+    /// </summary>
+    private void CacheScript(Command command, CommandArgs args)
     {
-        _slot = NoSlot;
-        _hasPresentKey = false;
-        _hasAbsentKey = false;
-        _isCrossSlot = false;
-        _isAsking = isAsking;
-        _writes = false;
-        _writesLockedKey = false;
-        _kinds = CommandKinds.None;
-        _declaredKeys.Clear();
+        int replyAt = context.Reply.Length;
+        context.Run(command, args);
+        context.Reply.Truncate(replyAt);
     }
 
-    private void Inspect(Command command, CommandArgs args)
+    // The index of keys by slot is built a little with each request.
+    private void AdvanceSlotIndex() => context.Keyspace.Slots?.Step();
+
+    private bool MayScriptAccess(Command command, ReadOnlySpan<byte> key) => Table.PlaceOf(KeySlot.Of(key)) switch
     {
-        _isAsking |= command.Has(CommandFlags.Asking);
-        _writes |= command.IsWrite;
-        _kinds |= KindOf(command);
-        _keyPositions.Clear();
-        if (!KeyFinder.TryFind(command, args, _keyPositions, context.Version))
-            return; // the command reports the syntax error itself
+        SlotPlace.Here => true,
+        SlotPlace.Importing => _request.IsAsking,
+        SlotPlace.Migrating => MayScriptAccessMigratingKey(command, key),
+        _ => false,
+    };
 
-        foreach (KeyPosition position in _keyPositions)
-        {
-            ReadOnlySpan<byte> key = args[position.Position];
-            int slot = KeySlot.Of(key);
-            _isCrossSlot |= _slot != NoSlot && _slot != slot;
-            _slot = slot;
-            if (Table.PlaceOf(slot) != SlotPlace.Migrating)
-                continue;
-
-            // An argument that only selects a slot, such as a shard channel, has nothing to migrate.
-            bool isPresent = (position.Flags & KeyFlags.NotKey) != 0 || IsPresent(key);
-            _hasPresentKey |= isPresent;
-            _hasAbsentKey |= !isPresent;
-            _writesLockedKey |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
-            bool runsScript = command.Has(CommandFlags.NoMandatoryKeys);
-            if (runsScript)
-                _declaredKeys.Add(key.ToArray()); // a script may delete a declared key and create it again
-        }
-    }
-
-    private static CommandKinds KindOf(Command command)
+    private bool MayScriptAccessMigratingKey(Command command, ReadOnlySpan<byte> key)
     {
-        if (IsScriptLoad(command))
-            return CommandKinds.ScriptLoad;
-        if (command.IsForAllGroups)
-            return CommandKinds.UserOrFunction;
+        if (_request.IsDeclared(key))
+            return true;
+        if (!_request.IsPresent(key))
+            return false;
 
-        // DBSIZE reveals no key, so it is answered even under Fence.Restored. The status tool sends it.
-        if ((command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize")
-            return CommandKinds.Data;
-
-        // RAFT.ONCE only adds a token to other commands.
-        return command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
+        bool writesLockedKey = command.MayWrite && state.Moving.IsLocked(key);
+        return !writesLockedKey;
     }
 
     /// <summary>Decides on the inspected request. A refusal is written as its reply, and kept in LastRefusal.</summary>
     private bool AdmitOrRefuse()
     {
-        context.Keyspace.Slots?.Step();
+        AdvanceSlotIndex();
         if (FindRefusal() is not { } refusal)
         {
-            HasChangedMetadata = HasAny(CommandKinds.Metadata) && state.Coordination.AcceptsChanges;
+            HasChangedMetadata = _request.HasAny(CommandKinds.Metadata) && state.Coordination.AcceptsChanges;
             return true;
         }
 
@@ -256,84 +192,68 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private string? FindRefusal()
     {
-        if (_isCrossSlot)
+        if (_request.IsCrossSlot)
             return CrossSlot;
+        if (state.IsRestored && MayUseOutdatedState())
+            return ShardState.RestoredError;
 
-        // A group that was restored from a backup may hold users that were deleted after the backup, and keys of slots
-        // that have since moved to another group. Before group version OrderedMetadata, it refuses only requests that
-        // name a key. From then on, it also refuses commands such as SCAN and ACL SETUSER.
-        if (state.IsRestored)
-        {
-            bool usesDataOrMetadata = HasAny(CommandKinds.Data | CommandKinds.Metadata);
-            if (_slot != NoSlot || (context.Version >= GroupVersion.OrderedMetadata && usesDataOrMetadata))
-                return ShardState.RestoredError;
-        }
-
-        if (HasAny(CommandKinds.Metadata) && !state.Coordination.AcceptsChanges)
-        {
-            if (HasOnly(CommandKinds.Metadata))
-                return Refusal.NoCoordinator.Text; // the client's node then relays the request to the coordinator
-
-            // A transaction that also has other commands is not relayed to the coordinator. If its only metadata
-            // command is SCRIPT LOAD, it may run here, and caches the script in this group alone.
-            if (HasAny(CommandKinds.UserOrFunction))
-                return MixedTransaction;
-        }
-
-        if (_slot != NoSlot)
-            return RefusalForSlot();
-
-        // A write without keys, such as FLUSHALL, would miss the keys that are being sent to another group.
-        return _writes && state.Moving.Locked > 0 ? Refusal.KeysMigrating.Text : null;
+        return RefusalForMetadata() ?? (_request.HasKeys ? RefusalForSlot() : RefusalWithoutKeys());
     }
+
+    /// <summary>
+    /// A restored group may hold users that were deleted after the backup, and keys of slots that have since moved.
+    /// Commands without keys, such as SCAN and ACL SETUSER, count only from group version OrderedMetadata on.
+    /// </summary>
+    private bool MayUseOutdatedState()
+    {
+        bool usesDataOrMetadata = _request.HasAny(CommandKinds.Data | CommandKinds.Metadata);
+        return _request.HasKeys || (context.Version >= GroupVersion.OrderedMetadata && usesDataOrMetadata);
+    }
+
+    private string? RefusalForMetadata()
+    {
+        if (!_request.HasAny(CommandKinds.Metadata) || state.Coordination.AcceptsChanges)
+            return null;
+        if (_request.HasOnly(CommandKinds.Metadata))
+            return Refusal.NoCoordinator.Text; // the client's node then relays the request to the coordinator
+
+        // A transaction that also has other commands is not relayed. If its only metadata command is SCRIPT LOAD, it
+        // may run here, and caches the script in this group alone.
+        return _request.HasAny(CommandKinds.UserOrFunction) ? MixedTransaction : null;
+    }
+
+    // A write without keys, such as FLUSHALL, would miss the keys that are being sent to another group.
+    private string? RefusalWithoutKeys() =>
+        _request.Writes && state.Moving.Locked > 0 ? Refusal.KeysMigrating.Text : null;
 
     private string? RefusalForSlot()
     {
         // A joining group answers TRYAGAIN to whatever it would otherwise serve, until it has all metadata.
-        SlotPlace place = Table.PlaceOf(_slot);
-        bool wouldServe = place == SlotPlace.Importing ? _isAsking : place != SlotPlace.Elsewhere;
+        SlotPlace place = Table.PlaceOf(_request.Slot);
+        bool wouldServe = place == SlotPlace.Importing ? _request.IsAsking : place != SlotPlace.Elsewhere;
         if (wouldServe && state.Fence == Fence.Joining)
             return Refusal.KeysMigrating.Text;
 
         return place switch
         {
             SlotPlace.Here => null,
-            SlotPlace.Importing when _isAsking => null,
+            SlotPlace.Importing when _request.IsAsking => null,
             SlotPlace.Migrating when state.Fence == Fence.MigratingSlots => ShardState.UnfinishedMoveError,
             SlotPlace.Migrating => RefusalForMigratingSlot(),
-            _ => Redirection(Table, _slot),
+            _ => Redirection(Table, _request.Slot),
         };
     }
 
-    private bool HasAny(CommandKinds kinds) => (_kinds & kinds) != 0;
-
-    private bool HasOnly(CommandKinds kinds) => (_kinds & ~kinds) == 0;
-
     private string? RefusalForMigratingSlot()
     {
-        if (_writesLockedKey || (_hasPresentKey && _hasAbsentKey))
+        bool isSplitBetweenGroups = _request.HasPresentKey && _request.HasAbsentKey;
+        if (_request.WritesLockedKey || isSplitBetweenGroups)
             return Refusal.KeysMigrating.Text;
 
-        if (!_hasAbsentKey)
+        if (!_request.HasAbsentKey)
             return null;
-        if (Table.Owner(_slot, SlotRole.Importing) is { Address: { } address })
-            return Refusal.Ask.To(_slot, HostPort.WithoutBrackets(address)).Text;
+        if (Table.Owner(_request.Slot, SlotRole.Importing) is { Address: { } address })
+            return Refusal.Ask.To(_request.Slot, HostPort.WithoutBrackets(address)).Text;
         return "ERR no importing shard group to ask";
-    }
-
-    private static bool IsScriptLoad(Command command) => command is { IsForAllGroups: true, FullName: "script|load" };
-
-    // A deleted key counts while the target may have an outdated copy of it, which clients must not be sent to.
-    private bool IsPresent(ReadOnlySpan<byte> key) => !context.Keyspace.Peek(key).IsNone || state.Moving.Includes(key);
-
-    private bool IsDeclared(ReadOnlySpan<byte> key)
-    {
-        foreach (byte[] declared in _declaredKeys)
-        {
-            if (key.SequenceEqual(declared))
-                return true;
-        }
-
-        return false;
     }
 }

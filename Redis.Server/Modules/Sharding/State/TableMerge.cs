@@ -25,34 +25,44 @@ namespace Redis.Server.Modules.Sharding;
 /// </remarks>
 internal static class TableMerge
 {
+    private const long NoVersion = 0;
+
     private static readonly SlotRole[] Roles = [SlotRole.Stable, SlotRole.Importing, SlotRole.Migrating];
 
     /// <summary>
     /// RAFT.SHARDGROUP REPLACE: accepts all owners in the given table. A slot gets <c>version</c>, which exceeds all
     /// known versions, if its owners change and this group is an old or a new owner.
     /// </summary>
-    public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
+    public static ShardTable Force(ShardTable known, ShardTable given, long version)
     {
-        // Nothing but versions is taken from the known table, so Combine gets the given one twice.
-        bool isOwnChange = !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot));
-        return (TakesOther: false, Version: isOwnChange ? version : known.VersionOf(slot));
-    });
+        return Combine(given, other: given, Decide);
+
+        SlotDecision Decide(int slot)
+        {
+            bool isOwnChange =
+                !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot));
+            return new SlotDecision(OwnersFrom: given, isOwnChange ? version : known.VersionOf(slot));
+        }
+    }
 
     /// <summary>
     /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts only some of the given
     /// owners, and raises a slot's version only if the change is its own to decide.
     /// </summary>
-    public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
+    public static ShardTable Request(ShardTable known, ShardTable given, long version)
     {
-        // The other table is the known one here, so TakesOther rejects the given owners.
-        long knownVersion = known.VersionOf(slot);
-        if (MayDecide(known, given, slot))
-            return (TakesOther: false, Version: HasSameOwners(known, given, slot) ? knownVersion : version);
+        return Combine(given, other: known, Decide);
 
-        // Version 0 means that this group has no version for the slot yet.
-        bool accepts = knownVersion == 0 || ImportsFromKnownOwner(known, given, slot);
-        return (TakesOther: !accepts, Version: knownVersion);
-    });
+        SlotDecision Decide(int slot)
+        {
+            long knownVersion = known.VersionOf(slot);
+            if (MayDecide(known, given, slot))
+                return new SlotDecision(OwnersFrom: given, HasSameOwners(known, given, slot) ? knownVersion : version);
+
+            bool accepts = knownVersion == NoVersion || ImportsFromKnownOwner(known, given, slot);
+            return new SlotDecision(OwnersFrom: accepts ? given : known, knownVersion);
+        }
+    }
 
     /// <summary>
     /// Merges another group's table. Returns <c>known</c> itself if the received table has nothing new. For
@@ -79,10 +89,10 @@ internal static class TableMerge
             // keeps the slot and raises the slot's version.
             long version = received.VersionOf(slot);
             if (version <= known.VersionOf(slot))
-                return (TakesOther: false, known.VersionOf(slot));
+                return new SlotDecision(OwnersFrom: known, known.VersionOf(slot));
             if (received.Serving(slot) is null && known.Serves(slot))
-                return (TakesOther: false, version + 1);
-            return (TakesOther: true, version);
+                return new SlotDecision(OwnersFrom: known, version + 1);
+            return new SlotDecision(OwnersFrom: received, version);
         });
     }
 
@@ -139,9 +149,8 @@ internal static class TableMerge
     /// <summary>Copies a table, with newer node lists and the owners of some slots from another table.</summary>
     /// <param name="table">The table to copy.</param>
     /// <param name="other">The other table.</param>
-    /// <param name="decide">For each slot, whether the other table's owners win, and the new version.</param>
-    private static ShardTable Combine(
-        ShardTable table, ShardTable other, Func<int, (bool TakesOther, long Version)> decide)
+    /// <param name="decide">For each slot, which of the two tables supplies the owners, and the new version.</param>
+    private static ShardTable Combine(ShardTable table, ShardTable other, Func<int, SlotDecision> decide)
     {
         List<ShardGroup> groups = [.. table.Groups.Select(WithNewerNodes)];
         bool ownersChanged = false;
@@ -149,11 +158,13 @@ internal static class TableMerge
         bool[] takesOther = new bool[KeySlot.Count];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            (takesOther[slot], owners.Versions[slot]) = decide(slot);
+            (ShardTable source, long version) = decide(slot);
+            owners.Versions[slot] = version;
+            takesOther[slot] = !ReferenceEquals(source, table);
             ownersChanged |= takesOther[slot] && !HasSameOwners(table, other, slot);
             foreach (SlotRole role in Roles)
             {
-                if (SourceOf(slot).Owner(slot, role) is { } owner)
+                if (source.Owner(slot, role) is { } owner)
                     owners.Set(slot, role, FindOrAppend(owner));
             }
         }
@@ -210,4 +221,6 @@ internal static class TableMerge
         one.Owner(slot, SlotRole.Stable)?.Id == other.Owner(slot, SlotRole.Stable)?.Id
         && one.Owner(slot, SlotRole.Migrating)?.Id == other.Owner(slot, SlotRole.Migrating)?.Id
         && one.Owner(slot, SlotRole.Importing)?.Id == other.Owner(slot, SlotRole.Importing)?.Id;
+
+    private readonly record struct SlotDecision(ShardTable OwnersFrom, long Version);
 }
