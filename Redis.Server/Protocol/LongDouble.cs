@@ -69,8 +69,8 @@ internal readonly struct LongDouble
 
         bool isHex = digits.Length > 2 && digits[0] == '0' && (digits[1] | Numbers.CaseBit) == 'x';
         bool isNumber = isHex
-            ? Scan(digits[2..], radix: 16, 'p', out BigInteger whole, out long power)
-            : Scan(digits, radix: 10, 'e', out whole, out power);
+            ? TryScan(digits[2..], radix: 16, 'p', out BigInteger whole, out long power)
+            : TryScan(digits, radix: 10, 'e', out whole, out power);
         if (!isNumber)
             return false;
 
@@ -140,7 +140,7 @@ internal readonly struct LongDouble
     private static LongDouble Infinity(bool negative) => new(0, 0, infinitySign: negative ? -1 : 1);
 
     /// <summary>Parses an unsigned number as whole * 10^power, or as whole * 2^power if it is hexadecimal.</summary>
-    private static bool Scan(ReadOnlySpan<byte> text, int radix, char exponentMark, out BigInteger whole,
+    private static bool TryScan(ReadOnlySpan<byte> text, int radix, char exponentMark, out BigInteger whole,
         out long power)
     {
         whole = BigInteger.Zero;
@@ -166,8 +166,8 @@ internal readonly struct LongDouble
                 power -= radix == 16 ? 4 : 1;
         }
 
-        // The text has no digits if there is only the zero that was put in front.
-        if (digitCount == 1)
+        bool hasOnlyAddedZero = digitCount == 1;
+        if (hasOnlyAddedZero)
             return false;
         NumberStyles style = radix == 16 ? NumberStyles.AllowHexSpecifier : NumberStyles.None;
         whole = BigInteger.Parse(digits.AsSpan(0, digitCount), style, CultureInfo.InvariantCulture);

@@ -33,12 +33,13 @@ internal sealed class RequestParser
     // The shortest length line, such as "$1\r\n".
     private const int MinLineLength = 4;
     private const int CrLfLength = 2;
+    private const int UnknownLength = -1;
 
     private ArgRange[] _ranges = new ArgRange[InitialArguments];
     private int _count; // the arguments parsed so far
     private int _announcedCount;
     private int _position; // the bytes of the current request that are already parsed
-    private int _bulkLength = -1; // the current argument's length; -1 until its length line is parsed
+    private int _bulkLength = UnknownLength; // of the current argument
     private byte[]? _inlineFrame;
     private int _inlineLength;
 
@@ -99,7 +100,7 @@ internal sealed class RequestParser
     {
         _announcedCount = 0;
         _position = 0;
-        _bulkLength = -1;
+        _bulkLength = UnknownLength;
     }
 
     /// <summary>
@@ -131,7 +132,7 @@ internal sealed class RequestParser
                 return header;
         }
 
-        if (_bulkLength < 0)
+        if (_bulkLength == UnknownLength)
             ParseShortArguments(input);
 
         while (_count < _announcedCount)
@@ -205,7 +206,7 @@ internal sealed class RequestParser
 
     private ParseStatus ParseArgument(ReadOnlySpan<byte> input)
     {
-        if (_bulkLength < 0)
+        if (_bulkLength == UnknownLength)
         {
             if (_position >= input.Length)
                 return NeedAtLeast(_position + MinLineLength);
@@ -237,7 +238,7 @@ internal sealed class RequestParser
             Array.Resize(ref _ranges, _count * 2);
         _ranges[_count++] = new ArgRange(_position, _bulkLength);
         _position = next;
-        _bulkLength = -1;
+        _bulkLength = UnknownLength;
         return ParseStatus.Complete;
     }
 

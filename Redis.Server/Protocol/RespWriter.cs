@@ -132,7 +132,9 @@ internal sealed class RespWriter : IDisposable
     public ReadOnlySpan<byte> Head =>
         _blocks is { Length: > 0 } blocks ? blocks.Head : _buffer.AsSpan(0, _bytesInBuffer);
 
-    public int Length => _bytesInBuffer + (_blocks?.Length ?? 0);
+    public int Length => _bytesInBuffer + BytesInBlocks;
+
+    private int BytesInBlocks => _blocks?.Length ?? 0;
 
     /// <summary>Moves the output to a send queue, leaving the writer empty.</summary>
     public void MoveTo<TQueue>(TQueue queue)
@@ -158,7 +160,8 @@ internal sealed class RespWriter : IDisposable
         _bytesInBuffer = 0;
         _blocks?.Clear();
         ErrorCount = 0;
-        IsMuted &= !IsDropped; // undo the muting by Drop
+        if (IsDropped)
+            IsMuted = false;
         IsDropped = false;
         ExceedsInlineLimit = false;
         IsOutOfMemory = false;
@@ -175,7 +178,7 @@ internal sealed class RespWriter : IDisposable
             (_buffer, _bytesInBuffer) = blocks.TakeLast();
         }
 
-        _bytesInBuffer = Math.Min(length - (_blocks?.Length ?? 0), _bytesInBuffer);
+        _bytesInBuffer = Math.Min(length - BytesInBlocks, _bytesInBuffer);
     }
 
     /// <summary>Drops a reply that <see cref="CanBeDropped"/>, because memory has run out.</summary>
@@ -454,11 +457,11 @@ internal sealed class RespWriter : IDisposable
             return;
         }
 
-        int bytesInBlocks = Length - _bytesInBuffer;
+        int bufferStart = BytesInBlocks;
         Reserve(size);
         if (IsDropped)
             return;
-        bool hasAddedBlock = Length - _bytesInBuffer > bytesInBlocks;
+        bool hasAddedBlock = BytesInBlocks > bufferStart;
         if (hasAddedBlock)
         {
             // Reserve moved the full buffer into the blocks, so the header goes there.
@@ -466,7 +469,7 @@ internal sealed class RespWriter : IDisposable
             return;
         }
 
-        offset -= bytesInBlocks;
+        offset -= bufferStart;
         _buffer.AsSpan(offset, _bytesInBuffer - offset).CopyTo(_buffer.AsSpan(offset + size));
         header[..size].CopyTo(_buffer.AsSpan(offset));
         _bytesInBuffer += size;

@@ -77,14 +77,14 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         if (QuerySeed(output, json: false) is not { } seed)
             return false;
-        MemberStatus[] others = [.. QueryPeers(seed).Where(member => member.IsVoting)];
-        MemberStatus[] ready = [.. others.Where(IsReady)];
+        MemberStatus[] otherVoters = [.. QueryPeers(seed).Where(member => member.IsVoting)];
+        MemberStatus[] ready = [.. otherVoters.Where(IsReady)];
         Dictionary<int, DiskState> disks =
             ready.ToDictionary(member => (int)member.Id, member => ProbeDisk(member.Address, member.Info));
         disks[(int)seed.NodeId] = ProbeDisk($"{host}:{port}", seed);
         int[] withWorseDisks = StopCheck.FindUnable(disks, (int)seed.NodeId);
-        (bool canStop, string reason) =
-            StopCheck.Decide(seed.IsVoting, others.Length, others.Count(IsRunning), ready.Length, withWorseDisks);
+        (bool canStop, string reason) = StopCheck.Decide(
+            seed.IsVoting, otherVoters.Length, otherVoters.Count(IsRunning), ready.Length, withWorseDisks);
         if (canStop && FindRefusalForDisks() is { } refusal)
         {
             output.WriteLine($"{host}:{port} {refusal}");
@@ -291,14 +291,15 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         // A warning about the group is taken only from members that know the current leader. Of their texts the longest
         // is printed, because it includes the cause.
-        RaftInfo[] inTouch = [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
+        RaftInfo[] awareOfLeader =
+            [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
         IEnumerable<string> otherFields = members.SelectMany(member => member.Info!.Fields.Keys)
             .Except(WarningsWithFixedPosition)
             .Where(field => field.EndsWith("_warning", StringComparison.Ordinal));
         foreach (string field in otherFields)
         {
             if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
-                ShowGroupWarning(output, inTouch.Select(info => info.Field(field)).MaxBy(text => text.Length));
+                ShowGroupWarning(output, awareOfLeader.Select(info => info.Field(field)).MaxBy(text => text.Length));
             else
                 Array.ForEach(members, member => ShowNodeWarning(output, member, field));
         }

@@ -26,15 +26,10 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         string? log = Choose(LogOption, options.Raft.LogFileName, logs, nameInUse: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
 
-        // The stamp is a file in which the node records its snapshot's name. Ignore it if the named file is gone while
-        // other snapshots exist (IsPlausible).
-        string? stamped = SnapshotStamp.SnapshotNameIn(directory);
-        if (stamped is not null && !IsPlausible(stamped))
-            stamped = null;
+        string? recordedName = RecordedSnapshotName(directory, snapshots);
 
-        // Prefer the name that the node has recorded (SnapshotStamp). Without one, use the configured or default name
-        // if no other snapshot is newer; the other snapshots are then copies.
-        string? nameInUse = stamped;
+        // Without a recorded name, use the configured one if no other snapshot is newer; the others are then copies.
+        string? nameInUse = recordedName;
         if (nameInUse is null && IsNewest(options.DbFileName))
             nameInUse = options.DbFileName;
 
@@ -46,12 +41,9 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             return null;
         }
 
-        // Without a snapshot, a stamp, a configuration file or the option, the name is merely the default.
-        bool hasNoHint = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
+        // Without a snapshot, a recorded name, a configuration file or the option, the name is merely the default.
+        bool hasNoHint = snapshots.Count == 0 && recordedName is null && options.ConfigFile is null;
         return new SurvivorFiles(snapshot, log, IsSnapshotNameGuessed: hasNoHint && !IsGiven(SnapshotOption));
-
-        bool IsPlausible(string name) =>
-            snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name));
 
         bool IsNewest(string name) => snapshots.TryGetValue(name, out long index) && index == snapshots.Values.Max();
 
@@ -109,6 +101,17 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             .Select(name => Path.Combine(directory, name)),
     ];
 
+    /// <summary>The name that the node has recorded, unless that file is gone while other snapshots exist.</summary>
+    private static string? RecordedSnapshotName(string directory, Dictionary<string, long> snapshots)
+    {
+        if (SnapshotStamp.SnapshotNameIn(directory) is not { } name)
+            return null;
+
+        bool isPlausible =
+            snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name));
+        return isPlausible ? name : null;
+    }
+
     // EntryHolds.FileName lists the entries that an operator has skipped. For DisplacedSuffix, see FindSnapshots.
     private bool IsStateFile(string name) => name == Snapshot || name == MetadataFile.FileName
         || name == EntryHolds.FileName || name == Snapshot + SnapshotStore.DisplacedSuffix;
@@ -125,11 +128,12 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             // On Windows, a snapshot has this suffix while a new one replaces it. It counts under its usual name.
             string name = file.Extension == SnapshotStore.DisplacedSuffix
                 ? Path.GetFileNameWithoutExtension(file.Name) : file.Name;
-            if (file.Length > 0 && file.Extension != ".tmp" && !name.Contains(".rdb.", StringComparison.Ordinal)
-                && ReadFields(file) is { } fields && fields.ClusterId == clusterId)
-            {
+            bool isTemporaryOrCopy = file.Extension == ".tmp" || name.Contains(".rdb.", StringComparison.Ordinal);
+            if (file.Length == 0 || isTemporaryOrCopy)
+                continue;
+
+            if (ReadFields(file) is { } fields && fields.ClusterId == clusterId)
                 found[name] = Math.Max(fields.Last.Index, found.GetValueOrDefault(name));
-            }
         }
 
         return found;
