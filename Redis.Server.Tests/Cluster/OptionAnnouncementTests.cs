@@ -38,11 +38,12 @@ internal sealed class OptionAnnouncementTests
     public void TheNextAnnouncement(MemberOrigin origin, StartAnnouncement start, int version, string started,
         string saved, string? initial, string? recorded, string expected)
     {
-        OwnOptions own = new(Parse(started)!, Parse(saved)!, GroupOptionState.NoValues, start, FirstVersion: version);
+        OwnOptions own = new(Parse(started)!, Parse(saved)!, GroupOptionState.NoValues, start, VersionAtJoin: version);
         RecordedOptions group = new(HasState: initial is not null, Parse(initial), Parse(recorded));
 
         Assert.That(Describe(new OptionAnnouncement(own, origin, group, version)), Is.EqualTo(expected));
-        Assert.That(new OptionAnnouncement(own with { Pending = Parse("t9")! }, origin, group, version).IsDueAsFollower,
+        Assert.That(
+            new OptionAnnouncement(own with { Uncommitted = Parse("t9")! }, origin, group, version).IsDueAsFollower,
             "a value of CONFIG SET is always due");
     }
 

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Core;
 using Raft.Storage;
 
 namespace Redis.Server.Replica;
@@ -27,11 +28,11 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
     /// <summary>
     /// Whether pending entries can still be applied: this node is not stuck, and reaches a majority or the leader.
     /// </summary>
-    private bool CanCommit => !IsStuck && host.Consensus.Read(
-        (server, _) => server.Configuration.HasMajority(
-                voter => voter.Id == server.NodeId || host.Mesh.IsConnected(voter.Id))
-            || (server.Leader != 0 && server.Leader != server.NodeId && host.Mesh.IsConnected(server.Leader)),
-        otherwise: false);
+    private bool CanCommit => !IsStuck
+        && host.Consensus.Read((server, _) => ReachesMajority(server) || ReachesLeader(server), otherwise: false);
+
+    // A removed node commits nothing, but in a sharded cluster it may have relayed requests to other groups.
+    private bool MayAwaitOtherGroups => host.Ended.IsCompleted && host.Hooks.Topology is not null;
 
     private long LastIndex => host.Consensus.Read(static (server, _) => server.Cursors.Last, otherwise: 0L);
 
@@ -40,55 +41,65 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         long began = Platform.TickCount;
         TimeSpan Elapsed() => TimeSpan.FromMilliseconds(Platform.TickCount - began);
 
-        // Phase 1: hold back new requests, and drain those in flight. They finish fastest under the present leader.
-        // This phase is short, so that a slow client does not delay the transfer of leadership.
-        // StopAsync polls its callback, and waits while that returns true. Its result is whether all replies are sent.
-        bool HasTime() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout;
+        bool isDrained = await DrainBeforeTransferAsync(Elapsed, limit).ConfigureAwait(false);
 
-        // A removed node (Ended) commits nothing. In a sharded cluster (Topology), it still waits for the requests that
-        // it has relayed to other groups.
-        bool CanFinishRequests() => CanCommit || (host.Ended.IsCompleted && host.Hooks.Topology is not null);
-        bool isDrained = await clients.StopAsync(() => HasTime() && CanFinishRequests()).ConfigureAwait(false);
-
-        // Close the port now only if all replies are sent. Otherwise it stays open until phase 4, because a load
-        // balancer may cut all connections as soon as its check of the port fails.
+        // The port stays open while replies are due, because a load balancer may cut all connections as soon as its
+        // check of the port fails.
         if (isDrained)
             listener.Dispose();
 
-        // Phase 2: transfer leadership, if this node has it.
         await host.Membership.ResignAsync(limit > Elapsed() ? limit - Elapsed() : TimeSpan.Zero).ConfigureAwait(false);
         if (limit == TimeSpan.Zero)
             return;
 
-        // Phase 3: drain the remaining requests.
-        isDrained = await clients.StopAsync(() =>
-        {
-            // If draining takes long, close the clients whose requests are held back, so that they try another node.
-            if (Elapsed() > options.ElectionTimeout)
-                clients.ClosePaused();
-
-            // Keep waiting for a pop even without a majority. On a busy machine, this node's links may be down for a
-            // moment while the other nodes commit the pop, and its element is lost unless the reply is sent.
-            return Elapsed() < limit && (CanCommit || (clients.MayLoseElements && !IsStuck));
-        }).ConfigureAwait(false);
+        isDrained = await DrainAfterTransferAsync(Elapsed, limit).ConfigureAwait(false);
         if (!isDrained && Elapsed() >= limit)
             logger.LogWarning("Some clients have not received all their replies within shutdown-timeout");
 
-        // Phase 4: close the port, if it is still open, and the idle connections. Pause first: a request that reaches a
-        // closed socket resets the connection, which discards the replies that are still in transit.
-        long last = LastIndex;
+        // Pause before closing: a request that reaches a closed socket resets the connection, which discards the
+        // replies that are still in transit.
+        long seenIndex = LastIndex;
         await Platform.Delay(QuietTime).ConfigureAwait(false);
         listener.Dispose();
         clients.CloseIdle();
 
-        // Phase 5: stay while entries still arrive. Nodes that are stopping at the same time need this node to commit
-        // their last entries.
-        TimeSpan until = Elapsed() + MaxLinger;
-        bool HasNewEntries() => last != LastIndex || host.ApplyLoop.AppliedIndex < last;
-        while (HasNewEntries() && CanCommit && Elapsed() < until && Elapsed() < limit)
+        // Stay while entries still arrive, because nodes that stop at the same time need this one to commit them.
+        TimeSpan lingerUntil = Elapsed() + MaxLinger;
+        bool HasNewEntries() => seenIndex != LastIndex || host.ApplyLoop.AppliedIndex < seenIndex;
+        while (HasNewEntries() && CanCommit && Elapsed() < lingerUntil && Elapsed() < limit)
         {
-            last = LastIndex;
+            seenIndex = LastIndex;
             await Platform.Delay(QuietTime).ConfigureAwait(false);
         }
     }
+
+    /// <summary>
+    /// Holds new requests back, and waits for those in flight, which finish fastest under the present leader. The wait
+    /// is short, so that a slow client does not delay the transfer of leadership. Returns whether all replies are sent.
+    /// </summary>
+    private Task<bool> DrainBeforeTransferAsync(Func<TimeSpan> elapsed, TimeSpan limit)
+    {
+        return clients.StopAsync(KeepsWaiting);
+
+        bool KeepsWaiting() =>
+            elapsed() < limit / 2 && elapsed() < options.ElectionTimeout && (CanCommit || MayAwaitOtherGroups);
+    }
+
+    /// <summary>Waits for the remaining requests. Returns whether all replies are sent.</summary>
+    private Task<bool> DrainAfterTransferAsync(Func<TimeSpan> elapsed, TimeSpan limit) => clients.StopAsync(() =>
+    {
+        // If draining takes long, close the clients whose requests are held back, so that they try another node.
+        if (elapsed() > options.ElectionTimeout)
+            clients.ClosePaused();
+
+        // Keep waiting for a pop even without a majority. On a busy machine, this node's links may be down for a
+        // moment while the other nodes commit the pop, and its element is lost unless the reply is sent.
+        return elapsed() < limit && (CanCommit || (clients.MayLoseElements && !IsStuck));
+    });
+
+    private bool ReachesMajority(RaftServer server) =>
+        server.Configuration.HasMajority(voter => voter.Id == server.NodeId || host.Mesh.IsConnected(voter.Id));
+
+    private bool ReachesLeader(RaftServer server) =>
+        server.Leader != 0 && server.Leader != server.NodeId && host.Mesh.IsConnected(server.Leader);
 }

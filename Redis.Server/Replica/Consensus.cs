@@ -22,21 +22,15 @@ namespace Redis.Server.Replica;
 /// </remarks>
 internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IPeerReceiver, IReplicaHost<RaftWaiter>
 {
-    // A tick entry is an empty entry that advances cluster time. Each one removes only a few expired keys. While more
-    // keys are left, this many are proposed together, so that they share one round trip and one sync.
-    private const int TickEntriesPerBacklogRound = 16;
-
     private readonly CommandContext _context;
     private readonly NodeStatus _nodeStatus;
     private readonly NodeCapacity _capacity;
     private readonly ProxyCounters _counters;
     private readonly ModuleHooks _hooks;
     private readonly RaftSection _options;
+    private readonly TickEntryProposer _tickEntries;
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
-
-    // 1 while an entry proposed by ProposeTickEntriesIfDue is in flight.
-    private int _isTickEntryInFlight;
 
     // Whether a read index requested by ProbeInOutage is outstanding.
     private volatile bool _isProbing;
@@ -57,6 +51,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         _counters = meter.Proxy;
         _hooks = hooks;
         _options = options.Raft;
+        _tickEntries = new TickEntryProposer(this, nodeStatus, _options);
         Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
         Group = new GroupView(this, _context, nodeStatus, _options);
         ElectionPause = new ElectionPause(_options);
@@ -102,12 +97,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>Identifies this run of the node's process in the ids of its proposals.</summary>
     public long Session => Replica.Session;
 
-    /// <summary>
-    /// The cluster time at which the next key expires or blocked command times out. For the node of an offline tool
-    /// nothing is ever due, because the tool's result must not depend on how long it runs.
-    /// </summary>
-    private long NextDueTime => _nodeStatus.IsOffline ? long.MaxValue : ApplyLoop.NextDueTime;
-
     private bool HasBlockedCommands => ApplyLoop.WaiterCount > 0;
 
     /// <summary>
@@ -127,7 +116,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>Starts Raft. Requests for data are held back until the node has caught up.</summary>
     public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
-        Group.RecoveredIndex = Replica.OpenLog().Last.Index;
+        Group.LastIndexAtStartup = Replica.OpenLog().Last.Index;
         ElectionPause.BeginCatchUp();
         RaftOptions = options;
         Replica.Start(options, snapshot);
@@ -260,7 +249,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
-        ProposeTickEntriesIfDue();
+        _tickEntries.ProposeIfDue();
         ProbeInOutage();
         ApplyLoop.GiveBackMemory(); // queues a step of defragmentation, if one is needed
         if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
@@ -285,40 +274,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     /// <summary>
-    /// On the leader, advances cluster time when a key has expired or a blocked command has timed out.
-    /// </summary>
-    private void ProposeTickEntriesIfDue(int count = 1)
-    {
-        if (State.Role != RaftRole.Leader || NextDueTime >= Clock.Now)
-            return;
-
-        bool isInFlight = Interlocked.Exchange(ref _isTickEntryInFlight, 1) != 0;
-        if (isInFlight)
-            return;
-
-        if (!ProposeTickEntries(count))
-            Volatile.Write(ref _isTickEntryInFlight, 0);
-    }
-
-    /// <summary>Appends up to <paramref name="count"/> entries in one step; false if none was accepted.</summary>
-    private bool ProposeTickEntries(int count) =>
-        Propose((RaftServer server, out EntryId last) =>
-        {
-            last = default;
-            ProposeResult result = ProposeResult.Overloaded;
-            for (int i = 0; i < count && Replica.Disk.HasSpaceFor(EntryPayload.TickBytes.Length); i++)
-            {
-                if (server.Propose(EntryPayload.TickBytes, out EntryId id) != ProposeResult.Accepted)
-                    break;
-
-                last = id;
-                result = ProposeResult.Accepted;
-            }
-
-            return result;
-        }, _ => Volatile.Write(ref _isTickEntryInFlight, 0)) == ProposeResult.Accepted;
-
-    /// <summary>
     /// Retries the deferred writes by running a Raft step: every step ends by proposing the queued writes.
     /// </summary>
     private void RetryDeferredWrites() => Step(_ => _capacity.Deferred.Update(ApplyLoop.AppliedIndex));
@@ -332,19 +287,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         if (_capacity.Deferred.IsDeferring)
             RetryDeferredWrites();
 
-        // Keys that expire together are removed over several tick entries.
-        bool hasBacklog = ApplyLoop.NextDueTime < ApplyLoop.ClusterTime;
-        ProposeTickEntriesIfDue(hasBacklog ? TickEntriesPerBacklogRound : 1);
+        _tickEntries.OnApplied();
     }
 
-    /// <summary>
-    /// How long Raft may wait before its next tick: raft.periodic-interval, or less if a key expires or a blocked
-    /// command times out earlier. Only a leader acts on that.
-    /// </summary>
-    TimeSpan IReplicaHost.TickInterval => State.Role != RaftRole.Leader
-        ? _options.PeriodicInterval
-        : TimeSpan.FromMilliseconds(
-            Math.Clamp(NextDueTime - Clock.Now + 1, 0, (long)_options.PeriodicInterval.TotalMilliseconds));
+    TimeSpan IReplicaHost.TickInterval => _tickEntries.TickInterval;
 
     long IReplicaHost.EntryTime => Clock.Now;
 

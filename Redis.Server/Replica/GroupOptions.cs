@@ -1,4 +1,3 @@
-using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
@@ -21,16 +20,7 @@ namespace Redis.Server.Replica;
 /// group version           the feature level that all members support (_context.Version)
 /// </code>
 /// Options that affect data, such as encoding thresholds, take effect through a separate "data entry", which
-/// DataOptionsProposer builds from the table. A member of a group proposes these entries during a run:
-/// <code>
-/// when                      method         entries, in order
-/// after startup             ProposeIfDue   an announcement of the values from startup, unless the group has them
-/// CONFIG SET                Share          an announcement with the new values; once it is committed, a data entry
-/// CONFIG REWRITE            Share          the announcement from startup, if none is committed yet; one of the file
-/// after a failed proposal   ProposeIfDue   an announcement of what the group still lacks
-/// </code>
-/// The option "databases" cannot be set at run time, so the table keeps this node's own number. The group's number
-/// travels in the leader's data entry, and ChooseDatabases has the rules for it.
+/// DataOptionsProposer builds from the table. So does the option "databases", which cannot be set at run time.
 /// </remarks>
 internal sealed class GroupOptions
 {
@@ -41,18 +31,12 @@ internal sealed class GroupOptions
     private readonly Consensus _consensus;
     private readonly DataOptionsProposer _dataOptions;
     private readonly NodeIdentity _self;
-    private readonly NodeStatus _status;
-    private readonly ILogger _logger;
+    private readonly GroupOptionAdopter _adopter;
 
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _setBeforeMember = [];
 
-    // This node's side of the options. Started and Saved omit options that are at their defaults.
-    //   Started        the values with which this process started
-    //   Saved          the values in its file now, which equal Started until a CONFIG REWRITE
-    //   Pending        the values from CONFIG SET that are not known to be committed
-    //   Start          whether the announcement of Started is committed; later announcements carry Saved instead
-    //   FirstVersion   the group version at which this node first appeared among the members; 0 until then
+    // This node's values: those at startup, those in its file now, and the uncommitted ones from CONFIG SET.
     private OwnOptions _own;
     private int _proposalsInFlight;
 
@@ -70,16 +54,13 @@ internal sealed class GroupOptions
         _dataOptions = dataOptions;
         _options = options;
         _self = self;
-        _status = status;
-        _logger = logger;
         _state = GroupOptionState.Of(context);
-        OptionValues started = ValuesOf(Options.Where(option => !option.IsDefault));
-        _own = new OwnOptions(started, started, GroupOptionState.NoValues);
+        _adopter = new GroupOptionAdopter(_table, _state, context, self, status, logger);
+        OptionValues started = ValuesOf(SharedOptions.Where(option => !option.IsDefault));
+        _own = new OwnOptions(AtStartup: started, InFile: started, Uncommitted: GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
 
-        // A group whose members have only defaults announces nothing, and so has no initial configuration. If this node
-        // joins such a group with values of its own, AwaitsDefaults is true until an initial configuration is recorded.
-        // Meanwhile the table may still hold those values, and DataOptionsProposer must not impose them on the group.
+        // A node that joins a group which runs on defaults must not impose its own values before it has adopted those.
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
@@ -95,32 +76,30 @@ internal sealed class GroupOptions
         get
         {
             OptionAnnouncement next = _nextAnnouncement;
-            bool isDueInRole = Leads ? next.IsDueAsLeader : next.IsDueAsFollower;
+            bool isDueInRole = IsLeader ? next.IsDueAsLeader : next.IsDueAsFollower;
 
             // An announcement that was computed for another group version is stale, so let ProposeIfDue refresh it.
             return (isDueInRole || next.Version != _context.Version) && CanPropose;
         }
     }
 
-    private bool Leads => _consensus.State.Role == RaftRole.Leader;
+    private bool IsLeader => _consensus.State.Role == RaftRole.Leader;
 
     private bool CanPropose => _context.Version >= GroupVersion.GroupOptions && _consensus.State.Leader != 0
-        && IsShared;
+        && IsReplicated;
 
     /// <summary>Whether options are replicated: the group has recorded some, or has several members.</summary>
-    private bool IsShared => _nextAnnouncement.Group.HasState
-        || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false);
+    private bool IsReplicated => _nextAnnouncement.Group.HasState
+        || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, otherwise: false);
 
-    private IEnumerable<Option> Options =>
+    private IEnumerable<Option> SharedOptions =>
         _table.All.Where(option => option.Has(OptionFlags.Group) || option.Name == GroupDatabases.Name);
 
-    /// <summary>Called for each applied change of Raft's membership, which is not a configuration of options.</summary>
-    public void OnConfigurationApplied(ClusterConfiguration configuration)
+    public void OnMembershipApplied(ClusterConfiguration configuration)
     {
-        // AwaitsDefaults (see the constructor) needs FirstVersion, because it applies only to a node that has joined at
-        // GroupVersion.StableOptions or later.
-        if (_own.FirstVersion == 0 && configuration.Find(_self.NodeId) is not null)
-            Update(_own with { FirstVersion = _context.Version });
+        bool hasJustBecomeMember = _own.VersionAtJoin == 0 && configuration.Find(_self.NodeId) is not null;
+        if (hasJustBecomeMember)
+            UpdateOwn(_own with { VersionAtJoin = _context.Version });
 
         // The founder's options must be in the log before another member can lead.
         if (Origin == MemberOrigin.Founded && configuration.Members.Count > 1 && IsDue)
@@ -138,10 +117,10 @@ internal sealed class GroupOptions
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
 
         OptionValues saved = ValuesInFile();
-        if (values.IsEmpty && saved.SequenceEqual(_own.Saved))
+        if (values.IsEmpty && saved.SequenceEqual(_own.InFile))
             return false;
 
-        Update(_own with { Pending = _own.Pending.SetItems(values), Saved = saved });
+        UpdateOwn(_own with { Uncommitted = _own.Uncommitted.SetItems(values), InFile = saved });
         if (!_table.IsMember)
         {
             _setBeforeMember.UnionWith(values.Keys);
@@ -151,32 +130,46 @@ internal sealed class GroupOptions
         _setBeforeMember.ExceptWith(values.Keys);
 
         // A leader that cannot announce, such as a single node, still needs an entry for the options that affect data.
-        return CanPropose ? Propose(OnResolved) : _dataOptions.ProposeAsLeader(done);
+        if (!CanPropose)
+            return _dataOptions.ProposeAsLeader(done);
 
-        void OnResolved(bool isCommitted)
+        bool isRewrite = values.IsEmpty;
+        return TryAnnounce(isCommitted =>
         {
-            // CONFIG REWRITE (no values): the first entry may have announced Started instead of the rewritten file.
-            // IsRecorded tells whether the group has the file's values by now. If not, a second entry announces them.
-            bool needsSecondEntry = isCommitted && values.IsEmpty && !_nextAnnouncement.IsRecorded;
-            if (needsSecondEntry && Propose(_ => done()))
-                return;
-
-            // CONFIG SET: propose the data entry before replying. The leader would propose one too, but the client's
-            // next write could overtake the leader's entry.
-            bool hasSetValues = isCommitted && !values.IsEmpty;
-            bool awaitsDataOptions = hasSetValues && _dataOptions.ProposeViaLeader(done);
-            if (!awaitsDataOptions)
+            if (!isCommitted)
                 done();
-        }
+            else if (isRewrite)
+                FinishConfigRewrite(done);
+            else
+                FinishConfigSet(done);
+        });
     }
 
-    /// <summary>Announces this node's configuration and pending values, unless the group has them.</summary>
+    /// <summary>Announces this node's configuration and uncommitted values, unless the group has them.</summary>
     public void ProposeIfDue()
     {
         Affinity.Require(ThreadRole.Apply);
         RefreshAnnouncement();
         if (IsDue && _proposalsInFlight == 0)
-            Propose(static _ => { });
+            TryAnnounce(static _ => { });
+    }
+
+    /// <summary>A run's first announcement has the values from startup, so the file may need a second one.</summary>
+    private void FinishConfigRewrite(Action done)
+    {
+        if (_nextAnnouncement.IsRecorded || !TryAnnounce(_ => done()))
+            done();
+    }
+
+    /// <summary>
+    /// Proposes the data entry before the client gets its reply. The leader would propose one too, but the client's
+    /// next write could overtake that.
+    /// </summary>
+    private void FinishConfigSet(Action done)
+    {
+        bool isProposed = _dataOptions.ProposeViaLeader(done);
+        if (!isProposed)
+            done();
     }
 
     private static OptionValues ValuesOf(IEnumerable<Option> options) =>
@@ -189,35 +182,43 @@ internal sealed class GroupOptions
     private OptionValues ValuesInFile()
     {
         if (_options.Configured?.Rewritten is not { } rewritten)
-            return _own.Saved;
+            return _own.InFile;
 
         IEnumerable<string> atDefault = rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText);
-        return rewritten.RemoveRange(atDefault).SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name));
+        return rewritten.RemoveRange(atDefault).SetItems(_own.AtStartup.Where(pair => pair.Key == GroupDatabases.Name));
     }
 
-    private OptionAnnouncement BuildAnnouncement() => new(_own, Origin,
-        new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.InitialId),
-            _state.ConfigurationOf(_self.NodeId), GroupDatabases.Edited(_state, _table)), _context.Version);
+    private OptionAnnouncement BuildAnnouncement()
+    {
+        RecordedOptions recorded = new(
+            HasState: !_state.IsEmpty,
+            Initial: _state.ConfigurationOf(GroupOptionState.InitialId),
+            Own: _state.ConfigurationOf(_self.NodeId),
+            EditedDatabases: GroupDatabases.Edited(_state, _table));
+        return new OptionAnnouncement(_own, Origin, recorded, _context.Version);
+    }
 
-    private void RefreshAnnouncement() => Update(_own);
+    private void RefreshAnnouncement() => _nextAnnouncement = BuildAnnouncement();
 
     /// <summary>Stores this node's values, and recomputes the next announcement.</summary>
-    private void Update(OwnOptions own)
+    private void UpdateOwn(OwnOptions own)
     {
         _own = own;
-        _nextAnnouncement = BuildAnnouncement();
+        RefreshAnnouncement();
     }
 
     private void OnVersionRaised(int former)
     {
-        // Announcements include the option databases from GroupVersion.StableOptions on. If the group gets there during
-        // this run, the previous run did not announce the option, so an unchanged value would look like an edit. Leave
-        // it for the second announcement, which cannot contain edits. An upgrade at or below RecoveredIndex does not
-        // count, because its entry was in the log before this run.
-        bool isFirstWithDatabases = !GroupDatabases.IsAnnouncedIn(former) && Origin == MemberOrigin.Restarted
-            && _own.Start == StartAnnouncement.Pending && _context.Step.Entry.Index > _consensus.Group.RecoveredIndex;
-        Update(isFirstWithDatabases ? _own with { Start = StartAnnouncement.PendingWithoutDatabases } : _own);
+        // If the previous run could not announce the option "databases", even an unchanged value would look like an
+        // edit. So leave it for this run's second announcement, which cannot contain edits.
+        bool mayAnnounceEdits = Origin == MemberOrigin.Restarted && _own.Start == StartAnnouncement.Pending;
+        if (mayAnnounceEdits && !GroupDatabases.IsAnnouncedIn(former) && IsApplyingEntryOfThisRun())
+            _own = _own with { Start = StartAnnouncement.PendingWithoutDatabases };
+
+        RefreshAnnouncement();
     }
+
+    private bool IsApplyingEntryOfThisRun() => _context.Step.Entry.Index > _consensus.Group.LastIndexAtStartup;
 
     /// <summary>
     /// The number of databases for this leader's data entry. The last edit on any member wins. Without an edit, a node
@@ -230,7 +231,7 @@ internal sealed class GroupOptions
         int edited = _nextAnnouncement.Group.EditedDatabases;
         if (edited > 0)
             return edited;
-        if (own == present || Origin == MemberOrigin.Founded || !IsShared)
+        if (own == present || Origin == MemberOrigin.Founded || !IsReplicated)
             return own;
 
         // This node's file differs from the number in force. Choose treats the file as stale, and keeps that number. If
@@ -239,31 +240,24 @@ internal sealed class GroupOptions
     }
 
     /// <summary>
-    /// Proposes the next announcement, with the pending values from CONFIG SET. The callback learns whether it was
+    /// Proposes the next announcement, with the uncommitted values from CONFIG SET. The callback learns whether it was
     /// committed. Returns false, without calling back, if it cannot be proposed.
     /// </summary>
-    private bool Propose(Action<bool> done)
+    private bool TryAnnounce(Action<bool> done)
     {
-        // Values that were set before this node became a member are dropped if it has joined, or does not lead.
-        bool keepsAll = Leads && Origin != MemberOrigin.Joined;
-        Update(keepsAll ? _own : _own with { Pending = _own.Pending.RemoveRange(_setBeforeMember) });
-        _setBeforeMember.Clear();
+        DropValuesSetBeforeJoining();
+        RefreshAnnouncement();
         OptionAnnouncement next = _nextAnnouncement;
-        OptionValues proposed = _own.Pending;
+        OptionValues proposed = _own.Uncommitted;
 
-        if (Leads && next.AwaitsDefaults)
+        if (IsLeader && next.AwaitsDefaults)
             ProposeEmptyInitialConfiguration();
 
         bool isProposed = _consensus.ProposeViaLeader(BuildEntry(next, proposed), fate =>
         {
             _proposalsInFlight--;
             if (fate == ProposalFate.Committed)
-            {
-                // An option that has got another value since the proposal stays pending.
-                IEnumerable<string> committed = proposed.Where(_own.Pending.Contains).Select(pair => pair.Key);
-                _own = _own with { Pending = _own.Pending.RemoveRange(committed), Start = StartAnnouncement.Committed };
-                Reconcile();
-            }
+                OnAnnouncementCommitted(proposed);
 
             done(fate == ProposalFate.Committed);
         });
@@ -271,6 +265,22 @@ internal sealed class GroupOptions
             _proposalsInFlight++;
 
         return isProposed;
+    }
+
+    private void DropValuesSetBeforeJoining()
+    {
+        if (!IsLeader || Origin == MemberOrigin.Joined)
+            _own = _own with { Uncommitted = _own.Uncommitted.RemoveRange(_setBeforeMember) };
+
+        _setBeforeMember.Clear();
+    }
+
+    private void OnAnnouncementCommitted(OptionValues proposed)
+    {
+        // An option that has got another value since the proposal stays uncommitted.
+        IEnumerable<string> committed = proposed.Where(_own.Uncommitted.Contains).Select(pair => pair.Key);
+        _own = _own with { Uncommitted = _own.Uncommitted.RemoveRange(committed), Start = StartAnnouncement.Committed };
+        Reconcile();
     }
 
     /// <summary>
@@ -289,93 +299,25 @@ internal sealed class GroupOptions
     {
         if (_context.Version >= GroupVersion.OptionChanges)
         {
-            return GroupOptionState.BuildEntry(_self.NodeId, isInitial: Leads && next.SetsInitialAsLeader,
+            return GroupOptionState.BuildEntry(_self.NodeId, isInitial: IsLeader && next.SetsInitialAsLeader,
                 next.Configuration, fromConfigSet, next.IsRestart);
         }
 
         // In older group versions, each leader's announcement replaces the initial configuration.
-        return GroupOptionState.BuildLegacyEntry(_self.NodeId, isInitial: Leads, next.Configuration, fromConfigSet,
-            GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
+        OptionValues defaults = GroupOptionState.NoValues.SetItems(
+            SharedOptions.Select(option => KeyValuePair.Create(option.Name, option.DefaultText)));
+        return GroupOptionState.BuildLegacyEntry(
+            _self.NodeId, isInitial: IsLeader, next.Configuration, fromConfigSet, defaults);
     }
 
     /// <summary>Copies the group's values into this node's table, and warns where its file differs.</summary>
     private void Reconcile()
     {
         if (!_state.IsEmpty)
-            AdoptGroupValues();
+            _adopter.Adopt(SharedOptions, _own);
 
         // This comes last. Afterwards, Raft's timer thread may propose the table's values, so they must already be the
         // group's.
         RefreshAnnouncement();
-    }
-
-    private void AdoptGroupValues()
-    {
-        List<string> differences = [];
-        bool canSetAll = true;
-        foreach (Option option in Options)
-        {
-            string before = option.FullText;
-            string value = EffectiveValueOf(option.Name) ?? option.DefaultText;
-            string configured = _own.Saved.GetValueOrDefault(option.Name, option.DefaultText);
-            if (configured != value)
-            {
-                differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
-                // The option databases is the only one here that CONFIG SET cannot change.
-                canSetAll &= option.Name != GroupDatabases.Name;
-            }
-
-            if (value != before && option.Name != GroupDatabases.Name)
-                SetInTable(option.Name, before, value);
-        }
-
-        string advice = canSetAll ? "CONFIG SET changes the group's value, and CONFIG REWRITE this node's file"
-            : "Give all nodes the same values in their files, and restart those that you have edited";
-        _status.OptionsWarning =
-            differences.Count == 0 ? "" : $"its configuration has {string.Join(", ", differences)}. {advice}";
-    }
-
-    private void SetInTable(string name, string before, string value)
-    {
-        if (_table.Set([(name, value)]) is { } refusal)
-        {
-            _logger.LogWarning("This node cannot use the group's value of {Name}: {Reason}", name, refusal);
-            return;
-        }
-
-        _logger.LogInformation("{Name} changes from '{Before}' to the group's value '{Value}'", name, before, value);
-    }
-
-    /// <summary>
-    /// The value that this node must use; null for the default. The first of these counts: its uncommitted CONFIG SET,
-    /// its uncommitted edit, the group's override, and the initial configuration (without one, the node's own).
-    /// For databases it is the last edit, or else the number in force, and serves just for the warning about the file.
-    /// </summary>
-    private string? EffectiveValueOf(string name)
-    {
-        if (name == GroupDatabases.Name)
-        {
-            int edited = GroupDatabases.Edited(_state, _table);
-            int databases = edited > 0 ? edited : _context.Options.Databases;
-            return databases.ToString(CultureInfo.InvariantCulture);
-        }
-
-        if (_own.Pending.TryGetValue(name, out string? pending))
-            return pending;
-
-        // A value that was edited since this node's last announcement applies even before it is committed, because the
-        // node may need that value to load its data.
-        string? own = _own.Started.GetValueOrDefault(name);
-        if (_own.Start != StartAnnouncement.Committed && _state.ConfigurationOf(_self.NodeId) is { } announced
-            && announced.GetValueOrDefault(name) != own)
-        {
-            return own;
-        }
-
-        string? value = _state.Overrides.GetValueOrDefault(name)
-            ?? (_state.ConfigurationOf(GroupOptionState.InitialId) ?? _own.Started).GetValueOrDefault(name);
-
-        // OwnDefault is the override of an edit that has removed the option from a file.
-        return value == GroupOptionState.OwnDefault ? null : value;
     }
 }

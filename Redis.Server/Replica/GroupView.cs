@@ -5,17 +5,15 @@ using Raft.Storage.Driver;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Gives commands and modules a read-only view of the Raft group. It reads the replica's state, under the consensus
-/// lock where needed: Replica.Read runs a function under that lock, or returns its second argument if Raft is not
-/// running.
+/// Gives commands and modules a read-only view of the Raft group. Replica.Read runs a function under the consensus
+/// lock, or returns the value "otherwise" while Raft is not running.
 /// </summary>
 internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
     : IGroupView
 {
     public event Action<RaftChange>? StateChanged;
 
-    /// <summary>The index of the log's last entry when this node started.</summary>
-    public long RecoveredIndex { get; set; }
+    public long LastIndexAtStartup { get; set; }
 
     /// <summary>The group version that this node has proposed as the leader, or 0.</summary>
     public Func<int> ProposedVersion { private get; set; } = static () => 0;
@@ -27,31 +25,31 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public RaftChange State => Replica.State;
 
     /// <summary>The members, with the leader first. There are none while Raft is not running.</summary>
-    public GroupMembers Members => Replica.Read<GroupMembers?>(MembersOf, null)
-        ?? new GroupMembers(Self.ClusterId, Self.NodeId, 0, null, []);
+    public GroupMembers Members => Replica.Read<GroupMembers?>(MembersOf, otherwise: null)
+        ?? new GroupMembers(Self.ClusterId, Self.NodeId, Term: 0, Leader: null, LeaderFirst: []);
 
-    public RaftStatus? Status => Replica.Read<RaftStatus?>(static server => server.Status(), null);
+    public RaftStatus? Status => Replica.Read<RaftStatus?>(static server => server.Status(), otherwise: null);
 
     public ReplicaStatistics Statistics
     {
         get
         {
-            // These values are available even while Raft is not running.
-            ReplicaStatistics always = new(Replica.Counters, Replica.Clocks, Replica.Scrubber,
-                Replica.Files?.Log?.Statistics, Replica.Files?.Snapshots.ReceivedBytes ?? 0,
-                consensus.Backpressure.HoldCount) // how often reading from clients was paused
+            ReplicaStatistics withoutRaft = new(Replica.Counters, Replica.Clocks, Replica.Scrubber,
+                Syncs: Replica.Files?.Log?.Statistics,
+                SnapshotBytesReceived: Replica.Files?.Snapshots.ReceivedBytes ?? 0,
+                BackpressureHolds: consensus.Backpressure.HoldCount)
             {
                 DiskWantedBytes = Replica.Disk.WantedFreeBytes,
                 SlowSync = Replica.Steps.SlowSync,
             };
-            return Replica.Read((server, log) => always with
+            return Replica.Read((server, log) => withoutRaft with
             {
                 LogBytes = log.FileSize,
                 CacheBytes = log.CacheBytes,
                 CacheEntries = log.CacheEntries,
                 UncommittedBytes = server.WaitingBytes,
                 PendingProposals = Replica.PendingCount,
-            }, always);
+            }, otherwise: withoutRaft);
         }
     }
 
@@ -67,14 +65,14 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     public bool IsUpToDateLeader =>
-        Replica.Read(server => server.Role == RaftRole.Leader && HasAppliedRecoveredLog(server), false);
+        Replica.Read(server => server.Role == RaftRole.Leader && HasCaughtUp(server), otherwise: false);
 
     /// <summary>
     /// Whether a follower may have committed entries before this leader. A follower can commit on its own up to the
     /// index that the leader has announced as synced.
     /// </summary>
     public bool MayTrailFollower =>
-        Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, false);
+        Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, otherwise: false);
 
     /// <summary>
     /// For how long this node has been unable to commit, in multiples of raft.proxy-response-timeout. When the outage
@@ -88,9 +86,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     };
 
     /// <summary>
-    /// Whether the group's Version allows entries with proposal ids, which forwarding needs. OldestPeer is the version
-    /// of release 0.3.0, the oldest that is accepted as a peer, so every member supports it. A group that is new, or
-    /// has opened old data, can still start below that version, and reaches it once it has a leader.
+    /// Whether entries may carry proposal ids, which forwarding needs. This is false only while a group that is new, or
+    /// has opened old data, waits for a leader to raise its version.
     /// </summary>
     public bool SupportsProposalIds => Version >= GroupVersion.OldestPeer;
 
@@ -113,64 +110,49 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     private long AppliedIndex => consensus.ApplyLoop.AppliedIndex;
 
+    /// <summary>Whether this node has stopped before an entry that it cannot apply.</summary>
+    private bool IsHeld => nodeStatus.Held is not null;
+
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     public long ReadTime() => State.Role == RaftRole.Leader ? Time : Replica.LeaderTime ?? Time;
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
 
-    /// <summary>
-    /// Whether a member has stopped answering. Only the leader gets Raft messages from all members, so a follower
-    /// relies on its own polls (SilentMembers), and takes its leader to be answering.
-    /// </summary>
-    public bool IsSilent(int nodeId) => State.Role == RaftRole.Leader
-        ? Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true
-        : nodeId != State.Leader && nodeStatus.SilentMembers.Contains(nodeId);
+    /// <summary>Whether a member has stopped answering.</summary>
+    public bool IsSilent(int nodeId)
+    {
+        if (State.Role == RaftRole.Leader)
+            return Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true;
+
+        // A follower gets Raft messages only from its leader, so it polls the other members.
+        return nodeId != State.Leader && nodeStatus.SilentMembers.Contains(nodeId);
+    }
 
     public Task<IReadOnlyDictionary<int, DiskState>> SurveyDisksAsync(IReadOnlyCollection<int> voters) =>
         new DiskSurvey(Replica).RunAsync(voters);
 
-    // Either applied index can be the later one. Raft's (Cursors.Applied) learns of the apply loop's (AppliedIndex)
-    // with a delay, but jumps to a received snapshot before the loop has loaded it. ConfigurationAt throws for an index
-    // before the latest snapshot, so both are read under the consensus lock, where no snapshot can intervene.
-    public bool WasRemoved(int nodeId) => Replica.Read(
-        server => server.ConfigurationAt(Math.Max(AppliedIndex, server.Cursors.Applied)).HasRemoved(nodeId), false);
+    public bool WasRemoved(int nodeId) =>
+        Replica.Read(server => AppliedConfiguration(server).HasRemoved(nodeId), otherwise: false);
 
     /// <summary>Whether this node has synced an entry, and how many other members are known to have done so.</summary>
     public (bool IsLocal, int Others) CountCopies(long index) => Replica.CountCopies(index);
 
-    /// <summary>Null if this node is what a request needs; otherwise the error reply.</summary>
-    /// <remarks>
-    /// The first matching row decides. A "held" node has stopped before an entry that it cannot apply.
-    /// <code>
-    /// need            this node                                                 reply
-    /// Member          has started Raft                                          null
-    /// LeaderOrProxy   forwards requests, and is not held                        null
-    /// any             has no cluster, or is joining one                         NOCLUSTER
-    /// any             is loading its data                                       LOADING
-    /// any             is held                                                   HELD
-    /// any             leads                                                     null
-    /// LeaderOrProxy   knows a leader, and is set to forward but cannot yet      LOADING
-    /// any             knows the leader's address                                MOVED
-    /// any             otherwise                                                 CLUSTERDOWN
-    /// </code>
-    /// </remarks>
+    /// <summary>Null if this node has the role that a request needs; otherwise the error reply.</summary>
     public byte[]? RefusalFor(Need need)
     {
-        bool forwardsNow = ForwardsRequests && nodeStatus.Held is null;
         if (need == Need.Member && IsStarted)
             return null;
-        if (need == Need.LeaderOrProxy && forwardsNow)
+        if (need == Need.LeaderOrProxy && ForwardsRequests && !IsHeld)
             return null;
 
-        // This node may be configured to forward the request, but still be waiting for SupportsProposalIds.
-        bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
-
-        // The second argument is the result if Raft is not running.
-        return Replica.Read(server => RefusalUnlessLeader(server, willForward && server.Leader != 0),
-            RefusalUnlessLeader(server: null, willForward: false))?.Reply;
+        bool isConfiguredToForward = need == Need.LeaderOrProxy && options.FollowerProxy;
+        Refusal? refusal = Replica.Read(
+            server => RefusalUnlessLeader(server, willForward: isConfiguredToForward && server.Leader != 0),
+            otherwise: RefusalUnlessLeader(server: null, willForward: false));
+        return refusal?.Reply;
     }
 
-    /// <summary>Decides how this node refuses a request that it can neither serve nor forward.</summary>
+    /// <summary>Null if this node is up and leads; otherwise the error for a request that needs the leader.</summary>
     /// <param name="server">Null if Raft is not running; otherwise the caller must hold its lock.</param>
     /// <param name="willForward">
     /// Whether this node will forward the request once it has caught up. It then redirects nobody, because its clients
@@ -182,11 +164,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         NodeState.Joining => Refusal.Joining,
         NodeState.Loading => Refusal.Loading,
         NodeState.Held => nodeStatus.Held?.Refusal ?? Refusal.Held,
-        _ when server?.Role == RaftRole.Leader => null,
-        _ when willForward => Refusal.Loading,
-        _ when server?.Configuration.Find(server.Leader) is { } leader =>
-            Refusal.Moved.To(slot: 0, HostPort.WithoutBrackets(leader.Address)),
-        _ => Refusal.NoLeader,
+        _ => RefusalWhileUp(server, willForward),
     };
 
     /// <summary>
@@ -194,18 +172,38 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     /// had at startup. Until then not even stale reads are served, because they would miss keys that were written long
     /// ago. Called under the consensus lock.
     /// </summary>
-    public bool HasAppliedRecoveredLog(RaftServer server)
+    public bool HasCaughtUp(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
         long applied = AppliedIndex;
         RaftLog log = Replica.Files!.Log!;
-        // A leader has caught up once it has applied an entry of its own term. The log has no terms below its base.
-        return server.Role == RaftRole.Leader
-            ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
-            : applied >= Math.Min(RecoveredIndex, log.Last.Index);
+        if (server.Role != RaftRole.Leader)
+            return applied >= Math.Min(LastIndexAtStartup, log.Last.Index); // the log may have been truncated
+
+        bool isTermKnown = applied >= log.Base.Index;
+        return isTermKnown && log.TermAt(applied) == server.Term;
     }
 
     public void OnStateChanged(RaftChange change) => StateChanged?.Invoke(change);
+
+    private static Refusal? RefusalWhileUp(RaftServer? server, bool willForward)
+    {
+        if (server?.Role == RaftRole.Leader)
+            return null;
+        if (willForward)
+            return Refusal.Loading;
+        if (server?.Configuration.Find(server.Leader) is { } leader)
+            return Refusal.Moved.To(slot: 0, HostPort.WithoutBrackets(leader.Address));
+        return Refusal.NoLeader;
+    }
+
+    private ClusterConfiguration AppliedConfiguration(RaftServer server)
+    {
+        // Raft's cursor normally trails the apply loop, but is ahead while a received snapshot is being loaded. The
+        // configurations from before that snapshot are gone.
+        long applied = Math.Max(AppliedIndex, server.Cursors.Applied);
+        return server.ConfigurationAt(applied);
+    }
 
     private GroupMembers MembersOf(RaftServer server)
     {

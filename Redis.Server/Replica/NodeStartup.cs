@@ -57,9 +57,7 @@ internal sealed class NodeStartup(
         if (!files.IsMember)
             RecordPortAndFileNames();
 
-        // A node that was removed has moved its files to removed-node-*. It does not form a new cluster, because its
-        // old cluster still runs elsewhere.
-        if (formsAlone && !files.IsMember && Directory.GetDirectories(files.Path, "removed-node-*").Length == 0)
+        if (formsAlone && !files.IsMember && !WasRemovedFromCluster(files))
         {
             WarnIfMemberIsLost(files);
 
@@ -150,13 +148,7 @@ internal sealed class NodeStartup(
             RaftLog log = OpenLog();
             NewerEntries.Check(log); // throws if the log needs a newer release
 
-            // The snapshot file is loaded if it exists. Other files of a Redis count only while INIT is unfinished.
-            bool mayImport = MayRepeatImport(files, log);
-            bool hasData = files.Snapshots.Exists
-                || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
-            RaftSnapshot? snapshot =
-                hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
-            bool isImport = hasData && snapshot is null; // the data was not a snapshot of this cluster
+            (RaftSnapshot? snapshot, bool isImport) = LoadData(files, log);
             if (snapshot?.Id.Last.Index is { } covered && IsOlderCopy(files, log, covered))
                 WarnOfReplacedSnapshot();
 
@@ -198,6 +190,24 @@ internal sealed class NodeStartup(
             fail(canRejoin ? new RejoinException(exception) : exception);
         }
     }
+
+    /// <summary>Loads the directory's data, if any. It is an import unless it is a snapshot of this cluster.</summary>
+    private (RaftSnapshot? Snapshot, bool IsImport) LoadData(ReplicaFiles files, RaftLog log)
+    {
+        // The snapshot file is loaded if it exists. Other files of a Redis count only while INIT is unfinished.
+        bool mayImport = MayRepeatImport(files, log);
+        bool hasData = files.Snapshots.Exists
+            || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
+        if (!hasData)
+            return (Snapshot: null, IsImport: false);
+
+        RaftSnapshot? snapshot = loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport);
+        return (snapshot, IsImport: snapshot is null);
+    }
+
+    // A removed node must not form a new cluster, because its old one still runs elsewhere.
+    private static bool WasRemovedFromCluster(ReplicaFiles files) =>
+        Directory.GetDirectories(files.Path, "removed-node-*").Length > 0;
 
     /// <summary>
     /// Whether data may be imported again, in case a crash has interrupted INIT. That loses no writes in two cases.

@@ -26,16 +26,16 @@ internal enum StartAnnouncement
 }
 
 /// <summary>A node's own values of the group's options, other than defaults.</summary>
-/// <param name="Started">The values that the node started with. Only these can contain an edit, so they are announced
-/// first.</param>
-/// <param name="Saved">The values in its configuration file, which CONFIG REWRITE may have changed.</param>
-/// <param name="Pending">The values from CONFIG SET that are not known to be committed.</param>
-/// <param name="Start">Whether <paramref name="Started"/> has been announced.</param>
-/// <param name="FirstVersion">The group version when the node first appeared in the list of members; 0 until
+/// <param name="AtStartup">The values that the node started with. Only these can contain an edit, so they are
+/// announced first.</param>
+/// <param name="InFile">The values in its configuration file, which CONFIG REWRITE may have changed.</param>
+/// <param name="Uncommitted">The values from CONFIG SET that are not known to be committed.</param>
+/// <param name="Start">Whether <paramref name="AtStartup"/> has been announced.</param>
+/// <param name="VersionAtJoin">The group version when the node first appeared in the list of members; 0 until
 /// then.</param>
 internal readonly record struct OwnOptions(
-    OptionValues Started, OptionValues Saved, OptionValues Pending,
-    StartAnnouncement Start = StartAnnouncement.Pending, int FirstVersion = 0);
+    OptionValues AtStartup, OptionValues InFile, OptionValues Uncommitted,
+    StartAnnouncement Start = StartAnnouncement.Pending, int VersionAtJoin = 0);
 
 /// <summary>What the <see cref="GroupOptionState"/> has recorded.</summary>
 /// <param name="HasState">Whether any configuration or change is recorded.</param>
@@ -68,16 +68,16 @@ internal sealed class OptionAnnouncement
         Group = group;
         Version = version;
         bool hasDatabases = GroupDatabases.IsAnnouncedIn(version);
-        OptionValues saved = hasDatabases ? own.Saved : own.Saved.Remove(GroupDatabases.Name);
+        OptionValues saved = hasDatabases ? own.InFile : own.InFile.Remove(GroupDatabases.Name);
         Configuration = own.Start switch
         {
             StartAnnouncement.Committed => saved,
-            StartAnnouncement.Pending when hasDatabases => own.Started,
-            _ => own.Started.Remove(GroupDatabases.Name),
+            StartAnnouncement.Pending when hasDatabases => own.AtStartup,
+            _ => own.AtStartup.Remove(GroupDatabases.Name),
         };
         IsRestart = origin == MemberOrigin.Restarted && own.Start != StartAnnouncement.Committed;
-        AwaitsDefaults = origin == MemberOrigin.Joined && own.FirstVersion >= GroupVersion.StableOptions
-            && group.Initial is null && !own.Started.IsEmpty;
+        AwaitsDefaults = origin == MemberOrigin.Joined && own.VersionAtJoin >= GroupVersion.StableOptions
+            && group.Initial is null && !own.AtStartup.IsEmpty;
 
         // A founder replaces the initial configuration that an imported snapshot may have brought. Before
         // GroupVersion.OptionChanges every leader replaces it, because edits take effect only in that way.
@@ -88,7 +88,7 @@ internal sealed class OptionAnnouncement
 
         // It is due if a CONFIG SET is uncommitted, if the file's values must still follow those from startup, or if
         // the group lacks these values. A leader also announces in order to set the initial configuration.
-        IsDueAsFollower = !own.Pending.IsEmpty || !Configuration.SequenceEqual(saved) || !IsRecorded;
+        IsDueAsFollower = !own.Uncommitted.IsEmpty || !Configuration.SequenceEqual(saved) || !IsRecorded;
         IsDueAsLeader = IsDueAsFollower || (maySetInitial && !Matches(group.Initial));
 
         // A group in which everybody has only defaults needs no announcements.

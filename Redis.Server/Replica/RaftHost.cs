@@ -47,7 +47,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
         // Stage 2: ApplyLoop and Self now exist. Create what the replica needs, and then the replica.
         RdbLoader loader = new(context, ApplyLoop, options, _logger);
-        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, Consensus.Group,
+        SnapshotPacer = new SnapshotPacer(ApplyLoop, Consensus.Group, Capacity.Snapshot, context);
+        SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, SnapshotPacer,
             Capacity.Snapshot, context, options);
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
@@ -55,7 +56,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
 
         // The order matters: KeepPace may release writes that waited for a snapshot, and OnApplied retries them.
-        ApplyLoop.EntriesApplied += SnapshotFormat.KeepPace;
+        ApplyLoop.EntriesApplied += SnapshotPacer.KeepPace;
         ApplyLoop.EntriesApplied += Consensus.OnApplied;
         RegisterReleasableMemory(context, digests);
         HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger);
@@ -143,6 +144,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     public string? AnnouncedAddress => Mesh.OwnAddress;
 
     public RdbSnapshots SnapshotFormat { get; }
+
+    public SnapshotPacer SnapshotPacer { get; }
 
     public NodeStartup Startup { get; }
 
@@ -385,12 +388,12 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         reply.HasMemoryFor = HeapPressure.HasSpaceFor;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
         Capacity.Heap.AddGrowing(() => digests.IsRunning, digests.Abandon);
-        Capacity.Heap.AddGrowing(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
-        Capacity.Heap.AddGrowing(() => SnapshotFormat.IsCapturing, SnapshotFormat.Finish);
-        Capacity.Heap.AddGrowing(() => SnapshotFormat.IsCapturing, () =>
+        Capacity.Heap.AddGrowing(() => SnapshotPacer.IsCapturing, SnapshotPacer.WriteFrozenValues);
+        Capacity.Heap.AddGrowing(() => SnapshotPacer.IsCapturing, SnapshotPacer.Finish);
+        Capacity.Heap.AddGrowing(() => SnapshotPacer.IsCapturing, () =>
         {
             _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
-            SnapshotFormat.ReleaseView();
+            SnapshotPacer.ReleaseView();
         });
         Capacity.Heap.Add(() => reply.Length > Responder.MaxInlineReply, reply.DropForMemory);
     }
@@ -400,7 +403,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         // AppliedIndex does not include this configuration entry yet.
         ClusterConfiguration before = Replica.ConfigurationAt(ApplyLoop.AppliedIndex);
         Membership.OnConfigurationApplied(before, configuration);
-        GroupOptions.OnConfigurationApplied(configuration);
+        GroupOptions.OnMembershipApplied(configuration);
 
         // Only an up-to-date leader checks the memory of new members, so that a replay of the log does not.
         if (Consensus.State.Role == RaftRole.Leader && HasAppliedEntryOfCurrentTerm)

@@ -19,7 +19,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     private static readonly int ProposalIdSize = ProposalIdPayload.Header.Size;
 
-    private readonly PayloadCommands _commands = new(table);
+    private readonly BatchRouter _router = new(group, replica, applyLoop, pause, nodeStatus, hooks, table, options);
 
     /// <inheritdoc cref="IRequestSubmitter.Submit"/>
     public void Submit(RequestQueue queue)
@@ -64,165 +64,65 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         if (write.Payload.Length >= LargePayload)
         {
-            // Leave space in front for a proposal id, so that Pack can add one without copying again.
+            // Leave space in front for a proposal id, so that BuildPayload need not copy it again.
             byte[] copy = Protocol.BufferPool.Allocate(ProposalIdSize + write.Length);
             write.CopyTo(copy.AsSpan(ProposalIdSize));
             write.ReplacePayload(copy.AsMemory(ProposalIdSize));
         }
     }
 
+    /// <summary>The server is null while Raft is not running. The plan then refuses all reads and writes.</summary>
     private void SubmitLocked(RequestQueue queue, RaftServer? server, bool hasRead, bool hasWrite)
     {
-        Plan plan = hasRead || hasWrite ? PlanFor(queue, server) : default;
+        BatchPlan plan = hasRead || hasWrite ? _router.PlanFor(queue, server) : default;
+        if (plan.Forwards)
+            counters.OnSubmittedToLeader(queue.StagedCount);
+
         tracing.Write(RaftTrace.Generic,
             $"{queue.StagedCount} requests of {queue.Address}, reads {hasRead}, writes {hasWrite}, refused {plan.WriteRefusal is not null}");
 
         // The read index is requested before the batch's writes are proposed. Raft confirms a read before it applies
         // any entry proposed later, so a read never sees a write that follows it in the batch.
-        bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(queue, server!);
+        bool needsReadIndex = hasRead && plan.ReadRefusal is null && !_router.MayReadStale(queue, server!);
+        bool isReadConfirmed = false;
+        if (needsReadIndex)
+            isReadConfirmed = replica.RequestRead(new RaftWaiter(queue, queue.LastStaged, IsRead: true));
 
-        // RequestRead returns true if the read is already confirmed, as on a leader that is the only voter. The apply
-        // thread may then see the confirmation before the requests are published below. Work.Advance makes it look at
-        // this connection again, which is also needed for requests that are ready or refused without waiting for Raft.
-        bool needsAdvance = needsReadIndex && replica.RequestRead(new RaftWaiter(queue, queue.LastStaged,
-            IsRead: true));
+        bool hasAnswerableRequest = false;
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
+            // The later writes of a run are no longer staged, because they were submitted with its first.
             ClientRequest request = queue[number];
-            if (request.State != RequestState.Staged)
+            if (request.State == RequestState.Staged)
             {
-                queue.Publish(request); // it was proposed or refused with the first write of its run
-                continue;
+                SubmitRequest(queue, request, server, plan, needsReadIndex);
+                hasAnswerableRequest |= request.State is RequestState.Ready or RequestState.Resolved;
             }
 
-            // queue.FirstRefusal is an earlier refusal that all later requests get too (see Refuse).
-            Refusal? refusal = queue.FirstRefusal
-                ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
-            if (request.Kind is RequestKind.Local or RequestKind.Reply)
-                request.Accept();
-            else if (refusal is not null)
-                Refuse(queue, request, queue.FirstRefusal ?? WithSlot(refusal, request));
-            else if (request.Kind == RequestKind.Write)
-                Propose(queue, request, server!, plan.Forwards);
-            else if (needsReadIndex)
-                request.MarkConfirming();
-            else
-                AcceptStaleRead(request, server!);
-
-            needsAdvance |= request.State is RequestState.Ready or RequestState.Resolved;
             queue.Publish(request);
         }
 
-        if (needsAdvance)
+        // No later event from Raft will make the apply thread look at these requests.
+        if (isReadConfirmed || hasAnswerableRequest)
             applyLoop.Add(Work.Advance(queue));
     }
 
-    /// <summary>
-    /// Decides from this node's state whether a batch's reads and writes are served here, forwarded or refused. The
-    /// server is null while Raft is not running.
-    /// </summary>
-    /// <remarks>
-    /// The first matching row applies. A node is "up" if it is a member that is neither loading nor stuck at an entry.
-    /// <code>
-    /// this node                       writes      reads
-    /// is up and leads                 proposed    served
-    /// may forward (MayForward)        forwarded   served
-    /// is up, for a READONLY client    refused     served if a leader is known or the read may be stale
-    /// otherwise                       refused     refused
-    /// </code>
-    /// A Plan holds the refusal of the writes and then that of the reads, and null accepts them. Passing LoginRefusal
-    /// is the success path: it is null unless the leader would reject the client's credentials.
-    /// </remarks>
-    private Plan PlanFor(RequestQueue queue, RaftServer? server)
+    private void SubmitRequest(
+        RequestQueue queue, ClientRequest request, RaftServer? server, in BatchPlan plan, bool needsReadIndex)
     {
-        bool isUp = nodeStatus.State == NodeState.Up;
-        if (isUp && server is { Role: RaftRole.Leader })
-            return new Plan(queue.LoginRefusal, queue.LoginRefusal, Forwards: false);
-
-        if (server is not null && MayForward(queue, server))
-        {
-            counters.OnSubmittedToLeader(queue.StagedCount);
-            return new Plan(queue.LoginRefusal, queue.LoginRefusal, Forwards: true);
-        }
-
-        // This is normally an error such as MOVED or LOADING. The exception is a leader that has come up since isUp was
-        // read: RefusalUnlessLeader then returns null, and the next return gives the same plan as the first row.
-        Refusal? refusal = group.RefusalUnlessLeader(server, isUp && WillForwardOnceCaughtUp(queue, server))
-            ?? queue.LoginRefusal;
-
-        // Reads get the same verdict as writes, unless the client has sent READONLY and this follower is up.
-        if (!queue.AllowsFollowerReads || !isUp || server is null)
-            return new Plan(refusal, refusal, Forwards: false);
-
-        bool mayRead = server.Leader != 0 || MayReadStale(queue, server);
-        return new Plan(refusal, mayRead ? queue.LoginRefusal : Refusal.NoLeader, Forwards: false);
-    }
-
-    private bool MayForward(RequestQueue queue, RaftServer server)
-    {
-        // While this node loads a snapshot, the pause holds new requests back. One that was admitted just before is
-        // still forwarded, like the client's earlier requests, instead of being refused with LOADING. Held is set if
-        // the node is stuck at an entry that it cannot apply.
-        bool isUpOrPaused = nodeStatus.State == NodeState.Up
-            || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
-        if (!isUpOrPaused)
-            return false;
-
-        // ExpectsLeader means that a leader was reachable within the request timeout. ForwardsRequests needs both
-        // raft.follower-proxy and SupportsProposalIds, which says that all members understand forwarded entries.
-        bool mayReachLeader = server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue);
-        return mayReachLeader
-            && (group.ForwardsRequests || (group.SupportsProposalIds && HasOnlyPubSubMessages(queue)));
-    }
-
-    /// <summary>
-    /// Whether a batch has a request that waits through an outage, such as a transaction or a pop. Such a batch is
-    /// queued even if no leader is expected, and its ordinary reads and writes then fail soon. This does not apply to
-    /// requests that another node has relayed here (IsProxied).
-    /// </summary>
-    private static bool WaitsForLeader(RequestQueue queue) => !queue.Client.IsProxied && OutageRules.Waits(
-        OutageEvent.Timeout, queue.PolicyOf(queue.LastPublished + 1, queue.StagedCount), mayCommit: false);
-
-    /// <summary>
-    /// Whether a batch that cannot be forwarded yet gets LOADING instead of MOVED, which its client may not understand.
-    /// Catching up after the start can outlast the pause that holds requests back, so a known leader is enough if this
-    /// node normally forwards such requests.
-    /// </summary>
-    private bool WillForwardOnceCaughtUp(RequestQueue queue, RaftServer? server) =>
-        (pause.IsCatchingUp && pause.IsActive)
-        || (server is { Leader: not 0 } && (options.FollowerProxy || HasOnlyPubSubMessages(queue)));
-
-    /// <summary>
-    /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
-    /// is off, because some clients send PUBLISH to the node on which they subscribe.
-    /// </summary>
-    private static bool HasOnlyPubSubMessages(RequestQueue queue)
-    {
-        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
-        {
-            if (queue[number] is { Kind: RequestKind.Read or RequestKind.Write } request
-                && request.Command?.Has(CommandTraits.AcceptedByFollowers) != true)
-            {
-                return false;
-            }
-        }
-
-        return true;
-    }
-
-    /// <summary>Whether the operator has waived linearizability for this read.</summary>
-    private bool MayReadStale(RequestQueue queue, RaftServer server)
-    {
-        bool isAllowed = server.Role == RaftRole.Leader
-            ? options.QuorumReads == QuorumReads.No
-            : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale;
-
-        // Even then, a read index is needed in two cases:
-        // - This leader may lack writes that a follower has acknowledged to its clients. Followers may commit up to
-        //   AnnouncedIndex before the leader does. Setting raft.quorum-reads to no stops that, but earlier entries may
-        //   not be applied here yet. On a follower, AnnouncedIndex is 0.
-        // - This node is still applying its log after a restart or an election, so even old keys may be missing.
-        return isAllowed && applyLoop.AppliedIndex >= server.AnnouncedIndex && group.HasAppliedRecoveredLog(server);
+        Refusal? refusal = request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal;
+        if (request.Kind is RequestKind.Local or RequestKind.Reply)
+            request.Accept();
+        else if (queue.FirstRefusal is { } earlierRefusal)
+            Refuse(queue, request, earlierRefusal);
+        else if (refusal is not null)
+            Refuse(queue, request, _router.WithSlot(refusal, request));
+        else if (request.Kind == RequestKind.Write)
+            Propose(queue, request, server!, isFollower: plan.Forwards);
+        else if (needsReadIndex)
+            request.MarkConfirming();
+        else
+            AcceptStaleRead(request, server!);
     }
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
@@ -242,17 +142,23 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
 
         // A leader also uses the forwarding queue for a write that must wait for eviction or a snapshot.
-        bool forwards = isFollower || followsForwardedWrites
+        bool mustQueue = isFollower || followsForwardedWrites
             || !capacity.Admission.TryReserve(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
-        if (TryResolveWithoutEntry(run, forwards))
-            return;
 
-        if (forwards)
-        {
-            QueueForForwarding(run);
-            return;
-        }
+        if (run.First.Watches is { AbortsExec: true })
+            Resolve(run, queue.NullReply, refusal: null);
+        else if (RefusalOfAnyWrite(queue) is { } refusal)
+            Resolve(run, refusal.Reply, refusal);
+        else if (mustQueue)
+            QueueForForwarding(run); // the leader checks its capacity when it appends the entry
+        else if (capacity.Admission.RefusalOf(run) is { } capacityError)
+            Resolve(run, capacityError, refusal: null);
+        else
+            ProposeAsLeader(run);
+    }
 
+    private void ProposeAsLeader(in WriteRun run)
+    {
         ProposeResult result = Append(run);
         if (result == ProposeResult.Accepted)
         {
@@ -265,14 +171,14 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         else
         {
             for (int i = 0; i < run.Count; i++)
-                Refuse(queue, run[i], result.ToRefusal());
+                Refuse(run.Queue, run[i], result.ToRefusal());
         }
     }
 
     private void QueueForForwarding(in WriteRun run)
     {
         backpressure.OnProposed(run.Length);
-        replica.Forward(Pack(run, hasProposalId: true), RaftWaiter.Of(run));
+        replica.Forward(BuildPayload(run, hasProposalId: true), RaftWaiter.Of(run));
         MarkProposed(run);
     }
 
@@ -282,33 +188,19 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             run[i].MarkProposed();
     }
 
-    /// <summary>
-    /// Answers writes that must not enter the log: an EXEC that its WATCH aborts, and writes that are refused.
-    /// </summary>
-    private bool TryResolveWithoutEntry(in WriteRun run, bool forwards)
+    private static void Resolve(in WriteRun run, byte[] reply, Refusal? refusal)
     {
-        bool isAborted = run.First.Watches is { AbortsExec: true };
-        Refusal? refusal = isAborted ? null : RefusalOfAnyWrite(run.Queue);
-        byte[]? reply = isAborted ? run.Queue.NullReply : refusal?.Reply;
-
-        // ForwardingRules checks the capacity for a forwarded write when the leader appends it.
-        if (!forwards)
-            reply ??= capacity.Admission.RefusalOf(run);
-        if (reply is null)
-            return false;
-
         for (int i = 0; i < run.Count; i++)
             run[i].Resolve(reply, refusal);
-        return true;
     }
 
-    // MayPropose is false once this node has given up on the client, whose writes must not take effect late. IsOverdue
-    // means that the backlog of uncommitted writes is too large, and has failed to shrink for
-    // raft.proxy-response-timeout.
     private Refusal? RefusalOfAnyWrite(RequestQueue queue)
     {
+        // The writes of a client that this node has abandoned must not take effect late.
         if (!queue.Lifecycle.MayPropose)
             return Refusal.NoLeader;
+
+        // The backlog of uncommitted writes is overdue if it has failed to shrink for raft.proxy-response-timeout.
         return backpressure.IsOverdue ? Refusal.Overloaded : null;
     }
 
@@ -319,15 +211,15 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         // A proposal id names the proposing node. A blocking command carries one, so that every node knows where the
         // blocked client is connected.
-        ReadOnlyMemory<byte> payload = Pack(run, hasProposalId: write.MayBlock && group.SupportsProposalIds);
+        ReadOnlyMemory<byte> payload = BuildPayload(run, hasProposalId: write.MayBlock && group.SupportsProposalIds);
         ProposeResult result = replica.Append(payload, RaftWaiter.Of(run), out EntryId entry);
         if (result == ProposeResult.Accepted)
         {
             backpressure.OnProposed(payload.Length);
 
-            // Remember the entry, so that the command can be unblocked. A request that another node relayed has no
-            // parsed Command. Whether it blocks is therefore unknown, so its entry is remembered too.
-            if (write.MayBlock || (write.Command is null && queue.Client.IsProxied))
+            // Unblocking a command needs its entry. A request that another node has relayed unparsed may block too.
+            bool isUnparsed = write.Command is null && queue.Client.IsProxied;
+            if (write.MayBlock || isUnparsed)
                 queue.Blocking.SetEntry(write.Number, entry.Position);
         }
 
@@ -344,29 +236,9 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>
-    /// Gives a follower's redirection the hash slot of the request's first key, so that the client corrects the right
-    /// entry of its slot map. If another shard group serves that slot, it also replaces the address.
-    /// </summary>
-    private Refusal WithSlot(Refusal refusal, ClientRequest request)
-    {
-        if (refusal.Address is not { } leader || _commands.FirstSlot(request.Payload.Span) is not { } slot)
-            return refusal;
-
-        // A request that followed ASKING was meant for this group, so it gets an ASK to this group's leader.
-        ITopology? groups = hooks.Topology;
-        if (groups is not null && new Envelope(request.Payload.Span).IsAsking)
-            return Refusal.Ask.To(slot, leader);
-
-        if (groups?.Serves(slot) == false && groups.Serving(slot)?.Address is { } other)
-            return Refusal.Moved.To(slot, HostPort.WithoutBrackets(other));
-
-        return Refusal.Moved.To(slot, leader);
-    }
-
-    /// <summary>
     /// Copies writes out of the connection's input buffer. The log, the peers and the engine share the copy.
     /// </summary>
-    private Memory<byte> Pack(in WriteRun run, bool hasProposalId)
+    private Memory<byte> BuildPayload(in WriteRun run, bool hasProposalId)
     {
         ClientRequest write = run.First;
         int idSize = hasProposalId ? ProposalIdSize : 0;
@@ -388,9 +260,4 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         return payload;
     }
-
-    /// <param name="WriteRefusal">The error reply to the writes; null if they are proposed.</param>
-    /// <param name="ReadRefusal">The error reply to the reads; null if they run here.</param>
-    /// <param name="Forwards">Whether the requests are forwarded, because this node is not the leader.</param>
-    private readonly record struct Plan(Refusal? WriteRefusal, Refusal? ReadRefusal, bool Forwards);
 }

@@ -9,42 +9,16 @@ namespace Redis.Server.Snapshots;
 /// the file. <see cref="SnapshotManager"/> decides when a snapshot is taken.
 /// </summary>
 /// <remarks>
-/// Taking a snapshot begins with Capture, which fixes the view. Write then drains the sink while Serialize fills it,
-/// and ReleaseView ends the snapshot. If memory runs short meanwhile, KeepPace, WriteFrozenValues and Finish serialize
-/// extra slices. Verify, Load and the On methods serve the other direction: installing a snapshot from the leader.
+/// To take a snapshot, the manager calls Capture, and runs the function that it returns. To install the leader's
+/// snapshot, it calls Verify, Load and the On methods.
 /// </remarks>
 internal sealed class RdbSnapshots(
     ServerApplyLoop applyLoop, RdbLoader loader, NodeStatus nodeStatus, ElectionPause pause, NodeIdentity self,
-    IGroupView group, SnapshotBackpressure backpressure, CommandContext context, ServerOptions options)
+    SnapshotPacer pacer, SnapshotBackpressure backpressure, CommandContext context, ServerOptions options)
     : ISnapshotFormat
 {
-    // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
-    private const int SliceBytes = 64 * 1024;
-
-    // The next three limits bound how long the apply loop works on a snapshot when memory is short (see KeepPace). A
-    // leader that can hold new writes back works on it only briefly, and never waits for the disk.
-    private static readonly DelayLimit LeaderPacingDelay = new(
-        Total: TimeSpan.FromMilliseconds(5), WithoutProgress: TimeSpan.Zero);
-
-    // Any other node must delay applying entries until the snapshot has caught up.
-    private static readonly DelayLimit PacingDelay = new(
-        Total: TimeSpan.FromSeconds(2), WithoutProgress: TimeSpan.FromMilliseconds(250));
-
-    // In a full heap, the only alternative to waiting is to abandon the snapshot.
-    private static readonly DelayLimit FullHeapDelay = new(
-        Total: TimeSpan.FromSeconds(30), WithoutProgress: TimeSpan.FromSeconds(5));
-
-    // The snapshot in progress. Keep no other reference, or the keys could not be collected. Apply thread only.
-    private SnapshotView? _view;
-
     // The size of the last snapshot that was written or loaded.
     private long _latestSnapshotBytes;
-
-    // How much of the apply loop's AllocatedBytes the pacing has accounted for.
-    private long _pacedAllocation;
-
-    // The bytes that the snapshot must write for each byte that entries allocate; 0 while the heap has ample space.
-    private long _pace;
 
     /// <summary>
     /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
@@ -55,19 +29,15 @@ internal sealed class RdbSnapshots(
         options.Raft.LogLimitAfter(Volatile.Read(ref _latestSnapshotBytes))
         + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
-    /// <summary>
-    /// An upper bound for the size of the next snapshot: the memory of the data or of its replacement, plus a quarter.
-    /// A replacement (Copy) is a backup or an upstream Redis's full sync that is being loaded through the log.
-    /// </summary>
-    public long MaxSnapshotBytes =>
-        Math.Max(context.Databases.UsedMemory, DataReplacement.Of(context).Copy?.UsedMemory ?? 0) / 4 * 5;
+    /// <summary>An upper bound for the next snapshot: the memory of the larger data set, plus a quarter.</summary>
+    public long MaxSnapshotBytes => Math.Max(context.Databases.UsedMemory, IncomingData?.UsedMemory ?? 0) / 4 * 5;
 
     /// <summary>The record of applied proposals, which keeps a resent write from being applied twice.</summary>
     public AppliedProposals Proposals => AppliedProposalsPart.Of(context);
 
     /// <summary>
-    /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, the
-    /// chunks of that data set exist only in the log, so the log must not be compacted.
+    /// Why no snapshot may be taken now, or null. A snapshot would omit IncomingData, so the log entries that carry
+    /// that data must not be compacted.
     /// </summary>
     public string? BlockedReason
     {
@@ -75,7 +45,7 @@ internal sealed class RdbSnapshots(
         {
             if (options.Raft.Failures.SnapshotDisable)
                 return "snapshots are disabled";
-            if (DataReplacement.Of(context).Copy is not null)
+            if (IncomingData is not null)
                 return "the cluster is copying data that replace its own";
             return null;
         }
@@ -83,96 +53,21 @@ internal sealed class RdbSnapshots(
 
     public bool LoadsInBackground => true;
 
-    /// <summary>
-    /// Computes the pace from the data's size: the bytes that the snapshot must write for each allocated byte. The
-    /// simulator, which has no heap, replaces this function.
-    /// </summary>
-    public Func<long, long> MeasurePace { get; set; } = HeapPressure.SnapshotPaceFor;
-
-    /// <summary>Whether a snapshot in progress may hold old values. Apply thread only.</summary>
-    public bool IsCapturing => _view is { IsFinished: false };
-
-    /// <summary>Abandons the snapshot in progress, unless it is finished. Apply thread only.</summary>
-    public void ReleaseView()
-    {
-        _view?.Dispose();
-        _view = null;
-        applyLoop.IsSlowed = false;
-        backpressure.End();
-    }
-
-    /// <summary>
-    /// Writes the large values of which the snapshot holds a copy-on-write ("frozen") copy. Apply thread only, also
-    /// within a command.
-    /// </summary>
-    public void WriteFrozenValues() => AdvanceWhile(static view => view.HoldsFrozenValues, FullHeapDelay);
-
-    /// <summary>Writes the rest of the snapshot. Apply thread only, also within a command.</summary>
-    public void Finish() => AdvanceWhile(static _ => true, FullHeapDelay);
-
-    /// <summary>
-    /// In a nearly full heap, makes the snapshot advance in proportion to what writes allocate. A snapshot retains the
-    /// old values of changed keys until it has written them. Without pacing, a burst of writes would fill the heap with
-    /// those values, and the snapshot would be abandoned. Apply thread only, between batches.
-    /// </summary>
-    /// <remarks>
-    /// A leader never waits for the disk here, because it can hold writes back before they enter the log. A follower,
-    /// or a leader that copies an upstream Redis, can only delay the entries, and with them its reads.
-    /// </remarks>
-    public void KeepPace()
-    {
-        if (_view is not { IsFinished: false } view)
-            return;
-
-        // Pacing is due once the entries have allocated another slice's worth of bytes.
-        long allocated = applyLoop.AllocatedBytes - _pacedAllocation;
-        bool isPacingDue = allocated >= SliceBytes;
-        if (isPacingDue)
-            _pace = MeasurePace(context.Databases.UsedMemory);
-
-        // This batch may be running on a network thread, which must not wait for the snapshot. Setting IsSlowed moves
-        // later entries to the apply loop's own thread, so the call that sets it leaves the work to the next batch.
-        bool beginsSlowing = _pace > 0 && !applyLoop.IsSlowed;
-        if (beginsSlowing)
-            applyLoop.IsSlowed = true;
-
-        // Both paths call OnApplied, because the backpressure admits a limited volume of writes between two such calls.
-        // This path charges nothing: the allocated bytes add up until a later batch takes the path below.
-        if (!isPacingDue || beginsSlowing)
-        {
-            backpressure.OnApplied(allocated: 0, _pace);
-            return;
-        }
-
-        // Charge the allocations. At a pace of 4, for example, 1 MB obliges the snapshot to write 4 MB more. AdvanceTo
-        // works on that now, and the backpressure defers a leader's new writes while too much of it is unwritten.
-        _pacedAllocation += allocated;
-        backpressure.OnApplied(allocated, _pace);
-        if (_pace > 0)
-        {
-            // IsReplica is not a Raft role: the whole cluster replicates an upstream Redis, which sends the writes.
-            bool canHoldWritesBack = group.State.Role == RaftRole.Leader && !context.State.IsReplica;
-            AdvanceTo(view.BytesWritten + (allocated * _pace), canHoldWritesBack ? LeaderPacingDelay : PacingDelay);
-        }
-    }
+    /// <summary>A backup or an upstream Redis's full sync that is being loaded through the log, if any.</summary>
+    private IncomingCopy? IncomingData => DataReplacement.Of(context).Copy;
 
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
     {
-        // The "pieces" are the chunks of a replacement data set, which exist only in the log (see BlockedReason).
-        if (DataReplacement.Of(context).Copy is not null)
+        if (IncomingData is not null)
             throw new RaftInvariantException("A snapshot must not compact the pieces of an unfinished copy.");
 
         SnapshotSink sink = new(HeapBudget.SnapshotQueueBytes) { Written = backpressure.OnWritten };
         long keys = context.Databases.Count;
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
-        RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
-        _view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
-        _pacedAllocation = applyLoop.AllocatedBytes;
-        _pace = MeasurePace(context.Databases.UsedMemory);
-        applyLoop.IsSlowed = _pace > 0;
-        backpressure.OnApplied(allocated: 0, _pace);
+        RdbExtras extras = BuildExtras(new SnapshotFields(last, time, self.ClusterId, members));
+        pacer.Begin(SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions));
         applyLoop.OnSnapshotCaptured();
-        return new SnapshotCapture(file => Write(sink, keys, file), IsConcurrent: true, Release: ReleaseView);
+        return new SnapshotCapture(file => Write(sink, keys, file), IsConcurrent: true, Release: pacer.ReleaseView);
     }
 
     /// <summary>Returns why a received snapshot is rejected, or null if it is accepted.</summary>
@@ -194,7 +89,7 @@ internal sealed class RdbSnapshots(
         applyLoop.Post(() =>
         {
             if (!applyLoop.IsDiverged)
-                ReleaseView();
+                pacer.ReleaseView();
         });
         return loader.Load(store, self.ClusterId)!;
     }
@@ -235,12 +130,12 @@ internal sealed class RdbSnapshots(
         Affinity.Require(ThreadRole.Apply);
         SnapshotSink sink = new(long.MaxValue);
         RdbExtras extras =
-            Extras(new SnapshotFields(applyLoop.LastApplied, applyLoop.ClusterTime, self.ClusterId, members));
+            BuildExtras(new SnapshotFields(applyLoop.LastApplied, applyLoop.ClusterTime, self.ClusterId, members));
         using (SnapshotView view = SnapshotView.Begin(context.Databases, extras, sink, compress: true))
         {
-            while (!view.Step(int.MaxValue))
-            {
-            }
+            bool isFinished = false;
+            while (!isFinished)
+                isFinished = view.Step(int.MaxValue);
         }
 
         MemoryStream file = new();
@@ -254,31 +149,8 @@ internal sealed class RdbSnapshots(
             part.Restore(reader.Extras);
     }
 
-    private void AdvanceTo(long bytes, DelayLimit limit) => AdvanceWhile(view => view.BytesWritten < bytes, limit);
-
-    /// <summary>Serializes slices on this thread while the condition holds, within the time limits.</summary>
-    private void AdvanceWhile(Func<SnapshotView, bool> isBehind, DelayLimit limit)
-    {
-        long startedAt = Platform.Timestamp;
-        long progressedAt = startedAt;
-        while (_view is { } view && isBehind(view) && Platform.ElapsedSince(startedAt) < limit.Total)
-        {
-            bool waitsForDisk = view.IsWaitingForSink;
-            bool hasEnded = view.Step(SliceBytes);
-            if (hasEnded)
-                return;
-
-            if (!waitsForDisk)
-                progressedAt = Platform.Timestamp;
-            else if (Platform.ElapsedSince(progressedAt) < limit.WithoutProgress)
-                Platform.Sleep(1);
-            else
-                return;
-        }
-    }
-
     /// <summary>What the file holds besides keys: Raft's metadata, and the rest of the replicated state.</summary>
-    private RdbExtras Extras(SnapshotFields fields)
+    private RdbExtras BuildExtras(SnapshotFields fields)
     {
         RdbExtras extras = [];
         fields.AddTo(extras);
@@ -294,7 +166,7 @@ internal sealed class RdbSnapshots(
     /// </summary>
     private ulong Write(SnapshotSink sink, long keys, Stream file)
     {
-        BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => Serialize(sink));
+        BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => FillSink(sink));
         ulong? checksum;
         try
         {
@@ -317,12 +189,14 @@ internal sealed class RdbSnapshots(
         return checksum.Value;
     }
 
-    private void Serialize(SnapshotSink sink)
+    /// <summary>Runs slices on the apply loop until the snapshot is complete or aborted.</summary>
+    private void FillSink(SnapshotSink sink)
     {
         try
         {
-            // Runs slices on the apply loop until the first function returns true, and pauses while the sink is full.
-            applyLoop.InvokeInSlices(() => sink.IsAborted || _view!.Step(SliceBytes), () => sink.IsFull);
+            applyLoop.InvokeInSlices(
+                slice: () => sink.IsAborted || pacer.SerializeSlice(),
+                mustPause: () => sink.IsFull);
             backpressure.End();
         }
         catch (OperationCanceledException)
@@ -340,7 +214,4 @@ internal sealed class RdbSnapshots(
         while (Platform.ElapsedSince(started).TotalMicroseconds < options.Raft.Failures.KeySaveDelay * keys)
             Platform.Sleep(1);
     }
-
-    /// <summary>How long a snapshot may delay the apply loop: in all, and while its disk makes no progress.</summary>
-    private readonly record struct DelayLimit(TimeSpan Total, TimeSpan WithoutProgress);
 }

@@ -41,8 +41,8 @@ internal sealed class StateGuardTests : FreshSimulation
         using SimulatedClient client = Cluster[1].Connect();
         client.Call("SET k v");
         client.Send("RAFT.DEBUG COMPACT");
-        Cluster.RunUntil(() => host.SnapshotFormat.IsCapturing);
-        Cluster[1].Post(() => host.ApplyLoop.Post(host.SnapshotFormat.ReleaseView));
+        Cluster.RunUntil(() => host.SnapshotPacer.IsCapturing);
+        Cluster[1].Post(() => host.ApplyLoop.Post(host.SnapshotPacer.ReleaseView));
 
         Assert.That(client.Read(), Does.StartWith("-"));
         Assert.That(Cluster[1].ReadSnapshot(), Is.EqualTo(previous));

@@ -73,7 +73,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         const int writes = 150;
         Start();
         Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"), "more than is queued");
-        Cluster[1].Server.Host.SnapshotFormat.MeasurePace = static _ => 32;
+        Cluster[1].Server.Host.SnapshotPacer.MeasurePace = static _ => 32;
         Cluster[1].StallSnapshotWriting();
         Assert.That(Cluster[1].Call("BGSAVE"), Does.StartWith("Background saving"));
         Cluster.RunUntil(() => Backpressure.IsActive);
@@ -140,7 +140,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
     {
         Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 1L << 30 });
         Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"));
-        Cluster[1].Server.Host.SnapshotFormat.MeasurePace = static _ => 3;
+        Cluster[1].Server.Host.SnapshotPacer.MeasurePace = static _ => 3;
         Cluster[1].StallSnapshotWriting();
         Cluster[1].Call("BGSAVE");
         Cluster.RunUntil(() => Backpressure.IsActive);
@@ -150,7 +150,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
 
         Assert.That((Cluster.Now - began).TotalMilliseconds, Is.LessThan(100));
         var host = Cluster[1].Server.Host;
-        Cluster[1].Post(() => host.ApplyLoop.Post(host.SnapshotFormat.ReleaseView));
+        Cluster[1].Post(() => host.ApplyLoop.Post(host.SnapshotPacer.ReleaseView));
         Cluster.RunFor(10);
         Assert.That((Backpressure.IsActive, Cluster[1].Server.Host.ApplyLoop.IsSlowed), Is.EqualTo((false, false)));
     }
@@ -160,7 +160,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
     public void AHeapThatFillsDuringASnapshot_DelaysOnlyAFollower_FromTheSecondBatch([Values(1, 2)] int id)
     {
         SimulatedNode node = StartStalledSnapshot(id);
-        node.Server.Host.SnapshotFormat.MeasurePace = static _ => 1;
+        node.Server.Host.SnapshotPacer.MeasurePace = static _ => 1;
 
         Cluster[1].Call("SETRANGE first 70000 x");
         Assert.That(TimeOfRead(node) + TimeOfRead(node), Is.LessThan(100));
@@ -175,7 +175,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
     public void ALeaderThatFollowsARedis_WaitsForItsSnapshotLikeAFollower()
     {
         SimulatedNode leader = StartStalledSnapshot(1);
-        leader.Server.Host.SnapshotFormat.MeasurePace = static _ => 1;
+        leader.Server.Host.SnapshotPacer.MeasurePace = static _ => 1;
         leader.Call("SETRANGE first 70000 x"); // the next batch makes up for this allocation
         TimeSpan began = Cluster.Now;
 
@@ -194,7 +194,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         bool hasReturned = false;
         node.Post(() => host.ApplyLoop.Post(() =>
         {
-            host.SnapshotFormat.Finish();
+            host.SnapshotPacer.Finish();
             hasReturned = true;
         }));
         Cluster.RunFor(100);
@@ -203,7 +203,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         node.StallSnapshotWriting(false);
 
         Cluster.RunUntil(() => hasReturned, TimeSpan.FromSeconds(2));
-        Assert.That(host.SnapshotFormat.IsCapturing, Is.False);
+        Assert.That(host.SnapshotPacer.IsCapturing, Is.False);
     }
 
     private SimulatedNode StartStalledSnapshot(int id)
@@ -212,11 +212,11 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"), "more than is queued");
         Cluster.Converge();
         SimulatedNode node = Cluster[id];
-        node.Server.Host.SnapshotFormat.MeasurePace = static _ => 0;
+        node.Server.Host.SnapshotPacer.MeasurePace = static _ => 0;
         node.StallSnapshotWriting();
         Assert.That(node.Call("BGSAVE"), Does.StartWith("Background saving"));
         Cluster.RunFor(200);
-        Assert.That(node.Server.Host.SnapshotFormat.IsCapturing);
+        Assert.That(node.Server.Host.SnapshotPacer.IsCapturing);
         return node;
     }
 
