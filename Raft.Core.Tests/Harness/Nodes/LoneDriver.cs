@@ -27,8 +27,9 @@ internal sealed class LoneDriver
         _files.SaveIdentity("cluster", 1, isFounding: false);
         _files.SaveTermAndVote(1, 0);
         DiskBudget room = new(static () => long.MaxValue, static () => long.MaxValue, _time, NullLogger.Instance);
+        room.Attach(_files);
         _log = _files.OpenLog(
-            log => room.Begin(_files, log) with { HasThread = false, SegmentBytes = 256 * 1024 }, NullLogger.Instance);
+            log => room.FitToDisk(log) with { HasThread = false, SegmentBytes = 256 * 1024 }, NullLogger.Instance);
         ClusterConfiguration members = ClusterConfiguration.Empty.With(new Member(1, true, "", _files.Identity.StoreId))
             .With(new Member(2, true, "", 2)).With(new Member(3, true, "", 3));
         _log.Append(new LogEntry(new EntryId(1, 1), EntryType.Configuration, 0, members.Encode()));

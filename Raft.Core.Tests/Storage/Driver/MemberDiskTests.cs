@@ -109,9 +109,9 @@ internal sealed class MemberDiskTests : IDisposable
     {
         DiskSurvey survey = new(Replica);
         Platform.Sleep(6900);
-        Assert.That(Replica.Read(server => survey.StateOf(server, 3), DiskState.Healthy), Is.Null);
+        Assert.That(Replica.Read(server => survey.PollMember(server, 3), DiskState.Healthy), Is.Null);
         Platform.Sleep(200);
-        Assert.That(Replica.Read(server => survey.StateOf(server, 3), null), Is.EqualTo(DiskState.Stalled));
+        Assert.That(Replica.Read(server => survey.PollMember(server, 3), null), Is.EqualTo(DiskState.Stalled));
     });
 
     [Test]
