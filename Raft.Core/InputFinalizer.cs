@@ -37,8 +37,8 @@ internal sealed class InputFinalizer(
     /// <summary>Begins a heartbeat round, which confirms this server's leadership for the waiting reads.</summary>
     public void BeginRound()
     {
-        // Round + 1 is the number that the next call gives to the new round.
-        leaderReads.JoinRound(state.Leadership!.Round + 1);
+        // Latest + 1 is the number that the next call gives to the new round.
+        leaderReads.JoinRound(state.Leadership!.Rounds.Latest + 1);
         replication.BeginRound();
     }
 

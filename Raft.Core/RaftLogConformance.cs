@@ -44,32 +44,17 @@ public static class RaftLogConformance
         /// <summary>Applies one random operation to the log and the model, and returns its description.</summary>
         public string Change(Func<IRaftLog, IRaftLog>? reopen)
         {
-            // A random number selects the operation: 0-2 truncate a few entries, 3 truncates anywhere, 4-6 compact, 7
-            // resets, 8 reopens, 9 appends many entries, and 10-19 append a few.
-            int kind = random.Next(20);
-            if (_expected.Count > 0 && kind < 7)
+            int count = _expected.Count;
+            return random.Next(20) switch
             {
-                return kind switch
-                {
-                    < 3 => Truncate(kept: _expected.Count - random.Next(Math.Min(_expected.Count, 5)) - 1),
-                    3 => Truncate(kept: random.Next(_expected.Count)),
-                    _ => Compact(1 + random.Next(_expected.Count)),
-                };
-            }
-
-            if (kind == 7)
-            {
-                _term += 1 + random.Next(2);
-                return Reset(new EntryId(_term, Last.Index + random.Next(5)));
-            }
-
-            if (kind == 8 && reopen is not null)
-            {
-                _log = reopen(_log);
-                return "after it was opened again";
-            }
-
-            return Append(1 + random.Next(kind == 9 ? 300 : 5));
+                < 3 when count > 0 => Truncate(kept: count - random.Next(Math.Min(count, 5)) - 1),
+                3 when count > 0 => Truncate(kept: random.Next(count)),
+                >= 4 and <= 6 when count > 0 => Compact(discarded: 1 + random.Next(count)),
+                7 => ResetToLaterTerm(),
+                8 when reopen is not null => Reopen(reopen),
+                9 => Append(count: 1 + random.Next(300)),
+                _ => Append(count: 1 + random.Next(5)),
+            };
         }
 
         public void Compare(string when)
@@ -86,14 +71,14 @@ public static class RaftLogConformance
                 Check.That(_log.TimeAt(entry.Index) == entry.Time, $"TimeAt({entry.Index}) is wrong {when}.");
             }
 
-            CompareRefusal(_base.Index - 1, when);
-            CompareRefusal(Last.Index + 1, when);
+            CheckOutOfRange(_base.Index - 1, when);
+            CheckOutOfRange(Last.Index + 1, when);
             CompareSlices(_base.Index + 1, int.MaxValue, long.MaxValue, when);
             if (_expected.Count > 0)
             {
                 long first = _base.Index + 1 + random.Next(_expected.Count);
                 CompareSlices(first, 1 + random.Next(8), random.Next(3 * LargestPayload), when);
-                CompareSlices(first, 1, 0, when);
+                CompareSlices(first, maxCount: 1, maxBytes: 0, when);
             }
         }
 
@@ -124,23 +109,31 @@ public static class RaftLogConformance
             return $"after it was truncated from {_base.Index + kept + 1}";
         }
 
-        private string Compact(int gone)
+        private string Compact(int discarded)
         {
-            _base = _expected[gone - 1].Id;
-            _expected.RemoveRange(0, gone);
+            _base = _expected[discarded - 1].Id;
+            _expected.RemoveRange(0, discarded);
             _log.CompactThrough(_base);
             return $"after it was compacted through {_base}";
         }
 
-        private string Reset(EntryId snapshot)
+        private string Reopen(Func<IRaftLog, IRaftLog> reopen)
         {
+            _log = reopen(_log);
+            return "after it was opened again";
+        }
+
+        private string ResetToLaterTerm()
+        {
+            _term += 1 + random.Next(2);
+            EntryId snapshot = new(_term, Last.Index + random.Next(5));
             _base = snapshot;
             _expected.Clear();
             _log.ResetTo(snapshot);
             return $"after it was reset to {snapshot}";
         }
 
-        private void CompareRefusal(long index, string when)
+        private void CheckOutOfRange(long index, string when)
         {
             bool refused = false;
             try

@@ -394,7 +394,7 @@ public sealed class RaftServer
     public void AnnounceSync(int nodeId)
     {
         BeginInput();
-        _state.Leadership?.Find(nodeId)?.AwaitedIndex = _state.Log.Last.Index;
+        _state.Leadership?.Find(nodeId)?.Announcements.AwaitedIndex = _state.Log.Last.Index;
         FinishInput();
     }
 
@@ -432,7 +432,7 @@ public sealed class RaftServer
             _finalizer.BeginRound();
 
         FinishInput();
-        return _state.Leadership?.Round ?? 0;
+        return _state.Leadership?.Rounds.Latest ?? 0;
     }
 
     /// <summary>
@@ -442,8 +442,8 @@ public sealed class RaftServer
     public void MarkRound()
     {
         BeginInput();
-        if (_state.Leadership is { } leadership && leadership.Round == leadership.ConfirmedRound)
-            leadership.MarkRound(_state.Now);
+        if (_state.Leadership is { } leadership && leadership.Rounds.Latest == leadership.Rounds.Confirmed)
+            leadership.Rounds.Mark(_state.Now);
 
         FinishInput();
     }

@@ -11,8 +11,8 @@ using System.Xml.Linq;
     ("log", "Persistence/(Log|Disk)/|Core/Replication/|DurabilityTracker|ReplicaFiles"),
     ("snapshots", "Snapshot|/Durable/"),
     ("digests, repair", "/Scrubbing/|Digests|DigestView|DamageRecovery|CompareCommand|Tools/Recovery"),
-    ("holds", "/Holds/|HoldHost|HeldCommand|SkipCommand|RefusalRecord"),
-    ("leases", "Core/Reads/|/Leadership.cs|/Election.cs|/Lease"),
+    ("holds", "/Holds/|HoldHost|HeldCommand|SkipCommand|Refusal(Record|File)"),
+    ("leases", "Core/Reads/|/Leadership.cs|/HeartbeatRounds.cs|/Election.cs|/VoteTally.cs|/Lease"),
     ("eviction", "Evict|VictimSampler"),
     ("migration", "/Migration/|/Resharding/|MigrateCommand|ImportCommand|SlotMigration|SlotGuard|ShardState"
         + "|InspectedRequest"),

@@ -37,10 +37,11 @@ internal sealed class Election
 
     private readonly RaftState _state;
 
-    // Two tallies, by voter. Each pre-vote or election clears the first. Only an election clears the second, so that
-    // late votes can still win that election while this server has gone back to pre-votes.
-    private readonly Dictionary<int, bool> _currentReplies = [];
-    private readonly Dictionary<int, bool> _grantedInLastElection = [];
+    // The replies to the current pre-vote or election.
+    private readonly VoteTally _current = new();
+
+    // The votes granted in the last election. Late ones can still win it after this server has gone back to pre-votes.
+    private readonly VoteTally _lastElection = new();
 
     // Until this time after startup, this server neither votes nor campaigns (see the constructor).
     private readonly TimeSpan _refuseUntil;
@@ -70,15 +71,13 @@ internal sealed class Election
     /// <summary>Whether this server refuses votes, unless the request overrides stickiness.</summary>
     private bool IsSticky => _state.HasLeaderContact || IsBoundByEarlierRun;
 
-    private bool HasAnyRefusal => _currentReplies.ContainsValue(false);
-
     public void Periodic()
     {
         if (_state.Now < _state.ElectionDeadline)
             return;
 
         // A campaign that times out without any refusal may have met slow voters, so the next one waits longer.
-        if (_state.Role == RaftRole.Candidate && !HasAnyRefusal)
+        if (_state.Role == RaftRole.Candidate && !_current.HasAnyRefusal)
             _state.TimedOutCampaigns = Math.Min(_state.TimedOutCampaigns + 1, MaxExtraTimeouts);
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";
@@ -140,8 +139,7 @@ internal sealed class Election
     public void Campaign(bool isTransfer, string reason)
     {
         _state.BecomeCandidate(reason);
-        _grantedInLastElection.Clear();
-        _grantedInLastElection[_state.NodeId] = true;
+        _lastElection.Restart(candidate: _state.NodeId);
         RequestVotes(new VoteRequest(_state.Term, _state.NodeId, _state.Log.Last, IsPreVote: false, isTransfer));
     }
 
@@ -279,8 +277,9 @@ internal sealed class Election
     /// </summary>
     private void CountTowardsLateWin(int from)
     {
-        _grantedInLastElection[from] = true;
-        if (_state.Role != RaftRole.Candidate && _state.MayCampaign && Tally(_grantedInLastElection) == VoteOutcome.Won)
+        _lastElection.Record(from, isGranted: true);
+        bool mayWinLate = _state.Role != RaftRole.Candidate && _state.MayCampaign;
+        if (mayWinLate && _lastElection.OutcomeIn(_state.Configuration) == VoteOutcome.Won)
             Win("elected by a majority, after the timeout");
     }
 
@@ -292,22 +291,21 @@ internal sealed class Election
         bool answersVote = _state.Role == RaftRole.Candidate && !reply.IsPreVote && reply.Term == _state.Term;
         if (answersPreVote || answersVote)
         {
-            _currentReplies[from] = reply.Granted;
+            _current.Record(from, reply.Granted);
             ActOnReplies();
         }
         else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted)
         {
             // A voter that sticks to its leader rejects with that leader's term, which is lower than ours. Such a reply
             // could also be from an earlier election, so it must not replace one that was already counted.
-            bool isFirstReply = _currentReplies.TryAdd(from, false);
+            bool isFirstReply = _current.TryAddRefusal(from);
             if (isFirstReply)
                 ActOnReplies();
         }
     }
 
     /// <summary>Whether a voter has refused this server's current pre-vote.</summary>
-    private bool HasRefused(int voter) =>
-        _state.Role == RaftRole.PreCandidate && _currentReplies.TryGetValue(voter, out bool isGranted) && !isGranted;
+    private bool HasRefused(int voter) => _state.Role == RaftRole.PreCandidate && _current.HasRefused(voter);
 
     private void RequestVotes(in VoteRequest request)
     {
@@ -316,8 +314,7 @@ internal sealed class Election
             _state.ElectionDeadline += _state.TimedOutCampaigns * _state.Options.ElectionTimeout;
 
         _isSplitVoteRetryScheduled = false;
-        _currentReplies.Clear();
-        _currentReplies[_state.NodeId] = true;
+        _current.Restart(candidate: _state.NodeId);
         foreach (Member member in _state.Configuration.Members)
         {
             if (member.IsVoter && member.Id != _state.NodeId)
@@ -329,7 +326,7 @@ internal sealed class Election
 
     private void ActOnReplies()
     {
-        switch (Tally(_currentReplies))
+        switch (_current.OutcomeIn(_state.Configuration))
         {
             case VoteOutcome.Won when _state.Role == RaftRole.PreCandidate:
                 Campaign(isTransfer: false, "a majority would vote for this server");
@@ -343,7 +340,7 @@ internal sealed class Election
                 RetryWithBackoff();
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isSplitVoteRetryScheduled
-                && HasAnyRefusal:
+                && _current.HasAnyRefusal:
                 // A voter has refused, and the outcome is still open. The vote is probably split, and only the failed
                 // leader could break the tie. Retry early instead of waiting for its reply.
                 _isSplitVoteRetryScheduled = true;
@@ -364,48 +361,6 @@ internal sealed class Election
     {
         _retryFraction = FirstRetryFraction;
         _state.BecomeLeader(reason);
-    }
-
-    /// <summary>Tallies the votes. A joint configuration needs both majorities (thesis, section 4.3).</summary>
-    private VoteOutcome Tally(Dictionary<int, bool> votes)
-    {
-        VoteOutcome amongNewVoters = TallyWithout(MemberVote.Outgoing, votes);
-        if (!_state.Configuration.IsJoint)
-            return amongNewVoters;
-
-        VoteOutcome amongOldVoters = TallyWithout(MemberVote.Incoming, votes);
-        if (amongNewVoters == amongOldVoters)
-            return amongNewVoters;
-        if (amongNewVoters == VoteOutcome.Lost || amongOldVoters == VoteOutcome.Lost)
-            return VoteOutcome.Lost;
-        return VoteOutcome.Open;
-    }
-
-    /// <summary>
-    /// Tallies one half of a joint configuration. Excluding the outgoing voters gives the new configuration, and
-    /// excluding the incoming voters gives the old one.
-    /// </summary>
-    private VoteOutcome TallyWithout(MemberVote excluded, Dictionary<int, bool> votes)
-    {
-        int voters = 0;
-        int granted = 0;
-        int refused = 0;
-        foreach (Member member in _state.Configuration.Members)
-        {
-            if (!member.IsVoter || member.Vote == excluded)
-                continue;
-
-            voters++;
-            if (votes.TryGetValue(member.Id, out bool isGranted))
-            {
-                if (isGranted)
-                    granted++;
-                else
-                    refused++;
-            }
-        }
-
-        return Quorum.Outcome(voters, granted, refused);
     }
 
     /// <summary>
@@ -431,9 +386,9 @@ internal sealed class Election
     /// </summary>
     private void BreakPreVoteTie(in VoteRequest request)
     {
-        // This server has granted the other's pre-vote, so the other's log is at least as up to date. This server
-        // therefore continues if the logs are equal and its id is lower, and otherwise yields.
-        if (request.LastEntry <= _state.Log.Last && request.Candidate > _state.NodeId)
+        // This server has granted the other's pre-vote, so its own log is at best equal.
+        bool winsTie = _state.Log.Last >= request.LastEntry && _state.NodeId < request.Candidate;
+        if (winsTie)
             return;
 
         bool suspected = _state.LeaderSuspected;

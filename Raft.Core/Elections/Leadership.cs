@@ -3,24 +3,8 @@ using System.Numerics;
 namespace Raft.Core;
 
 /// <summary>The leader's volatile state, created anew for each term that it leads (Raft paper, figure 2).</summary>
-/// <remarks>
-/// Every AppendEntries and InstallSnapshot request carries the current round number, which the reply echoes. A reply
-/// with round N therefore proves that the peer followed this leader after round N began. The number advances in two
-/// ways:
-/// <code>
-/// BeginRound    a "broadcast" round, which every voter is asked to answer; mainly for reads and leases
-/// MarkRound     a "marked" round, which only numbers the next requests anew; mainly for flow control and quiescence
-/// </code>
-/// A round of either kind is "confirmed" once a majority has echoed its number or a later one. For example, with five
-/// voters, if the leader is at round 9 and its peers have echoed 9, 7, 4 and 4, round 7 is confirmed.
-/// </remarks>
 internal sealed class Leadership
 {
-    private const int RememberedRounds = 256; // over twice as many as Pipelining allows in flight
-
-    // Two rings, indexed by round: when each of the latest rounds began, and the value of Reads at that moment.
-    private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
-    private readonly long[] _readsBeforeRound = new long[RememberedRounds];
     private readonly List<Peer> _peers = [];
 
     // The index of the last entry in each size class. Class N holds the payloads of 2^N to 2^(N+1)-1 bytes.
@@ -30,8 +14,6 @@ internal sealed class Leadership
     // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
 
-    private long _lastBroadcastRound;
-    private int _pipelineDepth; // how many rounds are worth sending per round trip to the majority that answered last
     private bool _isSelfVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
@@ -55,37 +37,11 @@ internal sealed class Leadership
     /// <summary>Payload bytes of the entries that have not yet been passed to the state machine.</summary>
     public long WaitingBytes { get; set; }
 
-    /// <summary>The number of the latest round, broadcast or marked.</summary>
-    public long Round { get; private set; }
-
-    /// <summary>The latest round that a majority answered.</summary>
-    public long ConfirmedRound { get; private set; }
-
-    public TimeSpan LastBroadcastBegan { get; private set; }
+    /// <summary>Numbers the requests, so that a majority's replies can confirm this leadership for reads.</summary>
+    public HeartbeatRounds Rounds { get; } = new();
 
     /// <summary>Time of the last read or write. A leader that stays unused may send fewer heartbeats.</summary>
     public TimeSpan LastUsed { get; set; }
-
-    /// <summary>How many reads and followers' read requests have arrived in this term; used by MayBeginRound.</summary>
-    public long Reads { get; set; }
-
-    /// <summary>
-    /// Whether waiting reads may begin a round. They may if a majority has answered the last round, or if the links to
-    /// that majority allow another round in flight (pipelining).
-    /// </summary>
-    public bool MayBeginRound
-    {
-        get
-        {
-            if (_lastBroadcastRound <= ConfirmedRound)
-                return true;
-
-            long roundsInFlight = Round - ConfirmedRound;
-            long waitingReads = ReadsSince(_lastBroadcastRound);
-            long readsInFlight = ReadsSince(ConfirmedRound) - waitingReads;
-            return Pipelining.Allows(_pipelineDepth, roundsInFlight, readsInFlight, waitingReads);
-        }
-    }
 
     /// <summary>
     /// Whether TimeoutNow was sent in this term. If so, another leader may be elected at any time, and no lease is
@@ -201,22 +157,6 @@ internal sealed class Leadership
         _peers.Add(peer);
     }
 
-    /// <summary>Begins a round that all voters are about to be asked to confirm.</summary>
-    public void BeginRound(TimeSpan now)
-    {
-        _lastBroadcastRound = MarkRound(now);
-        LastBroadcastBegan = now;
-    }
-
-    /// <summary>Returns a new round number. A peer that echoes it has received a request sent after this.</summary>
-    public long MarkRound(TimeSpan now)
-    {
-        Round++;
-        _roundBegan[Round % RememberedRounds] = now;
-        _readsBeforeRound[Round % RememberedRounds] = Reads;
-        return Round;
-    }
-
     /// <summary>Updates <see cref="LastUsed"/> if the log has grown since the last call.</summary>
     public void RecordLastIndex(long lastIndex, TimeSpan now)
     {
@@ -234,48 +174,33 @@ internal sealed class Leadership
     public bool IsUnused(long lastIndex, TimeSpan now, TimeSpan time) =>
         lastIndex == _recordedLastIndex && now - LastUsed >= time;
 
-    /// <summary>Advances <see cref="ConfirmedRound"/> from the voters' replies.</summary>
-    /// <returns>Whether it advanced.</returns>
+    /// <summary>Confirms the latest round that a majority has answered. Returns whether that round is new.</summary>
     public bool ConfirmRounds()
     {
-        long agreed = Round > ConfirmedRound ? QuorumValue(Round, static peer => peer.AnsweredRound) : ConfirmedRound;
-        bool isNew = agreed > ConfirmedRound;
-        ConfirmedRound = Math.Max(ConfirmedRound, agreed);
-        if (isNew)
-            _pipelineDepth = MaxDepthOfVotersThatAnswered(agreed);
-        return isNew;
+        if (Rounds.Latest <= Rounds.Confirmed)
+            return false;
+
+        long agreed = QuorumValue(Rounds.Latest, static peer => peer.AnsweredRound);
+        if (agreed <= Rounds.Confirmed)
+            return false;
+
+        Rounds.Confirm(agreed, MaxDepthOfVotersThatAnswered(agreed));
+        return true;
     }
 
-    /// <summary>
-    /// Whether <see cref="MarkRound"/> may be called for something that can wait, such as a latency measurement. Only
-    /// the start times of the latest rounds are kept. Too many unconfirmed rounds would overwrite the start time of the
-    /// confirmed round, which the lease depends on.
-    /// </summary>
-    public bool MayMarkRound => Round - ConfirmedRound < RememberedRounds / 2;
-
-    /// <summary>
-    /// The start time of the latest confirmed round, or null if it is no longer kept. The lease counts from here,
-    /// because no voter can have received the round earlier.
-    /// </summary>
-    public TimeSpan? ConfirmedRoundBegan =>
-        ConfirmedRound > 0 && Round - ConfirmedRound < RememberedRounds
-            ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
-
-    /// <summary>
-    /// Returns for how long after the confirmed round began a majority has promised to elect nobody else, but at most
-    /// "own", the leader's election timeout. As a side effect, clears the peers' promises from earlier rounds, which
-    /// can never count again.
-    /// </summary>
-    public TimeSpan LeaseDuration(TimeSpan own)
+    /// <summary>Clears the peers' promises from before the confirmed round, which can never count again.</summary>
+    public void DropStaleLeases()
     {
         foreach (Peer peer in _peers)
         {
-            if (peer.Lease.Round < ConfirmedRound)
+            if (peer.Lease.Round < Rounds.Confirmed)
                 peer.Lease = default;
         }
-
-        return new TimeSpan(Math.Min(own.Ticks, QuorumValue(own.Ticks, static peer => peer.Lease.Duration.Ticks)));
     }
+
+    /// <summary>For how long a majority has promised to elect nobody else; at most this server's timeout.</summary>
+    public TimeSpan QuorumLease(TimeSpan ownTimeout) =>
+        new(Math.Min(ownTimeout.Ticks, QuorumValue(ownTimeout.Ticks, static peer => peer.Lease.Duration.Ticks)));
 
     /// <summary>The highest index that is durable on a majority of the voters, which may include the leader.</summary>
     public long QuorumMatch(long ownSynced) => QuorumValue(ownSynced, static peer => peer.Match);
@@ -295,9 +220,6 @@ internal sealed class Leadership
 
     /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
-
-    /// <summary>How many reads have arrived since a round began.</summary>
-    private long ReadsSince(long round) => Reads - _readsBeforeRound[round % RememberedRounds];
 
     private int MaxDepthOfVotersThatAnswered(long round)
     {

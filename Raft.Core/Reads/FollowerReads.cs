@@ -52,6 +52,12 @@ internal sealed class FollowerReads(RaftState state)
 
     private bool HasPending => _lastRegisteredRead > _lastConfirmedRead || _confirmed.Count > 0;
 
+    private bool AreEntriesOverdue => _confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout;
+
+    // A request also probes an idle leader that may have failed. If it is alive, it resumes its normal heartbeats.
+    private bool IsReplyOverdue =>
+        (IsRequestPending || state.IsProbingLeader) && state.Now - _sentAt >= state.Options.HeartbeatInterval;
+
     public void Register(long readId) => _lastRegisteredRead = readId;
 
     /// <summary>
@@ -82,16 +88,10 @@ internal sealed class FollowerReads(RaftState state)
         if (_mustFail && Fail())
             state.Callbacks.ReadsFailed();
 
-        // If confirmed reads still wait for their entries an election timeout after the last request, ask again. The
-        // leader may have stopped sending entries because it has found that this server lost its disk. In that case,
-        // the leader's reply reports the lost disk, and the reads fail.
-        if (_confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout)
-            Send();
+        if (AreEntriesOverdue)
+            Send(); // if the leader withholds them because this server is wiped, its reply says so
 
-        // Resend an unanswered request, because the request or its reply may have been lost. Also resend while this
-        // server suspects that an idle leader has failed. If the leader is alive, the request makes it send heartbeats
-        // to this server at the normal interval again, and the next heartbeat ends the suspicion.
-        if ((IsRequestPending || state.IsProbingLeader) && state.Now - _sentAt >= state.Options.HeartbeatInterval)
+        if (IsReplyOverdue)
             Send();
     }
 
@@ -109,18 +109,21 @@ internal sealed class FollowerReads(RaftState state)
             _mustFail = true;
 
         if (isAwaited && CarriesValidIndex(from, reply))
-        {
-            // The reply also serves earlier requests, whose own replies may be lost. It never serves a later one.
-            while (_requests.Count > 0 && _requests[0].Id <= requestId)
-                _lastConfirmedRead = _requests.Take().ReadId;
-
-            _confirmed.Add((_lastConfirmedRead, reply.Index, requestId));
-            RequestReadIndex();
-        }
+            ConfirmThrough(requestId, reply.Index);
 
         // A reply that is no longer awaited may still lower the index of reads that wait for their entries.
         if (requestId <= _lastRequestId && CarriesValidIndex(from, reply))
             LowerIndexes(requestId, reply.Index);
+    }
+
+    private void ConfirmThrough(long requestId, long readIndex)
+    {
+        // The reply also serves earlier requests, whose own replies may be lost. It never serves a later one.
+        while (_requests.Count > 0 && _requests[0].Id <= requestId)
+            _lastConfirmedRead = _requests.Take().ReadId;
+
+        _confirmed.Add((_lastConfirmedRead, readIndex, requestId));
+        RequestReadIndex();
     }
 
     private bool CarriesValidIndex(int from, in ReadIndexReply reply) =>

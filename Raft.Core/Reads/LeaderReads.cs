@@ -12,7 +12,7 @@ namespace Raft.Core;
 /// "lowered" to 5, and the read need not wait for 6 and 7.
 /// <para>
 /// A batch of reads arrives through Register or Receive, and normally gets its round in JoinRound. Once a majority has
-/// answered that round (ConfirmedRound), AnswerFollowers sends a follower its read index. Release lets local reads run
+/// answered that round, AnswerFollowers sends a follower its read index. Release lets local reads run
 /// when the last entry given to the state machine (Delivered) has also reached their index.
 /// </para>
 /// </remarks>
@@ -32,7 +32,7 @@ internal sealed class LeaderReads(RaftState state)
     /// Whether to begin a round now: some reads have no round yet, and the rounds in flight allow another.
     /// </summary>
     public bool NeedsRound => (LacksRound(_local) || LacksRound(_remote) || LacksRound(_provisional))
-        && state.Leadership is { MayBeginRound: true };
+        && state.Leadership is { Rounds.MayBegin: true };
 
     /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
     public void Register(long readId)
@@ -41,8 +41,8 @@ internal sealed class LeaderReads(RaftState state)
         Batch batch = CreateBatch(state.NodeId, readId);
         // A sole voter, or a leader with a lease, needs no new heartbeat round. Reads are released in order, so this
         // shortcut is not taken while an earlier read still waits for a round.
-        if ((leadership.IsSoleVoter || HasLease(leadership)) && !LacksRound(_local))
-            batch = batch with { Round = leadership.ConfirmedRound };
+        if ((leadership.IsSoleVoter || ValidateLease(leadership)) && !LacksRound(_local))
+            batch = batch with { Round = leadership.Rounds.Confirmed };
 
         if (_local.Count > 0)
         {
@@ -103,7 +103,7 @@ internal sealed class LeaderReads(RaftState state)
     /// <summary>Answers the followers whose reads are confirmed.</summary>
     public void AnswerFollowers()
     {
-        while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.ConfirmedRound)
+        while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.Rounds.Confirmed)
             Reply(_remote.Take());
 
         SendLoweredIndexes();
@@ -132,7 +132,7 @@ internal sealed class LeaderReads(RaftState state)
     /// </summary>
     public void Release()
     {
-        while (_local.Count > 0 && _local[0].Round <= state.Leadership!.ConfirmedRound
+        while (_local.Count > 0 && _local[0].Round <= state.Leadership!.Rounds.Confirmed
             && CurrentIndexOf(_local[0]) <= state.Delivered)
         {
             state.Callbacks.ReadReady(_local.Take().ReadId);
@@ -201,7 +201,7 @@ internal sealed class LeaderReads(RaftState state)
     {
         Leadership leadership = state.Leadership!;
         leadership.LastUsed = state.Now;
-        leadership.Reads++;
+        leadership.Rounds.CountRead();
         long index = Math.Max(state.Committed, leadership.FirstIndex);
         // A follower may already have committed the announced entries, and answered its clients.
         return new Batch(
@@ -210,7 +210,7 @@ internal sealed class LeaderReads(RaftState state)
             Index: Math.Max(index, leadership.Announced),
             LastProposed: state.Log.Last.Index,
             Round: NoRoundYet,
-            FirstRoundAfter: leadership.Round + 1);
+            FirstRoundAfter: leadership.Rounds.Latest + 1);
     }
 
     /// <summary>
@@ -218,11 +218,14 @@ internal sealed class LeaderReads(RaftState state)
     /// vote for their own election timeouts, counted from the start of the round. No other leader can be elected during
     /// that time, unless this leader starts a leadership transfer.
     /// </summary>
-    private bool HasLease(Leadership leadership) =>
-        state.Options.LeaseReads
-        && !leadership.LeaseRevoked
-        && leadership.ConfirmedRoundBegan is { } began
-        && state.Now - began < leadership.LeaseDuration(state.Options.ElectionTimeout) - state.Options.LeaseMargin;
+    private bool ValidateLease(Leadership leadership)
+    {
+        if (!state.Options.LeaseReads || leadership.LeaseRevoked || leadership.Rounds.ConfirmedBegan is not { } began)
+            return false;
+
+        leadership.DropStaleLeases();
+        return state.Now - began < leadership.QuorumLease(state.Options.ElectionTimeout) - state.Options.LeaseMargin;
+    }
 
     /// <summary>Reads that share a read index and a round.</summary>
     /// <param name="NodeId">The server that requested them.</param>

@@ -4,7 +4,7 @@ namespace Raft.Core;
 /// <remarks>
 /// A peer in the state Probe gets one request at a time, until the leader has found where their logs match. In
 /// Replicate it gets a stream of batches, and in Snapshot it gets chunks instead. A witness is a voter that stores no
-/// payloads. It is sent entries only up to witnesses.Limit(), which is what the up-to-date voters have synced.
+/// payloads. It is sent entries only up to a limit, which is what the up-to-date voters have synced.
 /// </remarks>
 internal sealed class AppendSender(
     RaftState state, SnapshotSender snapshots, WitnessReplication witnesses, LeaderQuiescence quiescence)
@@ -36,7 +36,8 @@ internal sealed class AppendSender(
     /// </summary>
     public void SendToWitnesses()
     {
-        if (Leadership.HasWitnesses && state.Committed < state.Log.Last.Index && state.Committed < witnesses.Limit())
+        if (Leadership.HasWitnesses && state.Committed < state.Log.Last.Index
+            && state.Committed < witnesses.UpdateLimit())
         {
             foreach (Peer peer in Leadership.Peers)
             {
@@ -87,7 +88,7 @@ internal sealed class AppendSender(
             return;
         }
 
-        long end = peer.IsWitness ? witnesses.Limit() : log.Last.Index;
+        long end = peer.IsWitness ? witnesses.UpdateLimit() : log.Last.Index;
         ReadOnlyMemory<LogEntry> entries = default;
         if (withEntries && peer.Next <= end)
         {
@@ -126,7 +127,7 @@ internal sealed class AppendSender(
             state.NodeId,
             new EntryId(state.Log.TermAt(previous), previous),
             Math.Min(state.Committed, last),
-            Leadership.Round,
+            Leadership.Rounds.Latest,
             entries)
         { Acknowledged = peer.Acknowledged, QuietFor = idleInterval, Announced = announced };
         peer.LastSent = state.Now;
@@ -146,8 +147,8 @@ internal sealed class AppendSender(
     private void MeasureWindowIfFull(Peer peer, long bytes, bool leavesEntriesUnsent)
     {
         bool isFilledByPipelining = peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes;
-        if ((leavesEntriesUnsent || isFilledByPipelining) && peer.Window.CanMeasure && Leadership.MayMarkRound)
-            peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
+        if ((leavesEntriesUnsent || isFilledByPipelining) && peer.Window.CanMeasure && Leadership.Rounds.MayMark)
+            peer.Window.StartMeasurement(Leadership.Rounds.Mark(state.Now), state.Now);
     }
 
     private void StreamRemainingEntries(Peer peer, long end)
@@ -185,7 +186,7 @@ internal sealed class AppendSender(
     /// <returns>The last index that may be sent now.</returns>
     private long ReleaseEntriesToWitness(Peer peer)
     {
-        long limit = witnesses.Limit();
+        long limit = witnesses.UpdateLimit();
         if (state.Committed < limit || state.Now - peer.LastSent >= state.Options.HeartbeatInterval)
             peer.DueThrough = limit;
 

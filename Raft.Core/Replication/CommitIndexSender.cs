@@ -56,9 +56,9 @@ internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
         long unsynced = peer.BytesInFlight + (peer.EntriesInFlight * StateMachineFeed.EntryOverhead);
         bool canTakeCommitted = peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes;
         bool isLinkFree = peer.AnsweredRound >= peer.AheadOfSyncRound;
-        if (canTakeCommitted && isLinkFree && Leadership.MayMarkRound && state.Log.TryPrefetch(peer.Next))
+        if (canTakeCommitted && isLinkFree && Leadership.Rounds.MayMark && state.Log.TryPrefetch(peer.Next))
         {
-            peer.AheadOfSyncRound = Leadership.MarkRound(state.Now);
+            peer.AheadOfSyncRound = Leadership.Rounds.Mark(state.Now);
             sender.SendAppend(peer, withEntries: true);
         }
     }

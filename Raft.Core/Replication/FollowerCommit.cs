@@ -15,7 +15,7 @@ internal static class FollowerCommit
 {
     /// <summary>On the leader: whether a peer waits for an announcement that no message has carried yet.</summary>
     public static bool IsDue(RaftState state, Peer peer) =>
-        peer.State == PeerState.Replicate && IndexFor(state, peer, peer.Next - 1) > peer.Announced;
+        peer.State == PeerState.Replicate && IndexFor(state, peer, peer.Next - 1) > peer.Announcements.Latest;
 
     /// <summary>
     /// On the leader: records and returns the index to announce in an AppendEntries whose entries end at
@@ -24,10 +24,10 @@ internal static class FollowerCommit
     public static long Announce(RaftState state, Peer peer, long last)
     {
         Leadership leadership = state.Leadership!;
-        peer.Announced = IndexFor(state, peer, last);
-        leadership.Announced = Math.Max(leadership.Announced, peer.Announced);
-        peer.HighestAnnounced = Math.Max(peer.HighestAnnounced, peer.Announced);
-        return peer.Announced;
+        long index = IndexFor(state, peer, last);
+        leadership.Announced = Math.Max(leadership.Announced, index);
+        peer.Announcements.Record(index);
+        return index;
     }
 
     /// <summary>
@@ -44,7 +44,7 @@ internal static class FollowerCommit
 
         foreach (Peer peer in state.Leadership.Peers)
         {
-            if (peer.MayHaveCommittedBeyond(state.Committed, round))
+            if (peer.Announcements.MayHaveCommittedBeyond(state.Committed, round))
                 return false;
         }
 
@@ -68,7 +68,7 @@ internal static class FollowerCommit
     {
         // An announcement costs a message and delays reads, so it covers only what the peer waits for: the proposals
         // that it has forwarded (AwaitedIndex), and its reads (ReadIndex).
-        long awaited = Math.Min(Math.Max(peer.AwaitedIndex, peer.ReadIndex), last);
+        long awaited = Math.Min(Math.Max(peer.Announcements.AwaitedIndex, peer.ReadIndex), last);
         long index = Math.Min(awaited, state.Synced);
         return index > state.Committed && MayAnnounce(state, state.Leadership!, peer) ? index : 0;
     }

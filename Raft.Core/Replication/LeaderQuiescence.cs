@@ -47,7 +47,7 @@ internal sealed class LeaderQuiescence(RaftState state)
         }
 
         if (!peer.IsQuiescencePending)
-            peer.RequestQuiescence(Leadership.MarkRound(state.Now));
+            peer.RequestQuiescence(Leadership.Rounds.Mark(state.Now));
 
         return state.Options.IdleHeartbeatInterval;
     }
@@ -55,7 +55,7 @@ internal sealed class LeaderQuiescence(RaftState state)
     // The leader recognizes the peer's agreement by the round number that the reply echoes. A new request can therefore
     // be made only if it can get a round number of its own.
     private bool ShouldQuiesce(Peer peer) =>
-        IsIdle && (peer.IsQuiescencePending || Leadership.MayMarkRound) && IsCaughtUp(peer);
+        IsIdle && (peer.IsQuiescencePending || Leadership.Rounds.MayMark) && IsCaughtUp(peer);
 
     private bool IsCaughtUp(Peer peer) =>
         peer is { State: PeerState.Replicate, IsPendingVoter: false, IsDisconnected: false }

@@ -19,7 +19,7 @@ internal sealed class LeaderReplication(
     private Leadership Leadership => state.Leadership!;
 
     private bool IsLeaseRenewalDue => state.Options.LeaseReads && !quiescence.IsIdle
-        && state.Now - Leadership.LastBroadcastBegan >= state.Options.HeartbeatInterval;
+        && state.Now - Leadership.Rounds.LastBroadcastBegan >= state.Options.HeartbeatInterval;
 
     /// <summary>
     /// Starts the term with a no-op entry. Committing it tells the leader which earlier entries are committed (Raft
@@ -50,7 +50,7 @@ internal sealed class LeaderReplication(
     /// </summary>
     public void BeginRound()
     {
-        Leadership.BeginRound(state.Now);
+        Leadership.Rounds.Begin(state.Now);
         foreach (Peer peer in Leadership.Peers)
         {
             bool hasSent = sender.SendTo(peer);
@@ -90,7 +90,7 @@ internal sealed class LeaderReplication(
             return;
 
         peer.RecordLease(reply);
-        peer.DetectRestart(reply);
+        peer.Announcements.DetectRestart(reply);
         if (reply.Success)
             OnAcknowledged(peer, reply.Match, reply.Round);
         else
@@ -209,7 +209,7 @@ internal sealed class LeaderReplication(
     {
         if (round > peer.MatchRound)
             peer.ResetProgress(next);
-        else if (rejectsLatestRequest && Leadership.Round <= peer.MatchRound)
+        else if (rejectsLatestRequest && Leadership.Rounds.Latest <= peer.MatchRound)
             BeginRound();
     }
 

@@ -4,9 +4,7 @@ namespace Raft.Core;
 /// <remarks>
 /// Every request carries the leader's current "round" number. The reply echoes it, which shows how recent the reply is.
 /// Catch-up rounds are unrelated to these. A "store id" is the random id of a member's data directory, and changes when
-/// its disk is wiped. A peer is "quiescent" when it has agreed to the longer heartbeat interval of an idle cluster. The
-/// leader may "announce" its own synced index to a peer with which it forms a majority. Once it has synced too, that
-/// peer commits the index, before the leader does.
+/// its disk is wiped. A peer is "quiescent" when it has agreed to the longer heartbeat interval of an idle cluster.
 /// </remarks>
 /// <param name="member">The member in the configuration.</param>
 /// <param name="next">The initial next index.</param>
@@ -18,11 +16,6 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     private readonly RingBuffer<(long Last, long Bytes)> _inFlight = new();
     private bool _repliedThisTick = true; // a new peer counts as in contact for its first election timeout
     private long _quiescenceRound; // the round in which the peer was asked to quiesce; 0 if it was not asked
-
-    // For MayHaveCommittedBeyond. A run lasts from a start of the peer to its next restart.
-    private long _runId; // from the latest acknowledgement that had one
-    private long _acknowledgedRound; // the latest round that such an acknowledgement echoed
-    private long _announcedToEarlierRun; // HighestAnnounced when the run id last changed
 
     public int Id { get; } = member.Id;
 
@@ -93,6 +86,18 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool IsQuiescent { get; private set; }
 
+    /// <summary>
+    /// Whether a request to quiesce is unanswered. Every idle heartbeat asks anew, and the peer is not quiescent again
+    /// until it has answered.
+    /// </summary>
+    public bool IsQuiescencePending => _quiescenceRound != 0 && !IsQuiescent;
+
+    /// <summary>
+    /// Whether the leader may sleep until this peer's next idle heartbeat: the peer is quiescent, and
+    /// <see cref="Tick"/> has already recorded its last reply.
+    /// </summary>
+    public bool NeedsNoTimer => IsQuiescent && !_repliedThisTick;
+
     /// <summary>Whether the connection closed and the peer has not replied since.</summary>
     public bool IsDisconnected { get; private set; }
 
@@ -110,14 +115,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public long ReadIndex { get; set; }
 
-    /// <summary>The index up to which the peer's forwarded proposals wait for an announcement.</summary>
-    public long AwaitedIndex { get; set; }
-
-    /// <summary>The index that the last request announced; 0 if it announced none.</summary>
-    public long Announced { get; set; }
-
-    /// <summary>The highest index that any request of this term announced.</summary>
-    public long HighestAnnounced { get; set; }
+    /// <summary>Tracks the entries that the peer is allowed to commit before the leader does.</summary>
+    public PeerAnnouncements Announcements { get; } = new();
 
     /// <summary>
     /// The latest round that the peer answered with an <see cref="AppendReply"/>, and for how long the peer then
@@ -210,56 +209,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
             Lease = (reply.Round, reply.Lease);
     }
 
-    /// <summary>Records the run id and round of an acknowledgement. A new run id shows a restart of the peer.</summary>
-    public void DetectRestart(in AppendReply reply)
-    {
-        if (!reply.Success || reply.RunId == 0)
-            return;
-
-        if (reply.RunId != _runId)
-        {
-            _runId = reply.RunId;
-            _announcedToEarlierRun = HighestAnnounced;
-        }
-
-        _acknowledgedRound = Math.Max(_acknowledgedRound, reply.Round);
-    }
-
-    /// <summary>
-    /// Whether the peer may have committed beyond the leader's commit index before a round began. If so, reads must
-    /// wait for the announced entries.
-    /// </summary>
-    /// <remarks>
-    /// An acknowledgement covers all that the peer has committed early since it started. Suppose that 7 was announced,
-    /// and the leader has committed 5. If the peer acknowledges only 5 in this round, it cannot have committed 7
-    /// earlier. But a restarted peer has forgotten what it committed, so announcements from before its last restart
-    /// remain in doubt.
-    /// </remarks>
-    public bool MayHaveCommittedBeyond(long committed, long round)
-    {
-        bool hasAcknowledgedInRound = _acknowledgedRound >= round;
-        long highestInDoubt = hasAcknowledgedInRound ? _announcedToEarlierRun : HighestAnnounced;
-        return highestInDoubt > committed;
-    }
-
     public void Disconnect()
     {
         IsDisconnected = true;
         SentCommitIndex = 0;
         EndQuiescence();
     }
-
-    /// <summary>
-    /// Whether a request to quiesce is unanswered. Every idle heartbeat asks anew, and the peer is not quiescent again
-    /// until it has answered.
-    /// </summary>
-    public bool IsQuiescencePending => _quiescenceRound != 0 && !IsQuiescent;
-
-    /// <summary>
-    /// Whether the leader may sleep until this peer's next idle heartbeat: the peer is quiescent, and
-    /// <see cref="Tick"/> has already recorded its last reply.
-    /// </summary>
-    public bool NeedsNoTimer => IsQuiescent && !_repliedThisTick;
 
     public void RequestQuiescence(long round)
     {

@@ -15,7 +15,7 @@ internal sealed class WitnessReplication(RaftState state)
     private LogEntry[] _stripped = [];
 
     /// <summary>Updates the full voters' lag, and returns the last index that may be sent to witnesses.</summary>
-    public long Limit()
+    public long UpdateLimit()
     {
         long limit = state.Synced;
         // The highest index that is committed, or is stored on a responsive full voter that is not being removed.
@@ -30,14 +30,10 @@ internal sealed class WitnessReplication(RaftState state)
             if (isResponsive && peer.Vote != MemberVote.Outgoing)
                 onRemainingVoter = Math.Max(onRemainingVoter, peer.Match);
 
-            // Lag is measured in rounds. A round's target is the leader's last index when the round begins, and the
-            // next round begins when the voter reaches that target. A voter is lagging if its current round has lasted
-            // an election timeout.
             if (isResponsive && peer.Match >= peer.CatchUpTarget)
-                peer.BeginCatchUpRound(state.Log.Last.Index, state.Now);
+                peer.BeginCatchUpRound(target: state.Log.Last.Index, state.Now);
 
-            bool isLagging = state.Now - peer.CatchUpBegan >= state.Options.ElectionTimeout;
-            if (!isLagging)
+            if (!IsLagging(peer))
                 limit = Math.Min(limit, peer.Match);
         }
 
@@ -66,4 +62,7 @@ internal sealed class WitnessReplication(RaftState state)
     /// <summary>Returns the snapshot as it is sent to a witness: metadata only, with a size of 0.</summary>
     public static RaftSnapshot WithoutData(RaftSnapshot snapshot) =>
         snapshot with { Id = new SnapshotId(snapshot.Id.Last, 0, 0) };
+
+    /// <summary>Whether a voter has spent an election timeout without reaching the target of its catch-up.</summary>
+    private bool IsLagging(Peer peer) => state.Now - peer.CatchUpBegan >= state.Options.ElectionTimeout;
 }

@@ -3,7 +3,7 @@ namespace Raft.Core;
 /// <summary>
 /// The leader's side of InstallSnapshot (Raft paper, section 7). Chunks are pipelined within a window, starting at the
 /// offset that the follower reports. Each request carries the leader's current round number, which the follower echoes
-/// in its reply. <c>MarkRound</c> increases that number, so that replies to later requests can be recognized.
+/// in its reply. <c>Rounds.Mark</c> increases that number, so that replies to later requests can be recognized.
 /// </summary>
 internal sealed class SnapshotSender(RaftState state)
 {
@@ -33,10 +33,10 @@ internal sealed class SnapshotSender(RaftState state)
             Leadership leadership = state.Leadership!;
             if (progress.IsOffsetKnown)
             {
-                if (progress.SentRound == leadership.Round)
-                    leadership.MarkRound(state.Now);
+                if (progress.SentRound == leadership.Rounds.Latest)
+                    leadership.Rounds.Mark(state.Now);
 
-                progress.PauseUntilOffsetKnown(leadership.Round);
+                progress.PauseUntilOffsetKnown(leadership.Rounds.Latest);
             }
 
             progress.OnOffsetQueried(state.Now);
@@ -65,11 +65,11 @@ internal sealed class SnapshotSender(RaftState state)
             }
 
             // Time the round trip of this chunk, to adapt the window size.
-            if (peer.Window.CanMeasure && state.Leadership!.MayMarkRound)
-                peer.Window.StartMeasurement(state.Leadership.MarkRound(state.Now), state.Now);
+            if (peer.Window.CanMeasure && state.Leadership!.Rounds.MayMark)
+                peer.Window.StartMeasurement(state.Leadership.Rounds.Mark(state.Now), state.Now);
 
             Send(peer, chunk);
-            progress.SentChunk(chunk.Length, state.Leadership!.Round);
+            progress.SentChunk(chunk.Length, state.Leadership!.Rounds.Latest);
             sent = true;
         }
 
@@ -103,7 +103,7 @@ internal sealed class SnapshotSender(RaftState state)
                 state.NodeId,
                 progress.Id,
                 progress.Sent,
-                state.Leadership!.Round,
+                state.Leadership!.Rounds.Latest,
                 progress.Snapshot.Time,
                 progress.Configuration,
                 chunk));

@@ -91,7 +91,7 @@ internal sealed class RaftInvariants(RaftServer server)
 
         // A round of heartbeats is confirmed once a majority has answered it. Followers may commit "announced" entries
         // before the leader does. "Waiting" bytes are those of the entries that are not delivered yet.
-        Check.That(leadership.ConfirmedRound <= leadership.Round, "no round is confirmed before it began");
+        Check.That(leadership.Rounds.Confirmed <= leadership.Rounds.Latest, "no round is confirmed before it began");
         Check.That(leadership.Announced <= _state.Synced, "only durable entries are announced");
         Check.That(leadership.WaitingBytes >= 0, "the count of waiting bytes is not negative");
         if (!ReferenceEquals(_leadership, leadership))
