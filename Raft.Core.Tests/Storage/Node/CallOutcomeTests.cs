@@ -163,7 +163,7 @@ public sealed class CallOutcomeTests
     {
         using SimulatedNodes<byte[]> cluster = Start(1);
         ReadRequest<bool> probe = new(static () => true); // with such a read, a follower probes its idle leader
-        cluster[1].Run(probe.Lose);
+        cluster[1].Run(probe.AnswerUnknown);
 
         Assert.That(probe.Verdict, Is.EqualTo(Verdict.Unknown));
         Assert.That(cluster[1].Propose(1), Is.EqualTo(new byte[] { 1 }));

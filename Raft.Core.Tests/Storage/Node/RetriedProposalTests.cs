@@ -48,7 +48,7 @@ internal sealed class RetriedProposalTests
             Assert.That(request.TryRepeat());
 
         if (retry is Retry.ByQueue or Retry.ByBoth)
-            alone.Run(request.Lose);
+            alone.Run(request.AnswerUnknown);
 
         cluster.RunFor(1);
         Assert.That(call.IsCompleted, Is.False);

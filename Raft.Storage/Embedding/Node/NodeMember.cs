@@ -12,8 +12,7 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// A step is one input to Raft, which runs under the consensus lock. A waiter is the request of a caller on this node.
-/// A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect, and Lose that its
-/// outcome is unknown.
+/// A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect.
 /// </remarks>
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
@@ -23,18 +22,7 @@ internal sealed class NodeMember
     // Callers retry a deferred proposal just as they do when there is no leader.
     private const ProposeResult RetryLater = ProposeResult.NotLeader;
 
-    // The largest entry that is copied into a pooled block. A larger one would leave much of a block unused.
-    private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
-
-    // A forwarded entry starts with a header that holds its proposal id. The header begins with these 16 bytes, which a
-    // payload is very unlikely to begin with by chance.
-    private static readonly byte[] ProposalHeaderPrefix =
-        [0x9C, 0x52, 0x46, 0x4E, 0x41, 0x4D, 0x45, 0x31, 0xE7, 0x05, 0xB8, 0x6A, 0xC3, 0x11, 0x7D, 0xF4];
-
-    private static readonly ProposalHeader Header = new(ProposalHeaderPrefix);
-
     private readonly RaftNodeOptions _options;
-    private readonly bool _poolsPayloads;
     private readonly ILogger _logger;
     private readonly RaftDriver<Request> _driver;
     private readonly ApplyLoop<StateMachineWork> _loop;
@@ -60,7 +48,6 @@ internal sealed class NodeMember
         _options = options;
         _logger = logger;
         _loop = loop;
-        _poolsPayloads = poolsPayloads;
 
         // Before a transfer of leadership, the program's leader work gets half of the timeout to end. The other half is
         // left for the transfer itself.
@@ -72,7 +59,7 @@ internal sealed class NodeMember
         ApplicationUpgrades = new ApplicationUpgrades(this, Upgrades, options.ApplicationVersion);
         ReplicaOptions settings = new()
         {
-            ProposalHeader = Header,
+            ProposalHeader = ProposalEntries.Header,
             PoolsPayloads = poolsPayloads,
             IsolatesPayloads = Platform.IsSimulated, // so that using a released payload throws
             ConfigureLog = static log => log with { SharesThreads = true, FirstSegmentBytes = FirstSegmentBytes },
@@ -88,6 +75,7 @@ internal sealed class NodeMember
             HousekeepingInterval = TimeSpan.FromMilliseconds(100),
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
+        Entries = new ProposalEntries(Replica, poolsPayloads);
         Replica.Scrubber.Interval = options.ScrubInterval;
         Replica.Housekeeping += Upgrades.UpdateProtocol;
         Replica.Housekeeping += ApplicationUpgrades.ReportAndRaiseVersion;
@@ -101,6 +89,8 @@ internal sealed class NodeMember
     }
 
     public RaftReplica<Request> Replica { get; }
+
+    public ProposalEntries Entries { get; }
 
     public NodeNetwork Network => _network;
 
@@ -220,7 +210,7 @@ internal sealed class NodeMember
     /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
-    /// <param name="payload">The entry. Unless the node <see cref="Copies"/> it, it must never change.</param>
+    /// <param name="payload">The entry. Unless <see cref="Entries"/> copies it, it must never change.</param>
     /// <param name="request">The request to complete with the result.</param>
     public ProposeResult Propose(RaftServer server, ReadOnlyMemory<byte> payload, Request request)
     {
@@ -239,9 +229,6 @@ internal sealed class NodeMember
             _ => ProposeResult.Accepted, // the request has been failed, so the caller only dequeues it
         };
     }
-
-    /// <summary>Whether <see cref="Propose"/> copies such an entry, so that its buffer can be reused.</summary>
-    public bool Copies(int length) => _poolsPayloads && length <= MaxCopiedBytes;
 
     /// <summary>Accepts proposals from now on, in the newest protocol of all members. Called within a step.</summary>
     public void CompleteBootstrap(RaftServer server)
@@ -334,7 +321,7 @@ internal sealed class NodeMember
         if (fate == ProposalFate.Overwritten || waiter.IsRead)
             waiter.Refuse(ProposeResult.NotLeader);
         else
-            waiter.Lose();
+            waiter.AnswerUnknown();
     }
 
     bool IFrameHandler.TryHandle(
@@ -464,7 +451,7 @@ internal sealed class NodeMember
         bool mustQueueAfterForwarded = _driver.Forwarding.HasProposals;
         if (!mustQueueAfterForwarded && server.Role == RaftRole.Leader)
         {
-            ProposeResult result = Append(server, ToEntry(payload), out EntryId id);
+            ProposeResult result = Append(server, Entries.ForLocalAppend(payload), out EntryId id);
             if (result == ProposeResult.Accepted)
             {
                 request.TryBegin(); // the entry is in the log, so the request can no longer be withdrawn
@@ -484,34 +471,8 @@ internal sealed class NodeMember
         if (!mustQueueAfterForwarded && RaftSteps.IsQuiescent(server))
             Replica.RequestRead(new ReadRequest<bool>(static () => true));
 
-        Replica.Forward(WithHeader(payload.Span), request);
+        Replica.Forward(Entries.WithHeader(payload.Span), request);
         return ProposeResult.Accepted;
-    }
-
-    private ReadOnlyMemory<byte> ToEntry(ReadOnlyMemory<byte> payload)
-    {
-        // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver
-        // strips only one header per entry, so a real header in front protects the payload.
-        if (payload.Span.StartsWith(ProposalHeaderPrefix))
-            return WithHeader(payload.Span);
-
-        return Copies(payload.Length) ? Copy(payload.Span, headerSize: 0) : payload;
-    }
-
-    private Memory<byte> WithHeader(ReadOnlySpan<byte> payload)
-    {
-        Memory<byte> entry = Copy(payload, Header.Size);
-        Header.Write(entry.Span, Replica.Session);
-        return entry;
-    }
-
-    private Memory<byte> Copy(ReadOnlySpan<byte> payload, int headerSize)
-    {
-        int length = headerSize + payload.Length;
-        Memory<byte> entry =
-            Copies(payload.Length) ? Replica.AllocatePayload(length) : GC.AllocateUninitializedArray<byte>(length);
-        payload.CopyTo(entry.Span[headerSize..]);
-        return entry;
     }
 
     /// <summary>

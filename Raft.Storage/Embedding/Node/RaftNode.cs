@@ -457,24 +457,25 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         async Task WriteAsync(Stream stream)
         {
             // The read is not cancellable: this task must not end while the state machine still writes to the stream.
-            Action? writeView = await ReadAsync(
-                () =>
-                {
-                    abandoned.ThrowIfCancellationRequested();
-
-                    // A confirmed read still runs after Raft has stopped, but the members are then unknown.
-                    ClusterConfiguration members = _member.Replica.ConfigurationAt(_loop.AppliedIndex);
-                    if (members.Members.Count == 0)
-                        throw _failures.Stopped();
-
-                    Volatile.Write(ref hasBegun, true);
-                    return _loop.Snapshots.BackUp(stream, members);
-                },
-                CancellationToken.None).ConfigureAwait(false);
+            Action? writeView = await ReadAsync(() => WriteOrCapture(stream), CancellationToken.None)
+                .ConfigureAwait(false);
 
             // Without a point-in-time view, the read itself has written the backup.
             if (writeView is not null)
                 await Platform.RunLong(writeView).ConfigureAwait(false);
+        }
+
+        Action? WriteOrCapture(Stream stream)
+        {
+            abandoned.ThrowIfCancellationRequested();
+
+            // A confirmed read still runs after Raft has stopped, but the members are then unknown.
+            ClusterConfiguration members = _member.Replica.ConfigurationAt(_loop.AppliedIndex);
+            if (members.Members.Count == 0)
+                throw _failures.Stopped();
+
+            Volatile.Write(ref hasBegun, true);
+            return _loop.Snapshots.BackUp(stream, members);
         }
     }
 

@@ -100,9 +100,13 @@ internal sealed class ReplayComparison<TResult>(
         // latter is true of the fallback for a machine without a digest of its own.
         bool omitsPrivateFields = replayed.CaptureDigest() is null;
         bool needsRestore = state.Build != newest.Build && (!isComparable || omitsPrivateFields);
-        if (!needsRestore || TryRestore(newest, state) is not { } restored)
-            return false;
+        return needsRestore && TryRestore(newest, state) is { } restored
+            && RestoredStateDiffers(restored, replayed, omitsPrivateFields);
+    }
 
+    private bool RestoredStateDiffers(
+        IStateMachine<TResult> restored, IStateMachine<TResult> replayed, bool omitsPrivateFields)
+    {
         if (restored.DeployDigest() is not { } ofRestored || replayed.DeployDigest() is not { } ofReplayed)
         {
             gaps.Add("the newest build gives no digest of its state");

@@ -64,7 +64,7 @@ internal sealed class CommandCodec<TCommand>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
     private readonly ValueCodec<TCommand> _codec = new(serializer, owner, logger, hasOlderReaders);
-    private readonly ValueCodec<TCommand> _newest = new(serializer, owner, logger); // disregards older readers
+    private readonly ValueCodec<TCommand> _newestFormCodec = new(serializer, owner, logger);
 
     /// <summary>False for a custom serializer, which writes the same bytes in all generations.</summary>
     private bool UsesJson => _codec.Image is not null;
@@ -104,9 +104,12 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
-            return UsesJson && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesProtocol
-                ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol)
-                : EncodeImageOrCustomTimer(command);
+            if (!UsesJson)
+                return _codec.Encode(command);
+
+            int entryProtocol = TypedEntry.ProtocolOf(entry);
+            return entryProtocol < NodeCodec.ImagesProtocol
+                ? EncodeLegacyTimer(name, command, entryProtocol, protocol) : EncodeImageTimer(command);
         }
         catch (SerializationException exception) when (!UsesJson && IsPlain(entry))
         {
@@ -128,9 +131,9 @@ internal sealed class CommandCodec<TCommand>(
 
         // An image includes the entry's first byte as its marker. Any other command follows that byte.
         if (_codec.IsImage(span))
-            return Decode(span, entry);
+            return Decode(span, command: entry);
         if (span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(span[1..]))
-            return Decode(span, entry[1..]);
+            return Decode(span, command: entry[1..]);
         throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
     }
 
@@ -165,9 +168,10 @@ internal sealed class CommandCodec<TCommand>(
         using MemoryStream digest = new();
         try
         {
-            // A command that cannot be written for a digest counts as the constant 0.
-            JsonDigest.Write(
-                DigestWriter.TryWrite(_codec.Image!, _codec.Decode(command)) is { } json ? json.Span : "0"u8, digest);
+            ReadOnlySpan<byte> unwritable = "0"u8;
+            ReadOnlySpan<byte> values =
+                DigestWriter.TryWrite(_codec.Image!, _codec.Decode(command)) is { } json ? json.Span : unwritable;
+            JsonDigest.Write(values, digest);
         }
         catch (SerializationException)
         {
@@ -181,15 +185,15 @@ internal sealed class CommandCodec<TCommand>(
     /// Encodes the command for older readers if possible, and otherwise in the newest form. Members learn of an upgrade
     /// at different entries, so a refusal must not depend on whether there are older readers.
     /// </summary>
-    private byte[] EncodeImageOrCustomTimer(TCommand command)
+    private byte[] EncodeImageTimer(TCommand command)
     {
         try
         {
             return _codec.Encode(command);
         }
-        catch (SerializationException) when (UsesJson)
+        catch (SerializationException)
         {
-            return _newest.Encode(command);
+            return _newestFormCodec.Encode(command);
         }
     }
 

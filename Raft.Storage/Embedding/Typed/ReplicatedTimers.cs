@@ -115,9 +115,13 @@ internal sealed class ReplicatedTimers
         {
             Clear();
 
-            // Each timer is its name, its due time and its command. With an entry time of 0, the delay is the due time.
             for (int left = reader.ReadInt32(); left > 0; left--)
-                Set(reader.ReadString(), entryTime: 0, reader.ReadInt64(), reader.ReadBytes(reader.ReadInt32()));
+            {
+                string name = reader.ReadString();
+                long due = reader.ReadInt64();
+                byte[] command = reader.ReadBytes(reader.ReadInt32());
+                Set(name, entryTime: 0, delay: due, command);
+            }
         }
     }
 

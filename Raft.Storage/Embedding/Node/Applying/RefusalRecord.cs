@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.Node;
@@ -11,67 +10,28 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// Only refused entries, and those that the operator has skipped, are listed. For example, _knownThrough = 9 and
-/// _listed = {4, -7} mean that entry 4 was refused, 7 was skipped, and all others up to 9 were applied. The file has
-/// two parts:
-/// <code>
-/// written as a whole    CRC-32C, id of the data directory (store id), _knownThrough, the listed indexes
-/// appended later        an index and a check value for each further refusal
-/// </code>
+/// _listed = {4, -7} mean that entry 4 was refused, 7 was skipped, and all others up to 9 were applied.
 /// _knownThrough advances only when the node stops, so accepted entries cost no write. Nothing is synced, so after a
 /// crash the file may cover fewer entries, but what it records is still true. Used by the apply loop, and by the node's
 /// disposal once the loop has stopped.
 /// </remarks>
 internal sealed class RefusalRecord
 {
-    private const string FileName = ReplicaFiles.RefusalsName;
-
-    private const int StoreIdAt = sizeof(uint);
-    private const int AppliedIndexAt = StoreIdAt + sizeof(long);
-    private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
-    private const int AppendedSize = 2 * sizeof(long);
     private const int MinPruneCount = 1024;
-    private const long NeedsRewrite = 0;
-    private const long CheckMagic = 0x5246_5452_4546_5553; // "RFTREFUS"
 
     private readonly HashSet<long> _listed = [];
     private readonly ReplicaFiles _files;
-    private readonly ILogger _logger;
+    private readonly RefusalFile _file;
     private long _knownThrough; // up to this index, an entry that is not listed was applied
-    private long _fileLength; // or NeedsRewrite
     private int _pruneAt = MinPruneCount; // at this many indexes, those that a snapshot covers are dropped
-    private bool _hasWarned;
 
     /// <summary>Reads the record. One that is damaged or belongs to other files is ignored.</summary>
     public RefusalRecord(ReplicaFiles files, ILogger logger)
     {
         _files = files;
-        _logger = logger;
-        if (!files.IsMember || !files.Directory.Disk.Exists(Path))
-            return;
-
-        using IDiskFile file = files.Directory.Disk.Open(Path, DiskOpen.Read);
-        Span<byte> bytes = new byte[file.Length];
-        bytes = bytes[..file.Read(bytes, 0)];
-
-        // The appended refusals are not covered by the CRC, so take them off the end first.
-        List<long> appended = [];
-        while (EndsWithAppendedRefusal(bytes))
-        {
-            appended.Add(LongAt(bytes[^AppendedSize..]));
-            bytes = bytes[..^AppendedSize];
-        }
-
-        if (!IsIntact(bytes) || LongAt(bytes[StoreIdAt..]) != files.Identity.StoreId)
-            return;
-
-        _knownThrough = LongAt(bytes[AppliedIndexAt..]);
-        _fileLength = file.Length;
-        _listed.UnionWith(appended);
-        for (bytes = bytes[HeaderSize..]; bytes.Length >= sizeof(long); bytes = bytes[sizeof(long)..])
-            _listed.Add(LongAt(bytes));
+        _file = new RefusalFile(files, logger);
+        _knownThrough = _file.ReadInto(_listed);
     }
-
-    private string Path => _files.Directory.PathOf(FileName);
 
     /// <summary>Checks an entry that Apply has accepted against the earlier runs.</summary>
     /// <exception cref="InvalidOperationException">An earlier run has refused the entry.</exception>
@@ -104,15 +64,10 @@ internal sealed class RefusalRecord
         if (!isNew || !mayWrite)
             return;
 
-        if (_fileLength == NeedsRewrite || _listed.Count >= _pruneAt)
-        {
-            WriteAll();
-            return;
-        }
-
-        Span<byte> bytes = stackalloc byte[AppendedSize];
-        new ByteWriter(bytes).Put(index).Put(CheckValueOf(index)).End();
-        Write(bytes, _fileLength);
+        if (_file.CanAppend && _listed.Count < _pruneAt)
+            _file.Append(index);
+        else
+            PruneAndRewrite();
     }
 
     /// <summary>
@@ -125,7 +80,7 @@ internal sealed class RefusalRecord
         if (WasApplied(index))
         {
             _knownThrough = index;
-            _fileLength = NeedsRewrite;
+            _file.MarkOutdated();
             _listed.RemoveWhere(later => later > index);
         }
 
@@ -139,27 +94,8 @@ internal sealed class RefusalRecord
             return;
 
         _knownThrough = appliedIndex;
-        WriteAll();
+        PruneAndRewrite();
     }
-
-    private static long LongAt(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);
-
-    private static bool IsIntact(ReadOnlySpan<byte> bytes) =>
-        bytes.Length >= HeaderSize && BinaryPrimitives.ReadUInt32LittleEndian(bytes) == Crc32C.Of(bytes[StoreIdAt..]);
-
-    private bool EndsWithAppendedRefusal(ReadOnlySpan<byte> bytes)
-    {
-        if (bytes.Length < HeaderSize + AppendedSize)
-            return false;
-
-        ReadOnlySpan<byte> last = bytes[^AppendedSize..];
-        long index = LongAt(last);
-        long checkValue = LongAt(last[sizeof(long)..]);
-        return checkValue == CheckValueOf(index);
-    }
-
-    /// <summary>The value that marks an appended index, and ties it to this directory.</summary>
-    private long CheckValueOf(long index) => ~(index ^ _files.Identity.StoreId) ^ CheckMagic;
 
     private static long AsSkipped(long index) => -index;
 
@@ -170,37 +106,12 @@ internal sealed class RefusalRecord
     private bool WasApplied(long index) => index <= _knownThrough && !WasRefused(index) && !WasSkipped(index);
 
     /// <summary>Rewrites the file. Drops the indexes that the snapshot covers, which are never replayed.</summary>
-    private void WriteAll()
+    private void PruneAndRewrite()
     {
         long compacted = _files.Snapshots.Id.Last.Index;
         _listed.RemoveWhere(index => Math.Abs(index) <= compacted);
         _pruneAt = Math.Max(MinPruneCount, 2 * _listed.Count);
 
-        Span<byte> bytes = new byte[HeaderSize + (_listed.Count * sizeof(long))];
-        new ByteWriter(bytes[StoreIdAt..HeaderSize]).Put(_files.Identity.StoreId).Put(_knownThrough).End();
-        foreach ((int position, long index) in _listed.Index())
-            BinaryPrimitives.WriteInt64LittleEndian(bytes[(HeaderSize + (position * sizeof(long)))..], index);
-
-        BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes[StoreIdAt..]));
-        Write(bytes, position: 0);
-    }
-
-    private void Write(ReadOnlySpan<byte> bytes, long position)
-    {
-        try
-        {
-            DiskOpen mode = position == 0 ? DiskOpen.Create : DiskOpen.ReadWrite;
-            using IDiskFile file = _files.Directory.Disk.Open(Path, mode);
-            file.Write(bytes, position);
-            _fileLength = position + bytes.Length;
-        }
-        catch (Exception exception)
-        {
-            // The record is only a safeguard, so a failure must neither stop the node nor disturb its shutdown.
-            if (!_hasWarned)
-                _logger.LogWarning("Cannot write '{File}': {Reason}", Path, exception.Message);
-
-            _hasWarned = true;
-        }
+        _file.Rewrite(_knownThrough, _listed);
     }
 }

@@ -28,16 +28,11 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// The base class owns the queue, and calls Execute for each item. If the loop is idle and gets only reads, a thread of
 /// the pool runs them instead ("inline"). That thread then runs the continuation of the last read's caller, which saves
 /// a thread switch. If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a
-/// starved pool delays no entry. Other terms:
-/// <code>
-/// durable    a state machine that keeps its state in a database of its own, and replays only what that lacks
-/// typed      a RaftStateMachine or RaftDictionary, whose commands and state the library serializes
-/// Gate       knows the entries that the operator has chosen to skip
-/// Lose       answers a request with "outcome unknown"
-/// Schedule   completes an answered request's task on the thread pool; the request's Execute does so on this thread
-/// refusal    an exception from Apply that fails one proposal, and does not stop the node
-/// diverged   this node's state has been found to differ from the majority's
-/// </code>
+/// starved pool delays no entry.
+/// <para>
+/// A "durable" state machine keeps its state in a database of its own, and replays only what that lacks. A "typed" one
+/// is a RaftStateMachine or RaftDictionary, whose commands and state the library serializes.
+/// </para>
 /// </remarks>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
 {
@@ -45,17 +40,14 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     private static readonly ConditionalWeakTable<object, object?> UsedMachines = [];
 
     private readonly IStateMachine<TResult> _machine;
-    private readonly INodeBound<TResult>? _typed; // null unless the machine has typed state
     // The results of entries that have an idempotency token, so that a retry gets the first result.
     private readonly TokenResults<TResult> _results;
     // Null unless the state machine keeps its state in a database of its own.
     private readonly DurableState<TResult>? _durable;
-    private readonly Watchers<TResult> _watchers;
+    private readonly EntryApplier<TResult> _applier;
     private readonly ILogger _logger;
-    private readonly Action<LogEntry>? _observer;
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
-    private RefusalRecord? _refusals; // detects a replay that refuses other entries than the first run did
     private Request? _lastInlineRead; // until its caller is continued
     private bool _areReadsScheduled;
     private volatile bool _isStopped; // no further work runs
@@ -66,20 +58,19 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         : base("raft state machine", ApplyThreading.Dedicated, SharedThreads.StateMachines)
     {
         _machine = machine;
-        _typed = machine as INodeBound<TResult>;
-        _watchers = watchers;
         _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
         foreach (long index in options.SkippedEntries)
             Gate.Skip(new EntryPart(index, EntryPart.Whole));
 
         SetStopTimeout(options.Timeout);
         _logger = logger;
-        _observer = options.EntryObserver;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
         Version = new VersionState(options, version => machine.ActiveVersion = version, logger);
         _durable = machine is IDurableStateMachine<TResult> durable ? new(durable, Version, options) : null;
         Snapshots = new StateMachineSnapshots<TResult>(
             machine, _durable, Version, _results, watchers, Watchdog, () => Replica, options);
+        _applier = new EntryApplier<TResult>(
+            this, machine, _durable, _results, watchers, options.EntryObserver, logger);
 
         // Slow entries trigger a snapshot, to limit how long a restart replays the log. Exempt are a state machine with
         // its own database, which replays nothing, and a program that has turned snapshots off, which may lack Save.
@@ -100,6 +91,13 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
     public StateMachineSnapshots<TResult> Snapshots { get; }
 
+    /// <summary>False once the node has stopped, or its state has been found to differ from the majority's.</summary>
+    public bool MaySaveRefusals => !_isStopped && !IsDiverged;
+
+    public bool IsSkippedByOperator(long index) => Gate.IsSkipped(index);
+
+    public void MarkApplied(in LogEntry entry) => SetApplied(entry.Id, entry.Time);
+
     /// <inheritdoc cref="DurableState{TResult}.Open"/>
     public void Open(ReplicaFiles files)
     {
@@ -112,7 +110,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     public void PrepareReplay(ReplicaFiles files)
     {
         Version.Open(files); // again, because damaged files may have been replaced since Open
-        _refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
+        _applier.Refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
         if (UsedMachines.TryGetValue(_machine, out _) && !files.Snapshots.Exists)
@@ -134,7 +132,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         Enqueue(StateMachineWork.Read(read));
         if (_isStopped)
-            read.Lose(); // the stopped loop may have failed its queued requests before this read was added
+            read.AnswerUnknown(); // the stopped loop may have failed its queued requests before this read was added
 
         Signal();
     }
@@ -146,11 +144,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <remarks>
     /// Suppose that A, B and C were proposed, and the snapshot has a result only for B's idempotency token. B may be
     /// retried, which only fetches that result. A may not, because it would take effect after B. C may be retried only
-    /// if keepPlace is true, which means that retries are sent before any newer proposals.
+    /// if retries are sent before any newer proposals.
     /// </remarks>
-    public void ForbidOutOfOrderRetries(IEnumerable<Request> proposals, bool keepPlace)
+    public void ForbidOutOfOrderRetries(IEnumerable<Request> proposals, bool retriesGoFirst)
     {
-        bool isOvertaken = !keepPlace;
+        bool isOvertaken = !retriesGoFirst;
         foreach (Request proposal in proposals.Reverse()) // newest first
         {
             if (MayHaveTakenEffect(proposal))
@@ -194,7 +192,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         MeasureEntries(work.IsEntry && _limitsReplayTime);
         if (_isStopped)
         {
-            work.Request?.Lose();
+            work.Request?.AnswerUnknown();
         }
         else if (work.Action is { } action)
         {
@@ -203,7 +201,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else if (work.IsRead && IsDiverged)
         {
-            work.Request!.Lose(); // this node's state differs from the majority's, so it serves no reads
+            work.Request!.AnswerUnknown(); // a state that differs from the majority's serves no reads
         }
         else if (work.IsRead)
         {
@@ -227,11 +225,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Replica.Snapshots.TakeIfDue();
     }
 
-    protected override void OnFailed() => StopAndLoseRequests();
+    protected override void OnFailed() => StopAndFailRequests();
 
     protected override void Dispose(bool disposing)
     {
-        StopAndLoseRequests(); // first, because callers must not wait for a state machine that hangs
+        StopAndFailRequests(); // first, because callers must not wait for a state machine that hangs
         base.Dispose(disposing);
         JoinUnlessStuck();
         Replica.Snapshots.JoinWriter();
@@ -239,11 +237,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
         // A later node would apply the log to this instance a second time, so let PrepareReplay warn of that. A typed
         // state machine is safe because it is reset, and a durable one because it skips what it already has.
-        if (AppliedIndex > 0 && _durable is null && _typed is null && _machine is not NoState)
+        if (AppliedIndex > 0 && _durable is null && _machine is not INodeBound<TResult> && _machine is not NoState)
             UsedMachines.AddOrUpdate(_machine, null);
 
         if (!_isAbandoned && !IsDiverged)
-            _refusals?.Save(AppliedIndex);
+            _applier.Refusals?.Save(AppliedIndex);
     }
 
     /// <summary>
@@ -261,10 +259,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         return true;
     }
 
-    private void StopAndLoseRequests()
+    private void StopAndFailRequests()
     {
         _isStopped = true;
-        VisitUnfinished(static (in work) => work.Request?.Lose());
+        VisitUnfinished(static (in work) => work.Request?.AnswerUnknown());
     }
 
     /// <summary>
@@ -297,13 +295,13 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         if (isInline)
             Volatile.Write(ref _lastInlineRead, read);
         else
-            read.Schedule();
+            read.Schedule(); // continues its caller on the thread pool
     }
 
     private void ExecuteEntry(in StateMachineWork work)
     {
         Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
-        Apply(work.Entry, work.Request as Request<TResult>);
+        _applier.Apply(work.Entry, work.Request as Request<TResult>);
         RecordProposalId(work);
         _results.Expire(work.Entry.Time);
         PayloadBlock.Release(work.Entry.Payload);
@@ -316,130 +314,4 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         if (work.Entry.Type == EntryType.Configuration)
             Snapshots.Proposals.ForgetRemoved(ClusterConfiguration.Decode(work.Entry.Payload.Span));
     }
-
-    private void Apply(in LogEntry entry, Request<TResult>? waiter)
-    {
-        bool isInDatabase = _durable?.Holds(entry.Id) == true;
-        if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
-        {
-            // This entry is the library's, not a command. Raise ignores it unless it exceeds the active application
-            // version, so it is harmless if the database already holds the entry.
-            Version.Raise(version, entry.Id);
-            SetApplied(entry.Id, entry.Time);
-        }
-        else if (isInDatabase)
-        {
-            RestoreTokenResult(entry);
-            SetApplied(entry.Id, entry.Time);
-        }
-        else if (entry.Type != EntryType.Application)
-        {
-            SetApplied(entry.Id, entry.Time);
-        }
-        else if (Gate.IsSkipped(entry.Index))
-        {
-            Skip(entry, waiter);
-        }
-        else
-        {
-            ApplyCommand(entry, waiter);
-        }
-    }
-
-    private void Skip(in LogEntry entry, Request<TResult>? waiter)
-    {
-        _logger.LogWarning("Entry {Entry} is skipped", entry.Id);
-        _typed?.OnSkipped(entry);
-        _refusals?.OnSkipped(entry.Index);
-        SetApplied(entry.Id, entry.Time);
-        waiter?.Lose();
-    }
-
-    private void ApplyCommand(in LogEntry entry, Request<TResult>? waiter)
-    {
-        Version.EnsureNotRetired(entry.Index); // throws if this build has dropped the active version's code
-        try
-        {
-            ApplyOnce(entry, waiter);
-        }
-        catch (LostResultException exception)
-        {
-            // The entry is a retry whose first result is not available. Only its caller fails.
-            SetApplied(entry.Id, entry.Time);
-            waiter?.Fail(exception);
-        }
-        catch (Exception exception)
-        {
-            throw new RaftEntryFailedException(entry.Index, exception);
-        }
-    }
-
-    /// <summary>
-    /// Handles an entry that the state machine's own database already contains. The entry is not applied again, but its
-    /// idempotency token and result are restored, so that retries are still recognized.
-    /// </summary>
-    private void RestoreTokenResult(in LogEntry entry)
-    {
-        if (entry.Type != EntryType.Application || Gate.IsSkipped(entry.Index))
-            return;
-
-        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out _))
-            return;
-
-        bool isRetry = _results.TryFind(token, entry.Time, out _);
-        if (!isRetry && _durable!.ResultOf(entry.Index) is { } result)
-            _results.AddEncoded(token, entry.Time, result);
-    }
-
-    /// <summary>
-    /// Passes an entry to the state machine. If the state machine throws an exception that it declares to be a refusal
-    /// of the command, only the request fails. Any other exception stops the node.
-    /// </summary>
-    private void ApplyOnce(in LogEntry entry, Request<TResult>? waiter)
-    {
-        Affinity.Require(ThreadRole.Apply);
-        TResult? result;
-        bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
-        // A retry of an entry that was already applied gets the stored result.
-        if (hasToken && _results.TryFind(token, entry.Time, out result))
-        {
-            SetApplied(entry.Id, entry.Time);
-            waiter?.Complete(result);
-            return;
-        }
-
-        LogEntry unwrapped = entry with { Payload = payload };
-        _observer?.Invoke(unwrapped);
-        try
-        {
-            result = _machine.Apply(unwrapped);
-        }
-        catch (Exception exception) when (_machine.IsRefusal(exception))
-        {
-            // This throws if an earlier run has accepted the entry. mayWrite lets it save the refusal to its file.
-            _refusals?.OnRefused(entry.Index, exception, mayWrite: !_isStopped && !IsDiverged);
-            if (hasToken)
-                _durable?.AddResult(entry.Index, result: null); // null records a refusal
-
-            SetApplied(entry.Id, entry.Time);
-            waiter?.Fail(exception);
-            return;
-        }
-
-        _refusals?.OnAccepted(entry.Index);
-        if (hasToken)
-        {
-            byte[] encoded = _results.Add(token, entry.Time, result);
-            _durable?.AddResult(entry.Index, encoded);
-        }
-
-        SetApplied(entry.Id, entry.Time);
-        if (_watchers.Count > 0)
-            _watchers.Publish(unwrapped, Detach(result), _typed?.Fired); // the timer that the entry has fired, if any
-
-        waiter?.Complete(Detach(result));
-    }
-
-    // Returns the result in a form that shares nothing mutable with a typed state.
-    private TResult Detach(TResult result) => _typed is null ? result : _typed.Detach(result);
 }

@@ -35,7 +35,7 @@ internal enum Verdict
 /// verdict    Pending to Done         Complete or TryRead
 ///            Pending to Failed       Fail
 ///            Pending to Refused      Refuse
-///            Pending to Unknown      Lose
+///            Pending to Unknown      AnswerUnknown
 /// </code>
 /// After the answer, Execute completes the caller's task, or the queue calls Reset and retries. A successful request is
 /// pooled and reused, so a late answer would reach an unrelated call. Only a stopping node, which fails all calls
@@ -134,10 +134,10 @@ internal abstract class Request : IThreadPoolWorkItem
     }
 
     /// <summary>Answers that the outcome is unknown. Does nothing to a read whose function has started.</summary>
-    public virtual void Lose() => LoseEvenIfRunning();
+    public virtual void AnswerUnknown() => AnswerUnknownEvenIfRunning();
 
-    /// <summary>Like Lose, but also ends the wait for a running read, as a cancellation must.</summary>
-    public void LoseEvenIfRunning()
+    /// <summary>Like AnswerUnknown, but also ends the wait for a running read, as a cancellation must.</summary>
+    public void AnswerUnknownEvenIfRunning()
     {
         if (TryAnswer(Verdict.Unknown))
             Schedule();
@@ -281,10 +281,10 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
     /// Fails the read only if its function has not started. Once it has, the caller gets the function's result, because
     /// an error that says "nothing was done" would be false.
     /// </summary>
-    public override void Lose()
+    public override void AnswerUnknown()
     {
         if (TryWithdraw())
-            base.Lose();
+            base.AnswerUnknown();
     }
 
     public override bool TryRead()

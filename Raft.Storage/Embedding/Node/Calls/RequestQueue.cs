@@ -9,9 +9,9 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// <para>
-/// Life cycle: a request is queued, submitted to Raft, and answered. To answer is only to set its verdict: Refuse means
-/// "had no effect", and Lose "outcome unknown". Later, on the thread pool, the request calls Remove, RemoveAndRecycle
-/// or RetryOrRemove, and completes the caller's task unless it is retried. Successful requests are pooled for reuse.
+/// Life cycle: a request is queued, submitted to Raft, and answered. To answer is only to set its verdict; Refuse means
+/// "had no effect". Later, on the thread pool, the request calls Remove, RemoveAndRecycle or RetryOrRemove, and
+/// completes the caller's task unless it is retried. Successful requests are pooled for reuse.
 /// </para>
 /// <para>
 /// Batching: a lone caller submits its request to Raft itself. With concurrent callers, submission is queued to the
@@ -113,7 +113,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         int length = payload.Length + (token is null ? 0 : TokenEntry.HeaderSize);
 
         // A pooled buffer will do only if the node copies the entry. Otherwise the log may keep this very array.
-        byte[]? buffer = _member.Copies(length) ? BufferPool.Rent(length) : null;
+        byte[]? buffer = _member.Entries.Copies(length) ? BufferPool.Rent(length) : null;
         Memory<byte> entry = new(buffer ?? GC.AllocateUninitializedArray<byte>(length), 0, length);
         TokenEntry.Write(entry.Span, token, payload);
         Task<TResult> task;
@@ -445,7 +445,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
                 if (request.TryWithdraw()) // succeeds if it has not begun, and ensures that it never will
                     request.Refuse(_blockedBy ?? Unavailable);
                 else
-                    request.Lose(); // it has begun, so its outcome is unknown
+                    request.AnswerUnknown();
             }
 
             if (_isDisposed || _byDeadline.First?.Value is not { } next)
@@ -466,7 +466,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             // The caller's wait ends even if it is too late to withdraw the request.
             request.TryWithdraw();
-            request.LoseEvenIfRunning();
+            request.AnswerUnknownEvenIfRunning();
         }
     }
 

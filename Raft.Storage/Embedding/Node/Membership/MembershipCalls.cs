@@ -69,10 +69,10 @@ internal sealed class MembershipCalls<TResult>(
         {
             if (!node.IsLeader)
             {
-                bool hasStopped = node.Completion.IsCompleted;
-                if (!hasStopped)
-                    return; // the handover has succeeded
-                break;
+                if (node.Completion.IsCompleted)
+                    break; // the node has stopped, which is no handover
+
+                return;
             }
 
             if (transfer.IsCompleted)
@@ -120,19 +120,7 @@ internal sealed class MembershipCalls<TResult>(
         do
         {
             if (!hasBegun)
-            {
-                // The callback runs only once the node belongs to a cluster, so retry until it has run.
-                member.Step(server =>
-                {
-                    hasBegun = true;
-                    member.Replica.Digests.WarnIfDiverged();
-
-                    // Programs use terms as fencing tokens, so skip all that the lost members may have reached.
-                    long termAboveLostOnes =
-                        RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required);
-                    server.RecoverAlone(termAboveLostOnes);
-                });
-            }
+                hasBegun = TryBeginRecovery();
 
             // The new term's first entry is applied after all recovered ones.
             if (hasBegun && node.Status is { Role: RaftRole.Leader } status
@@ -226,17 +214,32 @@ internal sealed class MembershipCalls<TResult>(
             cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
         }
 
-        if (reply?.Status == MembershipStatus.Done)
+        if (reply?.Status == MembershipStatus.Done || IsOwnRemovalReportedByPeer(request))
             return;
-
-        bool isOwnRemoval = request.Change == MembershipChange.Remove && request.NodeId == node.NodeId;
-        if (isOwnRemoval && member.WasRemoved)
-            return; // a peer has reported the removal, so the leader's reply is not needed
 
         if (reply is null)
             throw client.MayTakeEffect ? failures.OutcomeUnknown(subject) : failures.Unavailable(reason);
 
         throw new RaftUnavailableException($"{subject} is refused: {reply.Text}.") { IsTransient = reply.IsTransient };
+    }
+
+    private bool IsOwnRemovalReportedByPeer(MembershipRequest request) =>
+        request.Change == MembershipChange.Remove && request.NodeId == node.NodeId && member.WasRemoved;
+
+    /// <summary>Forces a configuration of this node alone. False if Raft is not running, as before a join.</summary>
+    private bool TryBeginRecovery()
+    {
+        bool hasBegun = false;
+        member.Step(server =>
+        {
+            hasBegun = true;
+            member.Replica.Digests.WarnIfDiverged();
+
+            // Programs use terms as fencing tokens, so skip all that the lost members may have reached.
+            long minTerm = RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required);
+            server.RecoverAlone(minTerm);
+        });
+        return hasBegun;
     }
 
     /// <summary>Whether a request takes away this node's vote, or makes another node the leader.</summary>

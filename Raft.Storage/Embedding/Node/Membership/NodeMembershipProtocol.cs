@@ -107,16 +107,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
                 answer = await AskAsync(address, question, cancellationToken).ConfigureAwait(false);
             }
 
-            return answer.Reply switch
-            {
-                NodeReply.VersionRequired => StopAsOutdated(answer.Number),
-                NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
-                NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
-                NodeReply.Refused => new(MembershipStatus.Refused, answer.Text) { IsTransient = IsTransient(answer) },
-                NodeReply.NoCluster => new(MembershipStatus.Retry, "it belongs to no cluster"),
-                _ when answer.Text == InDoubtText => new(MembershipStatus.InDoubt, answer.Text),
-                _ => new(MembershipStatus.Retry, answer.Text),
-            };
+            return answer.Reply == NodeReply.VersionRequired ? StopAsOutdated(answer.Number) : ToReply(answer);
         }
         catch (IOException exception) when (wasSent)
         {
@@ -128,12 +119,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     public async Task<NodeAnswer> AnswerAsync(MembershipFrame question)
     {
         if (question == StateRequest)
-        {
-            BootstrapState state = membership().BootstrapState;
-            string text = string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName);
-            bool isReadyLeader = membership().Readiness is { Role: RaftRole.Leader, NotReadyReason: null };
-            return new NodeAnswer(NodeReply.State, text, isReadyLeader ? ReadyLeader : 0);
-        }
+            return DescribeOwnState();
 
         if (CheckCompatibility(question) is { } refusal)
             return refusal;
@@ -149,9 +135,17 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             MembershipStatus.Retry => new(NodeReply.Retry, reply.Text),
             MembershipStatus.InDoubt => new(NodeReply.Retry, InDoubtText),
             MembershipStatus.NoSuchMember =>
-                member.Inspect(server => AnswerForNonMember(server, question), new(NodeReply.Retry)),
+                member.Inspect(server => AnswerForNonMember(server, question), otherwise: new(NodeReply.Retry)),
             _ => new(NodeReply.Refused, reply.Text, reply.IsTransient ? Transient : Permanent),
         };
+    }
+
+    private NodeAnswer DescribeOwnState()
+    {
+        BootstrapState state = membership().BootstrapState;
+        string text = string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName);
+        bool isReadyLeader = membership().Readiness is { Role: RaftRole.Leader, NotReadyReason: null };
+        return new NodeAnswer(NodeReply.State, text, isReadyLeader ? ReadyLeader : 0);
     }
 
     // A frame has one text and one number. A join puts the new node's address and protocol version there, and any other
@@ -171,6 +165,16 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             EvictsFormerMember = true, // a joiner of release 0.2.0 leaves the removal of its former id to the leader
         };
     }
+
+    private static MembershipReply ToReply(NodeAnswer answer) => answer.Reply switch
+    {
+        NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
+        NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
+        NodeReply.Refused => new(MembershipStatus.Refused, answer.Text) { IsTransient = IsTransient(answer) },
+        NodeReply.NoCluster => new(MembershipStatus.Retry, "it belongs to no cluster"),
+        _ when answer.Text == InDoubtText => new(MembershipStatus.InDoubt, answer.Text),
+        _ => new(MembershipStatus.Retry, answer.Text),
+    };
 
     private static bool IsTransient(NodeAnswer refusal) => refusal.Number == 0
         ? refusal.Text.Contains(OldNoMajority, StringComparison.Ordinal)

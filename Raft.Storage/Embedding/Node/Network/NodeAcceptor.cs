@@ -52,29 +52,28 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         {
             using NodeConnection connection = new(await open(limit.Token).ConfigureAwait(false));
             byte[] greeting = await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
-            if (await AnswerAsync(connection, greeting, limit.Token).ConfigureAwait(false) is { } peer)
-            {
-                // A peer has a main connection, and may open extra ones (lanes) for large frames. If the cluster
-                // requires a minimum protocol version, check it on the main connection.
-                if (peer.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
-                {
-                    // The first frame after the greeting shows the peer's version. No Raft message is handled before
-                    // this check.
-                    byte[] first = await connection.PeekFrameAsync(limit.Token).ConfigureAwait(false);
-                    if (protocol.GetRefusalReason(NodeCodec.ProtocolOf(first)) is { } refusal)
-                    {
-                        WarnOnce($"node {peer.From}", refusal);
-                        return;
-                    }
-                }
-
-                await ReceiveAsync(connection, peer).ConfigureAwait(false);
-            }
-            else
+            if (await AnswerAsync(connection, greeting, limit.Token).ConfigureAwait(false) is not { } peer)
             {
                 // Wait for the peer to close. Closing first could discard the reply.
                 await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
+                return;
             }
+
+            // A peer has a main connection, and may open extra ones (lanes) for large frames. If the cluster
+            // requires a minimum protocol version, check it on the main connection.
+            if (peer.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
+            {
+                // The first frame after the greeting shows the peer's version. No Raft message is handled before
+                // this check.
+                byte[] first = await connection.PeekFrameAsync(limit.Token).ConfigureAwait(false);
+                if (protocol.GetRefusalReason(NodeCodec.ProtocolOf(first)) is { } refusal)
+                {
+                    WarnOnce($"node {peer.From}", refusal);
+                    return;
+                }
+            }
+
+            await ReceiveAsync(connection, peer).ConfigureAwait(false);
         }
         catch (CertificateRefusedException exception)
         {

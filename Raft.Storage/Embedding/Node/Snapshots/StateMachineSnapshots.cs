@@ -38,55 +38,68 @@ internal sealed class StateMachineSnapshots<TResult>(
         watchdog.Enter(StateMachineActivity.Saving);
         byte[] proposals = Proposals.Encode();
         Action<Stream> writeResults = results.Capture();
-        // writeFrozen writes a frozen copy of the state, on any thread. It is null if the machine cannot make one. A
-        // database may put its copy into a staging directory, which is disposed of after the write.
-        (Action<Stream>? writeFrozen, StagingDirectory? staging) =
-            durable is null ? (machine.Capture(), null) : durable.Capture();
+        StateWriter state = CaptureState(isBackup);
 
-        // Only a typed state machine has a writer for backups. During an upgrade, its snapshots must keep the format
-        // that older members read, whereas a backup may use the new format if the old one would lose data.
-        Action<Stream>? writeBackup = isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null;
-
-        // Without either writer, Save writes the live state, and no entry is applied meanwhile.
-        Action<Stream> writeState = writeBackup ?? writeFrozen ?? machine.Save;
-
-        // Active is the application version after the last applied entry. InSnapshot later lets the node compact its
-        // log through the entry that raised the version.
         int active = version.Active;
         if (!isBackup)
-            version.InSnapshot = active;
+            version.InSnapshot = active; // lets the node compact the entries of earlier application versions
 
         NodeSnapshotContent content = ChooseLayout(active, hasProposals: proposals.Length > 0);
 
         // If the program has left Save empty, a snapshot would lose the state. A snapshot that is taken only to shorten
         // the replay at a restart is optional. It therefore fails if nothing is written, and the log is kept.
         bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay && machine is not NoState;
-        return new SnapshotCapture(
-            WriteFile, IsConcurrent: writeFrozen is not null, Release: staging is null ? null : staging.Dispose);
+        return new SnapshotCapture(WriteFile, state.IsConcurrent, state.Release);
 
         ulong WriteFile(Stream file) => NodeSnapshot.Write(
             file,
             Files.Identity.ClusterId,
-            new StateCopy(last, time, members, content, stream => WriteContent(stream, file)));
+            new StateCopy(last, time, members, content, hashed =>
+            {
+                WriteTables(hashed, content, active, proposals, writeResults);
+                if (rejectsEmptyState)
+                    WriteNonEmpty(state.Write, hashed, file);
+                else
+                    state.Write(hashed);
+            }));
+    }
 
-        // The stream hashes the content and passes it to the file. It has no position, so the file's is used. Each
-        // layout contains all parts of the lower ones.
-        void WriteContent(Stream stream, Stream file)
-        {
-            if (content == NodeSnapshotContent.VersionProposalsResultsAndState)
-                NodeSnapshot.WriteNumber(stream, active);
+    /// <summary>Freezes a copy of the state if the machine can. Otherwise Save will write the live state.</summary>
+    private StateWriter CaptureState(bool isBackup)
+    {
+        (Action<Stream>? writeFrozen, StagingDirectory? staging) =
+            durable is null ? (machine.Capture(), null) : durable.Capture();
 
-            if (content >= NodeSnapshotContent.ProposalsResultsAndState)
-                WriteBlock(stream, proposals);
+        // Only a typed state machine has a writer for backups. During an upgrade, its snapshots must keep the format
+        // that older members read, whereas a backup may use the new format if the old one would lose data.
+        Action<Stream>? writeBackup = isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null;
+        return new StateWriter(
+            Write: writeBackup ?? writeFrozen ?? machine.Save,
+            IsConcurrent: writeFrozen is not null,
+            Release: staging is null ? null : staging.Dispose);
+    }
 
-            if (content != NodeSnapshotContent.State)
-                writeResults(stream);
+    /// <summary>Writes what precedes the state. Each layout contains all parts of the lower ones.</summary>
+    private static void WriteTables(
+        Stream to, NodeSnapshotContent layout, int activeVersion, byte[] proposals, Action<Stream> writeResults)
+    {
+        if (layout == NodeSnapshotContent.VersionProposalsResultsAndState)
+            NodeSnapshot.WriteNumber(to, activeVersion);
 
-            long start = rejectsEmptyState ? file.Position : 0;
-            writeState(stream);
-            if (rejectsEmptyState && file.Position == start)
-                throw new StorageException("The state machine wrote nothing. If its state is empty, write one byte.");
-        }
+        if (layout >= NodeSnapshotContent.ProposalsResultsAndState)
+            WriteBlock(to, proposals);
+
+        if (layout != NodeSnapshotContent.State)
+            writeResults(to);
+    }
+
+    // The hashing stream has no position, so that of the file beneath it shows whether anything was written.
+    private static void WriteNonEmpty(Action<Stream> writeState, Stream hashed, Stream file)
+    {
+        long start = file.Position;
+        writeState(hashed);
+        if (file.Position == start)
+            throw new StorageException("The state machine wrote nothing. If its state is empty, write one byte.");
     }
 
     /// <summary>Chooses the simplest layout that holds all there is to store.</summary>
@@ -194,4 +207,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         from.ReadExactly(block);
         return block;
     }
+
+    /// <summary>Writes a state. Only if IsConcurrent may entries be applied meanwhile. Release cleans up.</summary>
+    private readonly record struct StateWriter(Action<Stream> Write, bool IsConcurrent, Action? Release);
 }

@@ -1,0 +1,151 @@
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+
+namespace Raft.Storage.Node;
+
+/// <summary>
+/// Passes a committed entry to the state machine, unless it is no command, is skipped, or has been applied already.
+/// Then answers the waiter, which is the entry's proposal if that was made on this node. Runs on the apply loop.
+/// </summary>
+/// <param name="loop">Keeps the applied index, and the application version by whose rules entries are applied.</param>
+/// <param name="machine">The program's state machine.</param>
+/// <param name="durable">Null unless the state machine keeps its state in a database of its own.</param>
+/// <param name="results">The results by idempotency token, so that a retry gets the first result.</param>
+/// <param name="watchers">The subscribers to applied entries.</param>
+/// <param name="observer">Sees each command before the state machine does.</param>
+/// <param name="logger">Reports skipped entries.</param>
+internal sealed class EntryApplier<TResult>(
+    StateMachineLoop<TResult> loop, IStateMachine<TResult> machine, DurableState<TResult>? durable,
+    TokenResults<TResult> results, Watchers<TResult> watchers, Action<LogEntry>? observer, ILogger logger)
+{
+    // Null unless the machine is typed, so that the library serializes its commands and state.
+    private readonly INodeBound<TResult>? _typed = machine as INodeBound<TResult>;
+
+    /// <summary>Throws if a replay refuses other entries than the first run did. Null with a database.</summary>
+    public RefusalRecord? Refusals { get; set; }
+
+    public void Apply(in LogEntry entry, Request<TResult>? waiter)
+    {
+        bool isInDatabase = durable?.Holds(entry.Id) == true;
+        if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
+        {
+            // This entry is the library's, not a command. Raise ignores it unless it exceeds the active application
+            // version, so it is harmless if the database already holds the entry.
+            loop.Version.Raise(version, entry.Id);
+            loop.MarkApplied(entry);
+        }
+        else if (isInDatabase)
+        {
+            RestoreTokenResult(entry);
+            loop.MarkApplied(entry);
+        }
+        else if (entry.Type != EntryType.Application)
+        {
+            loop.MarkApplied(entry);
+        }
+        else if (loop.IsSkippedByOperator(entry.Index))
+        {
+            Skip(entry, waiter);
+        }
+        else
+        {
+            ApplyCommand(entry, waiter);
+        }
+    }
+
+    private void Skip(in LogEntry entry, Request<TResult>? waiter)
+    {
+        logger.LogWarning("Entry {Entry} is skipped", entry.Id);
+        _typed?.OnSkipped(entry);
+        Refusals?.OnSkipped(entry.Index);
+        loop.MarkApplied(entry);
+        waiter?.AnswerUnknown();
+    }
+
+    private void ApplyCommand(in LogEntry entry, Request<TResult>? waiter)
+    {
+        loop.Version.EnsureNotRetired(entry.Index); // throws if this build has dropped the active version's code
+        try
+        {
+            ApplyOnce(entry, waiter);
+        }
+        catch (LostResultException exception)
+        {
+            // The entry is a retry whose first result is not available. Only its caller fails.
+            loop.MarkApplied(entry);
+            waiter?.Fail(exception);
+        }
+        catch (Exception exception)
+        {
+            throw new RaftEntryFailedException(entry.Index, exception);
+        }
+    }
+
+    /// <summary>
+    /// Handles an entry that the state machine's own database already contains. The entry is not applied again, but its
+    /// idempotency token and result are restored, so that retries are still recognized.
+    /// </summary>
+    private void RestoreTokenResult(in LogEntry entry)
+    {
+        if (entry.Type != EntryType.Application || loop.IsSkippedByOperator(entry.Index))
+            return;
+
+        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out _))
+            return;
+
+        bool isRetry = results.TryFind(token, entry.Time, out _);
+        if (!isRetry && durable!.ResultOf(entry.Index) is { } result)
+            results.AddEncoded(token, entry.Time, result);
+    }
+
+    /// <summary>
+    /// Passes an entry to the state machine. If the state machine throws an exception that it declares to be a refusal
+    /// of the command, only the request fails. Any other exception stops the node.
+    /// </summary>
+    private void ApplyOnce(in LogEntry entry, Request<TResult>? waiter)
+    {
+        Affinity.Require(ThreadRole.Apply);
+        TResult? result;
+        bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
+        // A retry of an entry that was already applied gets the stored result.
+        if (hasToken && results.TryFind(token, entry.Time, out result))
+        {
+            loop.MarkApplied(entry);
+            waiter?.Complete(result);
+            return;
+        }
+
+        LogEntry unwrapped = entry with { Payload = payload };
+        observer?.Invoke(unwrapped);
+        try
+        {
+            result = machine.Apply(unwrapped);
+        }
+        catch (Exception exception) when (machine.IsRefusal(exception))
+        {
+            Refusals?.OnRefused(entry.Index, exception, loop.MaySaveRefusals);
+            if (hasToken)
+                durable?.AddResult(entry.Index, result: null); // null records a refusal
+
+            loop.MarkApplied(entry);
+            waiter?.Fail(exception);
+            return;
+        }
+
+        Refusals?.OnAccepted(entry.Index);
+        if (hasToken)
+        {
+            byte[] encoded = results.Add(token, entry.Time, result);
+            durable?.AddResult(entry.Index, encoded);
+        }
+
+        loop.MarkApplied(entry);
+        if (watchers.Count > 0)
+            watchers.Publish(unwrapped, Detach(result), _typed?.Fired); // the timer that the entry has fired, if any
+
+        waiter?.Complete(Detach(result));
+    }
+
+    // Returns the result in a form that shares nothing mutable with a typed state.
+    private TResult Detach(TResult result) => _typed is null ? result : _typed.Detach(result);
+}
