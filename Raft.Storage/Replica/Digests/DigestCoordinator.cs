@@ -62,7 +62,7 @@ internal sealed class DigestCoordinator(
 
     /// <summary>
     /// Records a member's reply, which may be the leader's own. The digest is null if the member cannot provide it. The
-    /// flag isConfirmed says whether it may count towards the majority (see Decide).
+    /// flag isConfirmed says whether it may count towards the majority (see RepairOneAtATime).
     /// </summary>
     public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest, bool isConfirmed)
     {
@@ -190,38 +190,45 @@ internal sealed class DigestCoordinator(
     }
 
     /// <summary>Ends the comparison, and sends the verdict. Members that differ then reload from a snapshot.</summary>
+    private void Decide(RaftServer server)
+    {
+        DigestVerdict verdict = _round!.Decide(_reloading);
+        bool doesQuorumAgree = _round.IsQuorum(verdict.Comparison.Agreeing);
+        _round = null;
+        if (doesQuorumAgree)
+            SendVerdict(server, verdict, mayActOnIt: static _ => true);
+        else
+            RepairOneAtATime(server, verdict);
+    }
+
+    /// <summary>Lets at most one member reload. If the leader itself differs, it hands over instead.</summary>
     /// <remarks>
     /// The verdict's majority counts only "confirmed" voters, which excludes new ones whose state has never been
     /// verified (<c>StateConfirmation</c>). So one old voter can overrule two new ones, although it is no Raft quorum
     /// and may lack committed entries. If the two new ones reloaded together, there might be nobody to elect, because a
-    /// reloading member cannot lead. Hence these cases, if the verdict has a majority:
-    /// <code>
-    /// a Raft quorum agrees                all members that differ reload at once
-    /// fewer agree, including the leader   one member reloads, unless a voter is still reloading
-    /// fewer agree, the leader differs     nobody reloads, and the leader hands over to a member that agrees
-    /// </code>
+    /// reloading member cannot lead.
     /// </remarks>
-    private void Decide(RaftServer server)
+    private void RepairOneAtATime(RaftServer server, DigestVerdict verdict)
     {
-        DigestVerdict verdict = _round!.Decide(_reloading);
-        IReadOnlyList<int> agreeing = verdict.Comparison.Agreeing;
-        bool doesQuorumAgree = _round.IsQuorum(agreeing);
-        _round = null;
-
-        int nextToReload = doesQuorumAgree ? 0 : NextToReload(server, verdict);
+        int nextToReload = NextToReload(server, verdict);
         if (nextToReload != 0)
             _reloading.Add(nextToReload);
 
+        IReadOnlyList<int> agreeing = verdict.Comparison.Agreeing;
+        SendVerdict(server, verdict, mayActOnIt: id => id == nextToReload || agreeing.Contains(id));
+        if (verdict.Comparison.Differing.Contains(server.NodeId))
+            HandOverToAny(server, agreeing);
+    }
+
+    private void SendVerdict(RaftServer server, DigestVerdict verdict, Func<int, bool> mayActOnIt)
+    {
         foreach (Member member in server.Configuration.Members.Where(member => member.Id != server.NodeId))
             DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, VerdictFor(member.Id));
 
         digests.OnVerdict(server, VerdictFor(server.NodeId));
-        if (!doesQuorumAgree && verdict.Comparison.Differing.Contains(server.NodeId))
-            HandOverToAny(server, agreeing);
 
         // Withholding the majority's digest keeps a member from reloading.
-        DigestVerdict VerdictFor(int id) =>
-            doesQuorumAgree || id == nextToReload || agreeing.Contains(id) ? verdict : verdict with { Majority = null };
+        DigestVerdict VerdictFor(int id) => mayActOnIt(id) ? verdict : verdict with { Majority = null };
     }
 
     /// <summary>The one differing member that may reload now, or 0.</summary>

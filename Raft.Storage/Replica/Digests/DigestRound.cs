@@ -66,8 +66,8 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         TimeSpan cost = _digests.Values.Select(digest => digest.Cost).DefaultIfEmpty().Max();
         foreach (ComputedDigest candidate in _digests.Values)
         {
-            int[] agreeing = MembersComparedTo(candidate, isEqual: true);
-            int[] differing = MembersComparedTo(candidate, isEqual: false);
+            int[] agreeing = AgreeingWith(candidate);
+            int[] differing = DifferingFrom(candidate);
 
             // A quorum that nobody contradicts is reported as equal even if its digest is not binding. The verdict then
             // omits the digest, so that it neither confirms a member nor makes one reload.
@@ -81,9 +81,9 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         }
 
         // No digest has a majority. Either some digests conflict, or too few comparable digests arrived.
-        int[] disputing = [.. _digests.Keys.Where(id => MembersComparedTo(_digests[id], isEqual: false).Length > 0)];
+        int[] disputing = [.. _digests.Keys.Where(id => DifferingFrom(_digests[id]).Length > 0)];
         ComparisonOutcome result = disputing.Length > 0 ? ComparisonOutcome.NoMajority : ComparisonOutcome.Inconclusive;
-        return new DigestVerdict(new StateComparison(result, index, [], disputing), null, cost);
+        return new DigestVerdict(new StateComparison(result, index, [], disputing), Majority: null, cost);
     }
 
     /// <summary>Whether these members include a majority of all voters, confirmed or not.</summary>
@@ -97,29 +97,31 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         return IsQuorum(agreeing) ? ComparisonOutcome.Equal : ComparisonOutcome.Inconclusive;
     }
 
-    /// <summary>
-    /// Whether a digest may replace other states: a majority of the confirmed voters has it
-    /// (<see cref="StateConfirmation"/>), or all voters with data do. The second case confirms the members of a cluster
-    /// that an earlier release has formed. A voter that was not compared counts against the digest, because it may be
-    /// confirmed and may differ.
-    /// </summary>
     private bool IsBinding(int[] agreeing, int[] differing, IReadOnlySet<int> diverged)
     {
         Member[] voters = [.. members.Members.Where(member => member.IsVoter && !diverged.Contains(member.Id))];
-        IEnumerable<int> knownUnconfirmed = agreeing.Concat(differing).Except(_confirmed);
-        int[] maybeConfirmed = [.. voters.Select(voter => voter.Id).Except(knownUnconfirmed)];
-        if (maybeConfirmed.Intersect(agreeing).Count() >= Majority.Of(maybeConfirmed.Length))
-            return true;
-
-        return IsQuorum(agreeing)
-            && voters.All(voter => voter.Role == MemberRole.Witness || agreeing.Contains(voter.Id));
+        return HasConfirmedMajority(voters, agreeing, differing) || IsUnanimous(voters, agreeing);
     }
 
-    /// <summary>
-    /// The members whose digest equals the given digest or, if <paramref name="isEqual"/> is false, differs from it.
-    /// Digests from another version of the digest algorithm are not comparable, and are in neither result.
-    /// </summary>
-    private int[] MembersComparedTo(ComputedDigest digest, bool isEqual) => [.. _digests
-        .Where(other => other.Value.Version == digest.Version && (other.Value.Value == digest.Value) == isEqual)
-        .Select(other => other.Key)];
+    /// <summary>A voter that was not compared counts against the digest: it may be confirmed, and may differ.</summary>
+    private bool HasConfirmedMajority(Member[] voters, int[] agreeing, int[] differing)
+    {
+        IEnumerable<int> knownUnconfirmed = agreeing.Concat(differing).Except(_confirmed);
+        int[] maybeConfirmed = [.. voters.Select(voter => voter.Id).Except(knownUnconfirmed)];
+        return maybeConfirmed.Intersect(agreeing).Count() >= Majority.Of(maybeConfirmed.Length);
+    }
+
+    /// <summary>This rule confirms the members of a cluster that an earlier release has formed.</summary>
+    private bool IsUnanimous(Member[] voters, int[] agreeing) =>
+        IsQuorum(agreeing) && voters.All(voter => voter.Role == MemberRole.Witness || agreeing.Contains(voter.Id));
+
+    private int[] AgreeingWith(ComputedDigest digest) =>
+        [.. ComparableTo(digest).Where(id => _digests[id].Value == digest.Value)];
+
+    private int[] DifferingFrom(ComputedDigest digest) =>
+        [.. ComparableTo(digest).Where(id => _digests[id].Value != digest.Value)];
+
+    /// <summary>The members that have used the same version of the digest algorithm.</summary>
+    private IEnumerable<int> ComparableTo(ComputedDigest digest) =>
+        _digests.Keys.Where(id => _digests[id].Version == digest.Version);
 }

@@ -372,13 +372,14 @@ public sealed class StateDigests
         if (server.NeedsSnapshot && !_isCopyingFiles)
             DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
 
-        if (_pending.NeedsComparison || WantsConfirmation(server))
-        {
-            // A follower sends the request, and its own coordinator ignores it. On the leader, the queue is null, so
-            // nothing is sent, and its coordinator acts.
-            DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
+        bool wantsComparison = _pending.NeedsComparison || WantsConfirmation(server);
+        if (!wantsComparison)
+            return;
+
+        if (server.Role == RaftRole.Leader)
             _coordinator!.OnComparisonRequested(server);
-        }
+        else
+            DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
     }
 
     private void EndRepairIfDone(RaftServer server)
