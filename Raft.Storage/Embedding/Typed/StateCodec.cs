@@ -48,8 +48,8 @@ internal sealed class StateCodec<TState>(
     public string? InitialLoss { get; private set; }
 
     /// <summary>
-    /// Identifies how the library computes this program's digests, so that only like digests are compared. It is the
-    /// protocol of the release that last changed that, or 0 for a custom serializer.
+    /// The version of the algorithm for digests, the hashes by which members compare their states. It is the protocol
+    /// version of the release that last changed the algorithm for this program, or 0 for a custom serializer.
     /// </summary>
     public int DigestProtocol
     {
@@ -77,6 +77,8 @@ internal sealed class StateCodec<TState>(
     // The first use takes the current state to be the initial one. SaveInitial makes that use, before any entry.
     private ImageFormat? Image => field ??= _json is null ? null : CreateImage(_json);
 
+    private bool HasCustomSerializer => Image is null;
+
     /// <summary>Keeps a serialized copy of the initial state. Call it before any entry is applied.</summary>
     public void SaveInitial()
     {
@@ -85,14 +87,14 @@ internal sealed class StateCodec<TState>(
             // FindFault looks for a member whose declared type cannot be stored.
             InitialLoss = Image?.FindFault();
             _initialBytes = Image?.ToBytes(current()) ?? serializer.ToBytes(current());
-            if (Image is null)
+            if (HasCustomSerializer)
                 serializer.ReadBack(new MemoryStream(_initialBytes), current());
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             // A custom serializer's failure is not reported, because it might affect only the empty state.
             _initialBytes = null;
-            if (Image is not null)
+            if (!HasCustomSerializer)
                 InitialLoss ??= exception.Message;
         }
     }
@@ -107,9 +109,9 @@ internal sealed class StateCodec<TState>(
                 $"This {owner.DisplayName()} has the state of an earlier node. Give each node a new instance.");
         }
 
-        if (Image is null)
+        if (HasCustomSerializer)
             return serializer.FromBytes<TState>(_initialBytes);
-        return (TState)Image.Read(_initialBytes)!;
+        return (TState)Image!.Read(_initialBytes)!;
     }
 
     /// <summary>Writes a snapshot of the state and its timers, which are commands scheduled for later.</summary>
@@ -126,18 +128,12 @@ internal sealed class StateCodec<TState>(
             // This throws if a small state would not be restored. A large one is not tried, to avoid a second copy.
             Image?.TryOut(state, MaxTrialBytes);
 
-            using ChunkStream? buffered = BufferUnlessImage(state, needsLegacyJson, isBackup);
-            snapshot.WriteByte(buffered is null ? ImageFormatTag : SerializerFormatTag);
-            writeTimers(snapshot);
-            if (buffered is null)
-            {
-                Image!.WriteRestorable(snapshot, state);
-            }
+            if (HasCustomSerializer)
+                WriteCustom(state, writeTimers, snapshot);
+            else if (needsLegacyJson)
+                WriteForEarlierRelease(state, writeTimers, snapshot, isBackup);
             else
-            {
-                buffered.Seek(0, SeekOrigin.Begin);
-                buffered.CopyTo(snapshot);
-            }
+                WriteImage(state, writeTimers, snapshot);
 
             SetAndLogLoss(null);
         }
@@ -148,29 +144,52 @@ internal sealed class StateCodec<TState>(
         }
     }
 
-    // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first. Returns
-    // null if the state is to be written as an image, straight to the snapshot.
-    private ChunkStream? BufferUnlessImage(TState state, bool needsLegacyJson, bool isBackup)
+    private void WriteImage(TState state, Action<Stream> writeTimers, Stream snapshot)
     {
-        if (Image is null)
-            return WriteCustom(state, new ChunkStream());
+        snapshot.WriteByte(ImageFormatTag);
+        writeTimers(snapshot);
+        Image!.WriteRestorable(snapshot, state);
+    }
 
-        if (!needsLegacyJson)
-            return null;
+    private void WriteCustom(TState state, Action<Stream> writeTimers, Stream snapshot)
+    {
+        using ChunkStream serialized = new();
+        SerializeAndReadBack(state, serialized);
+        WriteSerialized(serialized, writeTimers, snapshot);
+    }
 
-        if (TryWriteLegacyJson(state, out string? loss) is { } json)
-            return json;
+    private void WriteForEarlierRelease(TState state, Action<Stream> writeTimers, Stream snapshot, bool isBackup)
+    {
+        using ChunkStream? json = TryWriteLegacyJson(state, out string? loss);
+        if (json is not null)
+        {
+            WriteSerialized(json, writeTimers, snapshot);
+        }
+        else if (isBackup)
+        {
+            WriteImage(state, writeTimers, snapshot);
+        }
+        else
+        {
+            throw new SerializationException(
+                $"An earlier release would lose a part of it: {loss} Snapshots resume once all members are upgraded "
+                + $"and {nameof(RaftNodeOptions.AllowDowngrade)} is off.");
+        }
+    }
 
-        return isBackup ? null : throw new SerializationException(
-            $"An earlier release would lose a part of it: {loss} Snapshots resume once all members are upgraded and "
-            + $"{nameof(RaftNodeOptions.AllowDowngrade)} is off.");
+    private static void WriteSerialized(ChunkStream state, Action<Stream> writeTimers, Stream snapshot)
+    {
+        snapshot.WriteByte(SerializerFormatTag);
+        writeTimers(snapshot);
+        state.Seek(0, SeekOrigin.Begin);
+        state.CopyTo(snapshot);
     }
 
     /// <exception cref="SerializationException">This build has no place for a part of the state.</exception>
     public TState Read(Stream snapshot, ReplicatedTimers timers, out bool isImage)
     {
         int format = snapshot.ReadByte();
-        isImage = format == ImageFormatTag && Image is not null;
+        isImage = format == ImageFormatTag && !HasCustomSerializer;
         if (format != SerializerFormatTag && !isImage)
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
@@ -267,7 +286,7 @@ internal sealed class StateCodec<TState>(
             if (Image is { } image)
                 return new Trial(ExceedsLimit: !image.TryOut(state, limit), Loss: null);
 
-            WriteCustom(state, written);
+            SerializeAndReadBack(state, written);
             return new Trial(ExceedsLimit: false, Loss: null);
         }
         catch (SerializationException exception)
@@ -290,7 +309,7 @@ internal sealed class StateCodec<TState>(
         return image;
     }
 
-    private ChunkStream WriteCustom(TState state, ChunkStream written)
+    private void SerializeAndReadBack(TState state, ChunkStream written)
     {
         try
         {
@@ -303,7 +322,6 @@ internal sealed class StateCodec<TState>(
 
         written.Position = 0;
         serializer.ReadBack(written, state);
-        return written;
     }
 
     /// <summary>Returns the legacy JSON, or null if the reader of release 0.4.0 would not restore the state.</summary>
