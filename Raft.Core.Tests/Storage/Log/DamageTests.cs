@@ -202,7 +202,7 @@ internal sealed class DamageTests
         using IDiskFile file = disk.Open(First, DiskOpen.Read);
         RecordReader reader = new(file, segment: 1, salt: 0);
         disk[First].Replace(disk[First].Content()[..100_000]);
-        Assert.That(reader.TryFind(offset, static _ => true, out _), Is.False);
+        Assert.That(reader.Scan(offset, static _ => true, out _), Is.EqualTo(RecordScan.NotFound));
     }
 
     [Test]

@@ -210,19 +210,17 @@ internal sealed class LogRecovery
     /// <summary>Finds what follows a segment's first unreadable position, and throws if it is corruption.</summary>
     private Remainder CheckRemainder(int current, RecordReader reader, LogPosition stop)
     {
-        // Search the rest of the current segment, and then each later segment from its first record.
-        bool hasTornTail = false;
-        for (int i = current; i < _segments.Count; i++)
+        SegmentFile unreadable = _segments[current];
+        ThrowIfProvenDurable(unreadable, stop, reader, from: stop.Offset);
+        bool hasTornTail = reader.HasContent(stop.Offset);
+        for (int i = current + 1; i < _segments.Count; i++)
         {
-            if (i > current)
-                reader = new RecordReader(_segments[i]);
-
-            long from = i == current ? stop.Offset : SegmentFile.HeaderSize;
-            if (i > current && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
+            RecordReader later = new(_segments[i]);
+            if (later.TryRead(SegmentFile.HeaderSize, out LogRecord start) && start.Durable == stop)
                 return Remainder.NextSegment; // it was started when the log was synced exactly up to "stop"
 
-            ThrowIfProvenDurable(_segments[current], stop, reader, from);
-            hasTornTail |= reader.HasContent(from);
+            ThrowIfProvenDurable(unreadable, stop, later, from: SegmentFile.HeaderSize);
+            hasTornTail |= later.HasContent(SegmentFile.HeaderSize);
         }
 
         return hasTornTail ? Remainder.TornTail : Remainder.Nothing;
@@ -231,10 +229,10 @@ internal sealed class LogRecovery
     /// <summary>Searches the reader's segment for a record that proves the unreadable position durable.</summary>
     private static void ThrowIfProvenDurable(SegmentFile unreadable, LogPosition stop, RecordReader reader, long from)
     {
-        if (reader.TryFind(from, record => record.Durable > stop, out LogRecord later))
+        RecordScan scan = reader.Scan(from, record => record.Durable > stop, out LogRecord later);
+        if (scan is RecordScan.Found or RecordScan.Abandoned)
         {
-            bool exceededSearchLimit = later == default; // which counts as corruption too
-            throw new LogDamagedException(unreadable.File.Path, stop.Offset, exceededSearchLimit
+            throw new LogDamagedException(unreadable.File.Path, stop.Offset, scan == RecordScan.Abandoned
                 ? "what follows cannot be read."
                 : $"there is no valid record, although entry {later.Id} was written later.");
         }

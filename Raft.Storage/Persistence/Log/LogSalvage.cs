@@ -30,11 +30,10 @@ internal sealed class LogSalvage(RaftLog target)
     {
         RecordReader reader = new(file, header.Sequence, header.Salt);
         long offset = SegmentFile.HeaderSize;
-
-        // TryFind returns the default record if it has abandoned its scan.
-        while (reader.TryFind(offset, static _ => true, out LogRecord record) && record != default)
+        while (reader.Scan(offset, static _ => true, out LogRecord record) == RecordScan.Found)
         {
-            if (record.Position.Offset != offset)
+            bool followsGap = record.Position.Offset != offset;
+            if (followsGap)
                 _last = null;
 
             // Start (of a segment), Truncate and Reset records carry the id of the log's last entry.

@@ -4,8 +4,7 @@ namespace Raft.Storage.Log;
 
 /// <summary>
 /// Writes and syncs the log in batches (group commit): all records that are appended during one sync are written
-/// together by the next sync. It runs on its own thread, or as a job on threads that several logs share. In tests it
-/// may have neither, and the test calls <c>SyncOnce</c>.
+/// together by the next sync. <see cref="SyncScheduler"/> provides the thread that calls <c>SyncOnce</c>.
 /// </summary>
 /// <remarks>
 /// The log is a series of segment files. A segment is synced before the next one gets its first record, so only one
@@ -29,17 +28,8 @@ internal sealed class LogSyncer : IDisposable
     private readonly LogWriter _writer; // buffers the appended records until SyncOnce takes them
     private readonly SegmentSet _segments;
     private readonly FreeSpaceTracker _freeSpace;
+    private readonly SyncScheduler _scheduler;
     private readonly ILogObserver? _observer; // records the synced position elsewhere, to detect a lost tail
-
-    // Used with a thread of its own.
-    private readonly Thread? _thread;
-    private readonly Wakeup? _wakeup;
-    private readonly Func<bool> _hasWork;
-
-    // Used with shared threads.
-    private readonly SharedJob? _job;
-    private TimeSpan _markDueAt; // when the log counts as idle; each sync postpones it
-    private TimeSpan _markTimerAt; // when the job's timer fires, which may be earlier
 
     // How far the records are written, fsynced, and reported as durable. After a batch, all three are equal, except
     // that _synced lags if fsync is off.
@@ -57,8 +47,6 @@ internal sealed class LogSyncer : IDisposable
     private long _presenceCheckedAt;
     private long _writtenBytes;
     private int _unsyncedBytes;
-    private int _isRequested;
-    private volatile bool _stop;
     private volatile bool _failed;
 
     public LogSyncer(DataDirectory directory, RaftLogOptions options, LogWriter writer, SegmentSet segments,
@@ -78,17 +66,7 @@ internal sealed class LogSyncer : IDisposable
         _synced = next;
         _durable = next.Packed;
         DoesSync = options.Fsync;
-        _hasWork = () => _stop || _isRequested != 0;
-        if (options is { HasThread: true, SharesThreads: true })
-        {
-            _job = new SharedJob(SharedThreads.Logs, RunSharedJob);
-        }
-        else if (options.HasThread)
-        {
-            _wakeup = new Wakeup();
-            _thread = new Thread(RunOwnThread) { Name = "LogSyncer", IsBackground = true };
-            _thread.Start();
-        }
+        _scheduler = new SyncScheduler(this, options);
     }
 
     /// <summary>Called on the syncing thread when a batch with changes has become durable.</summary>
@@ -112,21 +90,18 @@ internal sealed class LogSyncer : IDisposable
     /// <summary>Records before this position count as durable.</summary>
     public LogPosition Durable => LogPosition.Unpack(Volatile.Read(ref _durable));
 
-    private bool ShouldMarkWhenIdle => _needsMark && !_failed;
+    /// <summary>Whether <see cref="MarkIdle"/> has anything to write.</summary>
+    public bool ShouldMarkWhenIdle => _needsMark && !_failed;
 
     /// <summary>Wakes the thread if there are records to write.</summary>
     public void Signal()
     {
         if (_writer.HasPending)
-        {
-            Volatile.Write(ref _isRequested, 1);
-            _wakeup?.Signal();
-            _job?.Signal();
-        }
+            _scheduler.Request();
     }
 
     /// <summary>Returns and clears the request flag that <see cref="Signal"/> sets.</summary>
-    public bool TakeRequest() => Interlocked.Exchange(ref _isRequested, 0) != 0;
+    public bool TakeRequest() => _scheduler.TakeRequest();
 
     /// <summary>Writes and syncs one batch.</summary>
     /// <returns>False when there was nothing to do or the log has failed.</returns>
@@ -164,64 +139,10 @@ internal sealed class LogSyncer : IDisposable
     public void Schedule(Action work) => Maintenance.Schedule(work);
 
     /// <summary>Writes the remaining records and a mark, and stops the thread.</summary>
-    public void Dispose()
-    {
-        _stop = true;
-        if (_thread is null)
-        {
-            _job?.Dispose();
-            _job?.Join(Timeout.InfiniteTimeSpan);
-            Drain();
-        }
-        else
-        {
-            _wakeup!.Signal();
-            if (Thread.CurrentThread != _thread)
-            {
-                _thread.Join();
-                _wakeup.Dispose();
-            }
-        }
-    }
+    public void Dispose() => _scheduler.Dispose();
 
-    private void RunOwnThread()
-    {
-        while (!_stop)
-        {
-            while (TakeRequest())
-                SyncOnce();
-
-            int idleTimeout = ShouldMarkWhenIdle ? (int)_options.IdleMark.TotalMilliseconds : Timeout.Infinite;
-            bool hasTimedOut = !_wakeup!.Wait(_hasWork, idleTimeout);
-            if (hasTimedOut)
-                MarkIdle();
-        }
-
-        Drain();
-    }
-
-    private void RunSharedJob()
-    {
-        while (TakeRequest())
-        {
-            SyncOnce();
-            _markDueAt = BootClock.Now + _options.IdleMark;
-        }
-
-        // The timer is set only if it is not running, and not for every sync.
-        TimeSpan now = BootClock.Now;
-        if (now >= _markDueAt)
-        {
-            MarkIdle();
-        }
-        else if (now >= _markTimerAt)
-        {
-            _markTimerAt = _markDueAt;
-            _job!.SignalAt(_markTimerAt);
-        }
-    }
-
-    private void Drain()
+    /// <summary>At a stop: writes and syncs the remaining records and a mark.</summary>
+    public void Drain()
     {
         // Write all batches that are still pending.
         while (SyncOnce())
@@ -295,23 +216,30 @@ internal sealed class LogSyncer : IDisposable
                 "a record is written at the position that it states");
             if (length < WriteBatch.MinReferencedPayloadSize)
             {
-                int next = end + LogRecord.HeadSize + length;
-                LogRecord.Seal(block[end..next], _synced, default, _segment!.Salt);
-                end = next;
-                continue;
+                Span<byte> record = block.Slice(end, LogRecord.HeadSize + length);
+                LogRecord.Seal(record, _synced, separatePayload: default, _segment!.Salt);
+                end += record.Length;
             }
-
-            ReadOnlyMemory<byte> payload = _batch.NextReferenced();
-            Invariant.Check(payload.Length == length, "a referenced payload belongs to its header");
-            int headerEnd = end + LogRecord.HeadSize;
-            LogRecord.Seal(block[end..headerEnd], _synced, payload.Span, _segment!.Salt);
-            WriteRange(block[start..headerEnd]);
-            WriteRange(payload.Span);
-            PayloadBlock.Release(payload);
-            start = end = headerEnd;
+            else
+            {
+                end += LogRecord.HeadSize;
+                WriteWithReferencedPayload(block[start..end], length);
+                start = end;
+            }
         }
 
         WriteRange(block[start..]);
+    }
+
+    /// <summary>Seals the header with which the bytes end, writes the bytes, and then writes its payload.</summary>
+    private void WriteWithReferencedPayload(Span<byte> bytes, int payloadLength)
+    {
+        ReadOnlyMemory<byte> payload = _batch.NextReferenced();
+        Invariant.Check(payload.Length == payloadLength, "a referenced payload belongs to its header");
+        LogRecord.Seal(bytes[^LogRecord.HeadSize..], _synced, payload.Span, _segment!.Salt);
+        WriteRange(bytes);
+        WriteRange(payload.Span);
+        PayloadBlock.Release(payload);
     }
 
     private void WriteRange(ReadOnlySpan<byte> bytes)
@@ -387,7 +315,7 @@ internal sealed class LogSyncer : IDisposable
     /// whose first files seem lost. The log is also synced at a stop, so that the next start can treat a missing tail
     /// as a loss.
     /// </summary>
-    private bool NeedsSync() => DoesSync || _stop || BatchFreesSegment();
+    private bool NeedsSync() => DoesSync || _scheduler.IsStopping || BatchFreesSegment();
 
     // A batch frees the segments whose numbers are below its FreeBelow. The numbers begin at 1.
     private bool BatchFreesSegment() => _batch.FreeBelow > 1 && _segments.Find(_batch.FreeBelow - 1) is not null;

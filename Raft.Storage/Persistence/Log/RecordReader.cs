@@ -2,6 +2,15 @@ using System.Buffers.Binary;
 
 namespace Raft.Storage.Log;
 
+internal enum RecordScan
+{
+    Found,
+    NotFound,
+
+    /// <summary>The scan met so many invalid records that it stopped before the end of the file.</summary>
+    Abandoned,
+}
+
 /// <summary>
 /// Reads and validates the records of one log segment file through a fixed-size buffer (the window). Each record header
 /// stores its own position (segment number and offset), so a scan can find records after a damaged one. <c>salt</c>
@@ -22,13 +31,18 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     private long _windowStart;
     private int _windowLength;
 
+    public RecordReader(SegmentFile segment)
+        : this(segment.File, segment.Sequence, segment.Salt)
+    {
+    }
+
     public long Length => _length;
 
     /// <summary>Reads the record at an offset.</summary>
     /// <returns>False if there is no complete, valid record at the offset.</returns>
     public bool TryRead(long offset, out LogRecord record)
     {
-        ReadOnlySpan<byte> header = At(offset, LogRecord.HeadSize);
+        ReadOnlySpan<byte> header = BytesAt(offset, LogRecord.HeadSize);
         if (header.Length < LogRecord.HeadSize
             || !LogRecord.TryRead(header, new LogPosition(segment, (uint)offset), out record)
             || offset + record.Size > _length)
@@ -42,27 +56,21 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
 
     /// <summary>Returns the payload of a record that was read, truncated to the buffer size.</summary>
     public ReadOnlySpan<byte> Payload(in LogRecord record) =>
-        At(record.Position.Offset + LogRecord.HeadSize, Math.Min(record.PayloadLength, WindowSize));
-
-    public RecordReader(SegmentFile segment)
-        : this(segment.File, segment.Sequence, segment.Salt)
-    {
-    }
+        BytesAt(record.Position.Offset + LogRecord.HeadSize, Math.Min(record.PayloadLength, WindowSize));
 
     /// <summary>
     /// Whether anything was written at or after an offset. In a new file, any non-zero byte counts. A recycled file
     /// contains stale data, so only a record header that stores its own position counts.
     /// </summary>
-    public bool HasContent(long offset) => (salt != 0 ? NextCandidate(offset) : NextContent(offset)) < _length;
+    public bool HasContent(long offset) => (salt != 0 ? NextCandidate(offset) : NextNonZero(offset)) < _length;
 
     /// <summary>Scans for a valid record at or after an offset.</summary>
     /// <param name="offset">The offset at which the scan starts.</param>
     /// <param name="isWanted">Selects the record to stop at.</param>
-    /// <param name="found">The record, or the default value if the scan was abandoned.</param>
-    /// <returns>True if a record was found or the scan exceeded <see cref="MaxScanFactor"/>.</returns>
-    public bool TryFind(long offset, Func<LogRecord, bool> isWanted, out LogRecord found)
+    /// <param name="found">The record, if one is found.</param>
+    public RecordScan Scan(long offset, Func<LogRecord, bool> isWanted, out LogRecord found)
     {
-        long effort = 0;
+        long wastedBytes = 0;
         found = default;
         while ((offset = NextCandidate(offset)) < _length)
         {
@@ -71,24 +79,29 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
                 if (isWanted(record))
                 {
                     found = record;
-                    return true;
+                    return RecordScan.Found;
                 }
 
                 offset += record.Size;
                 continue;
             }
 
-            // The candidate is invalid. Count the bytes that were checksummed in vain.
-            bool hasValidHeader = LogRecord.TryRead(
-                At(offset, LogRecord.HeadSize), new LogPosition(segment, (uint)offset), out LogRecord claimed);
-            effort += hasValidHeader ? Math.Min(claimed.Size, _length) : LogRecord.HeadSize;
-            if (effort > _length * MaxScanFactor)
-                return true;
+            wastedBytes += BytesCheckedAt(offset);
+            if (wastedBytes > _length * MaxScanFactor)
+                return RecordScan.Abandoned;
 
             offset++;
         }
 
-        return false;
+        return RecordScan.NotFound;
+    }
+
+    /// <summary>The most bytes that TryRead has had to check to reject the record at an offset.</summary>
+    private long BytesCheckedAt(long offset)
+    {
+        bool hasValidHeader = LogRecord.TryRead(
+            BytesAt(offset, LogRecord.HeadSize), new LogPosition(segment, (uint)offset), out LogRecord claimed);
+        return hasValidHeader ? Math.Min(claimed.Size, _length) : LogRecord.HeadSize;
     }
 
     /// <summary>Returns the next offset with a header that stores its own position, or the file's length.</summary>
@@ -101,8 +114,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
         BinaryPrimitives.WriteUInt32LittleEndian(segmentNumber, segment);
         while (offset + LogRecord.HeadSize <= _length)
         {
-            // Move the window here if necessary, then search all of it for this segment's number.
-            _ = At(offset, LogRecord.HeadSize);
+            MoveWindowIfNeeded(offset, LogRecord.HeadSize);
             ReadOnlySpan<byte> bytes = _window.AsSpan((int)(offset - _windowStart).._windowLength);
             if (bytes.Length < LogRecord.HeadSize)
                 break; // the file became shorter
@@ -129,11 +141,11 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     }
 
     /// <summary>Returns the offset of the next non-zero byte, or the file's length.</summary>
-    private long NextContent(long offset)
+    private long NextNonZero(long offset)
     {
         while (offset < _length)
         {
-            ReadOnlySpan<byte> bytes = At(offset, (int)Math.Min(WindowSize, _length - offset));
+            ReadOnlySpan<byte> bytes = BytesAt(offset, (int)Math.Min(WindowSize, _length - offset));
             int content = bytes.IndexOfAnyExcept((byte)0);
             if (content >= 0)
                 return offset + content;
@@ -147,13 +159,13 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     private uint Checksum(long offset, long size)
     {
         if (size <= WindowSize)
-            return LogRecord.ChecksumOf(At(offset, (int)size), salt);
+            return LogRecord.ChecksumOf(BytesAt(offset, (int)size), salt);
 
         const int crcSize = 4;
         uint crc = salt;
         for (long at = offset + crcSize; at < offset + size;)
         {
-            ReadOnlySpan<byte> part = At(at, (int)Math.Min(WindowSize, offset + size - at));
+            ReadOnlySpan<byte> part = BytesAt(at, (int)Math.Min(WindowSize, offset + size - at));
             if (part.IsEmpty)
                 break;
 
@@ -165,15 +177,19 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     }
 
     /// <summary>Returns bytes of the file, refilling the window if necessary; fewer at the end of the file.</summary>
-    private ReadOnlySpan<byte> At(long offset, int count)
+    private ReadOnlySpan<byte> BytesAt(long offset, int count)
+    {
+        MoveWindowIfNeeded(offset, count);
+        int start = (int)(offset - _windowStart);
+        return _window.AsSpan(start, Math.Min(count, _windowLength - start));
+    }
+
+    private void MoveWindowIfNeeded(long offset, int count)
     {
         if (offset < _windowStart || offset + count > _windowStart + _windowLength)
         {
             _windowStart = offset;
             _windowLength = file.Read(_window, offset);
         }
-
-        int start = (int)(offset - _windowStart);
-        return _window.AsSpan(start, Math.Min(count, _windowLength - start));
     }
 }

@@ -69,7 +69,10 @@ internal sealed class SegmentMaintenance(RaftLogOptions options, SegmentSet segm
         if (!wasPreparing)
         {
             _requestedFillBytes = fillTarget;
-            PrepareInBackground(next, preallocate, completes ? null : fillTarget);
+            if (completes)
+                CompleteInBackground(next, preallocate);
+            else
+                FillInBackground(next, fillTarget);
         }
     }
 
@@ -82,18 +85,17 @@ internal sealed class SegmentMaintenance(RaftLogOptions options, SegmentSet segm
         return chunks * SegmentFile.FillChunk;
     }
 
-    /// <summary>
-    /// Fills the next segment up to <c>partialLength</c>, or completes it if that is null. It is a separate method so
-    /// that an ordinary sync does not allocate its closure.
-    /// </summary>
-    private void PrepareInBackground(uint next, bool preallocate, long? partialLength) => InBackground(() =>
+    // These two are separate methods so that an ordinary sync does not allocate their closures.
+    private void FillInBackground(uint next, long length) => PrepareInBackground(() => segments.Fill(next, length));
+
+    private void CompleteInBackground(uint next, bool preallocate) =>
+        PrepareInBackground(() => segments.Prepare(next, preallocate));
+
+    private void PrepareInBackground(Action step) => InBackground(() =>
     {
         try
         {
-            if (partialLength is { } length)
-                segments.Fill(next, length);
-            else
-                segments.Prepare(next, preallocate);
+            step();
         }
         finally
         {

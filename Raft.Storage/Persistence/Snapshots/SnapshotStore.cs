@@ -26,29 +26,26 @@ public sealed class SnapshotStore : IDisposable
 
     // Temporary files: a snapshot that this node is taking, one from the leader, and a replaced one being deleted.
     private const string TakenSuffix = ".taken.tmp";
-    private const string ReceivedSuffix = ".received.tmp";
+    internal const string ReceivedSuffix = ".received.tmp";
     internal const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
 
     private readonly DataDirectory _directory;
     private readonly Lock _replacing = new(); // held for the whole of a replacement
     private readonly Lock _displacing = new(); // held while the snapshot's name is briefly absent
     private readonly Lock _gate = new(); // guards _latest and _id; held briefly
-    private readonly Lock _receptionLock = new(); // guards _receiving and _awaitingInstall
+    private readonly IncomingSnapshots _incoming;
     private byte[] _chunk = [];
     private IDiskFile? _latest;
     private SnapshotId _id;
     private volatile SnapshotChecksum? _fileChecksum;
-    private Reception? _receiving; // the snapshot whose chunks are arriving
-    private Reception? _awaitingInstall; // a snapshot that has arrived completely
-    private long _receptionCount;
     private long _displacementCount;
-    private long _receivedBytes;
     private long _unfinishedBytes;
     private bool _isClosed;
 
     private SnapshotStore(DataDirectory directory, string fileName)
     {
         _directory = directory;
+        _incoming = new IncomingSnapshots(this, directory);
         Path = directory.PathOf(fileName);
     }
 
@@ -114,7 +111,7 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>Bytes of chunks stored since the store was opened. Readable from any thread.</summary>
-    public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
+    public long ReceivedBytes => _incoming.ReceivedBytes;
 
     /// <summary>Opens the store and removes what an interrupted snapshot left behind.</summary>
     /// <param name="directory">The data directory.</param>
@@ -215,38 +212,8 @@ public sealed class SnapshotStore : IDisposable
     /// </summary>
     /// <exception cref="InvalidOperationException">The chunk does not follow what was received.</exception>
     /// <exception cref="IOException">The disk failed; what was received of this snapshot is dropped.</exception>
-    public void StoreChunk(SnapshotId snapshot, long offset, ReadOnlySpan<byte> chunk)
-    {
-        lock (_receptionLock)
-        {
-            if (offset == 0)
-            {
-                _receiving?.Content.Dispose();
-                _receptionCount++;
-                string temporary = $"{Path}.{_receptionCount}{ReceivedSuffix}";
-                _receiving = new Reception(snapshot,
-                    new SnapshotStream(this, snapshot.Last, temporary, _directory, reserve: 0));
-            }
-
-            if (_receiving is null || _receiving.Id != snapshot || _receiving.Content.Length != offset)
-            {
-                throw new InvalidOperationException(
-                    $"A chunk of snapshot {snapshot} at {offset} does not follow what was received.");
-            }
-
-            try
-            {
-                _receiving.Content.Write(chunk);
-                Volatile.Write(ref _receivedBytes, _receivedBytes + chunk.Length);
-            }
-            catch (IOException)
-            {
-                _receiving.Content.Dispose();
-                _receiving = null;
-                throw;
-            }
-        }
-    }
+    public void StoreChunk(SnapshotId snapshot, long offset, ReadOnlySpan<byte> chunk) =>
+        _incoming.StoreChunk(snapshot, offset, chunk);
 
     /// <summary>
     /// Syncs the received snapshot under its temporary name and opens it, so that the host can verify and load it
@@ -255,7 +222,7 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="InvalidOperationException">The snapshot was not received completely.</exception>
     public Stream OpenReceived(SnapshotId snapshot)
     {
-        SnapshotStream content = DetachReceived(snapshot);
+        SnapshotStream content = _incoming.DetachReceived(snapshot);
         content.Seal();
         return new DiskFileStream(_directory.Disk.Open(content.Path, DiskOpen.Read));
     }
@@ -266,7 +233,7 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="StorageException">The disk failed.</exception>
     public bool Install(SnapshotId snapshot)
     {
-        SnapshotStream content = DetachReceived(snapshot);
+        SnapshotStream content = _incoming.DetachReceived(snapshot);
         Invariant.Check(content.Length == snapshot.Size, "Only a complete snapshot may be installed.");
         bool isLatest = content.Commit(snapshot.Checksum) is not null; // Commit calls Replace
         DropReceived();
@@ -274,14 +241,7 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>Discards the completely received snapshot, for example because it is corrupt.</summary>
-    public void DropReceived()
-    {
-        lock (_receptionLock)
-        {
-            _awaitingInstall?.Content.Dispose();
-            _awaitingInstall = null;
-        }
-    }
+    public void DropReceived() => _incoming.DropReceived();
 
     /// <summary>
     /// Closes the files and removes unfinished snapshots. After this call, another process may own the directory. The
@@ -298,8 +258,7 @@ public sealed class SnapshotStore : IDisposable
             }
         }
 
-        DropReceived();
-        _receiving?.Content.Dispose();
+        _incoming.DropAll();
     }
 
     /// <summary>Records the checksum of the file that was loaded at startup.</summary>
@@ -449,24 +408,4 @@ public sealed class SnapshotStore : IDisposable
 
         disk.SyncDirectory(_directory.Path);
     }
-
-    /// <summary>Returns a completely received snapshot, detached so that further chunks cannot modify it.</summary>
-    private SnapshotStream DetachReceived(SnapshotId snapshot)
-    {
-        lock (_receptionLock)
-        {
-            if (_receiving is not null && _receiving.Id == snapshot && _receiving.Content.Length == snapshot.Size)
-            {
-                _awaitingInstall?.Content.Dispose();
-                _awaitingInstall = _receiving;
-                _receiving = null;
-            }
-
-            return _awaitingInstall is not null && _awaitingInstall.Id == snapshot
-                ? _awaitingInstall.Content
-                : throw new InvalidOperationException($"Snapshot {snapshot} was not received, or not all of it.");
-        }
-    }
-
-    private sealed record Reception(SnapshotId Id, SnapshotStream Content);
 }

@@ -59,27 +59,27 @@ internal sealed class DiskStallPolicy
         LogCursors own = server.Cursors;
         long othersIndex = SyncedByOthers(server);
         _otherVoters.StartIfLogHasGrown(server);
-        TimeSpan othersTime = _otherVoters.Update(othersIndex);
-        TimeSpan clearlySlower = 2 * othersTime;
-        bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
+        TimeSpan othersTime = _otherVoters.Measure(othersIndex);
 
-        // The backlog consists of committed entries, so the others are free of it only if they have synced them all.
+        // A backlog consists of committed entries, so the others are free of it only if they have synced them all.
         bool othersHaveNoBacklog = othersIndex >= own.Committed;
-
-        // One long sync needs less proof: the others have synced some entry that the leader has not.
         bool othersAreAhead = othersIndex > own.Synced;
-        if (isBacklogLasting && othersHaveNoBacklog && backlogTime > clearlySlower)
-        {
+        bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
+        if (isBacklogLasting && othersHaveNoBacklog && IsClearlySlower(backlogTime, othersTime))
             server.DiskStalled($"the disk is slower than the writes, of which {log.UnwrittenBytes} bytes wait for it");
-        }
-        else if (othersAreAhead && syncTime > clearlySlower)
-        {
-            // The others normally commit past the leader's disk. They cannot if their majority needs a witness, because
-            // a witness is sent only what the leader has synced. Clients then wait for this sync.
-            bool commitsBypassDisk = own.Committed > own.Synced;
-            bool takesMemory = log.UnwrittenBytes > LogBacklog.LimitOf(server.Options);
-            ReportIfSyncStalled(server, log, isUrgent: !commitsBypassDisk || takesMemory);
-        }
+        else if (othersAreAhead && IsClearlySlower(syncTime, othersTime))
+            ReportIfSyncStalled(server, log, IsLeaderSyncUrgent(own, log, server.Options));
+    }
+
+    private static bool IsClearlySlower(TimeSpan own, TimeSpan others) => own > 2 * others;
+
+    private static bool IsLeaderSyncUrgent(in LogCursors own, RaftLog log, RaftOptions options)
+    {
+        // The others normally commit past the leader's disk. They cannot if their majority needs a witness (a voter
+        // without data), because a witness is sent only what the leader has synced.
+        bool blocksCommits = own.Committed <= own.Synced;
+        bool letsEntriesPileUp = log.UnwrittenBytes > LogBacklog.LimitOf(options);
+        return blocksCommits || letsEntriesPileUp;
     }
 
     private static void ReportIfSyncStalled(RaftServer server, RaftLog log, bool isUrgent)
@@ -154,7 +154,7 @@ internal sealed class DiskStallPolicy
         /// Stops the timer if the others have reached its target. Returns the last result, or the running time if that
         /// is longer.
         /// </summary>
-        public TimeSpan Update(long othersIndex)
+        public TimeSpan Measure(long othersIndex)
         {
             if (_startedAt is not { } startedAt)
                 return _lastResult;

@@ -32,7 +32,7 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
             follower = new Follower { Term = request.Term };
 
         follower.SentThrough = request.Previous.Index + request.Entries.Length;
-        if (follower.TimedIndex == 0)
+        if (!follower.IsBeingTimed)
             StartTiming(ref follower);
     }
 
@@ -46,32 +46,38 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
         // start timing. A reply that shows no progress therefore starts it too.
         bool isStuck = reply.Success && reply.Match == follower.Match && reply.Match < follower.SentThrough;
         follower.Match = reply.Match;
-        if (follower.TimedIndex == 0)
-        {
-            if (isStuck && !follower.IsSlow)
-                StartTiming(ref follower);
+        if (follower.IsBeingTimed)
+            CheckTimedRequest(server, from, reply, ref follower);
+        else if (isStuck && !follower.IsSlow)
+            StartTiming(ref follower);
+    }
 
-            return;
-        }
-
+    private void CheckTimedRequest(RaftServer server, int from, in AppendReply reply, ref Follower follower)
+    {
         bool isAnswered = !reply.Success || reply.Match >= follower.TimedIndex;
-        bool staysSlow = follower.IsSlow && !isAnswered; // only a quick answer to the timed request proves it fast
-        bool isSlow = time.GetElapsedTime(follower.SentAt) > SlowSync || staysSlow;
         if (isAnswered)
             follower.TimedIndex = 0;
 
-        if (isSlow != follower.IsSlow)
-        {
-            follower.IsSlow = isSlow;
-            long limit = Math.Min(MaxUnsyncedBytes, LogBacklog.LimitOf(server.Options));
-            server.SetMaxUnsyncedBytes(from, isSlow ? limit : 0);
-        }
+        if (time.GetElapsedTime(follower.TimedSince) > SlowSync)
+            SetSlow(server, from, ref follower, isSlow: true);
+        else if (isAnswered)
+            SetSlow(server, from, ref follower, isSlow: false);
+    }
+
+    private static void SetSlow(RaftServer server, int id, ref Follower follower, bool isSlow)
+    {
+        if (isSlow == follower.IsSlow)
+            return;
+
+        follower.IsSlow = isSlow;
+        long limit = Math.Min(MaxUnsyncedBytes, LogBacklog.LimitOf(server.Options));
+        server.SetMaxUnsyncedBytes(id, isSlow ? limit : 0);
     }
 
     private void StartTiming(ref Follower follower)
     {
         follower.TimedIndex = follower.SentThrough;
-        follower.SentAt = time.GetTimestamp();
+        follower.TimedSince = time.GetTimestamp();
     }
 
     private struct Follower
@@ -80,7 +86,9 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
         public long SentThrough;
         public long Match;
         public long TimedIndex; // 0 while no request is timed
-        public long SentAt;
+        public long TimedSince;
         public bool IsSlow;
+
+        public readonly bool IsBeingTimed => TimedIndex != 0;
     }
 }

@@ -103,27 +103,28 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         // The second exception is a program that calls ReplicaFiles.SaveTermAndVote before the first start, which
         // leaves a note without a log position. But ApplyMark's file is created only once Raft runs. If it exists, the
         // member has since had a log, under an earlier release that does not update the note.
-        bool isPrepared = notes.Length > 0 && notes.All(note => note.Synced == default);
-        return !isPrepared || _names.Contains(ApplyMark.FileName);
+        bool wasTermSavedBeforeLog = notes.Length > 0 && notes.All(note => note.Synced == default);
+        return !wasTermSavedBeforeLog || _names.Contains(ApplyMark.FileName);
     }
 
     private Loss? FindMissingSegment(DurableNote[] notes, LogRecovery log)
     {
         uint newest = log.Segments[^1].Sequence;
         bool isNoted = notes.Any(note => note.Segment > newest);
-
-        // The files of a segment being prepared (unfinished) or kept for reuse (spare) imply that other segments
-        // existed. But after a recovery has replaced the log, such files may be left over from the old log. So they
-        // count only once this log has filled a quarter of its first segment, which is when it begins to make its own
-        // (LogSyncer.PrepareNextSegment).
-        bool mayBeNew = newest == 1 && log.End.Offset - SegmentFile.HeaderSize < log.Segments[0].Length / 4;
-        bool isImplied = !mayBeNew && _names.Any(name => SegmentProvenBy(name) > newest);
+        bool isImplied = HasOwnScratchFiles(log) && _names.Any(name => SegmentProvenBy(name) > newest);
         if (!isNoted && !isImplied)
             return null;
 
         string path = PathOf(newest + 1);
         return new Loss(path, 0, $"The log's file '{path}' is missing. The others end with entry {log.Entries.Last}.");
     }
+
+    /// <summary>
+    /// Whether unfinished and spare segment files can be attributed to this log, and not to one that a recovery has
+    /// replaced. A log begins to make such files when its first segment is a quarter full (SegmentMaintenance).
+    /// </summary>
+    private static bool HasOwnScratchFiles(LogRecovery log) =>
+        log.Segments[^1].Sequence != 1 || log.End.Offset - SegmentFile.HeaderSize >= log.Segments[0].Length / 4;
 
     /// <summary>The number of a segment that was durable before a file got this name, or 0.</summary>
     private uint SegmentProvenBy(string name)

@@ -14,7 +14,7 @@ namespace Raft.Storage.Driver;
 /// given to Raft (<see cref="MayStore"/>). To the other members, and to this one after a crash, that looks like a slow
 /// network.
 /// </remarks>
-internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps steps) : IFrameQueue
+internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps steps)
 {
     /// <summary>The name by which a simulator knows the thread.</summary>
     public const string ThreadName = "term";
@@ -34,7 +34,6 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     private readonly bool _savesInBackground = files.Log!.Syncer.HasThread || Platform.IsSimulated;
     private Vote _requested = Vote.Of(files.Identity); // the latest that Raft has asked to save
     private Vote _saved = Vote.Of(files.Identity);
-    private int _receiver; // set by DelayFor, for the Append that follows
     private bool _isBackgroundSavePending; // from StartBackgroundSave until OnWritten
     private long _runningSince; // a timestamp; 0 while the thread does not wait for the disk
     private (long From, TimeSpan Length) _preVotePause;
@@ -80,15 +79,8 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     /// <summary>Whether entries and snapshots that the leader of a term has sent may be stored and applied.</summary>
     public bool MayStore(long term) => term <= _saved.Term || !_savesInBackground;
 
-    /// <summary>
-    /// A queue whose frames go to a member once the present term and vote are durable. Use it at once, because the next
-    /// call changes its receiver.
-    /// </summary>
-    public IFrameQueue DelayFor(int node)
-    {
-        _receiver = node;
-        return this;
-    }
+    /// <summary>A queue whose frames go to a member once the present term and vote are durable.</summary>
+    public IFrameQueue DelayFor(int node) => new DelayingQueue(this, node);
 
     /// <summary>
     /// False during a slow save: one that has taken longer than a heartbeat interval. Suppose this member is saving its
@@ -111,14 +103,12 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
         !IsSaving || (server.Role != RaftRole.Leader && log.Last.Term <= _saved.Term),
         "a member leads a term, or has its entries, only once the term is durable");
 
-    void IFrameQueue.Append<TState>(int length, in TState state, SpanWriter<TState> write)
+    private void Delay(int to, byte[] frame)
     {
-        byte[] frame = new byte[length];
-        write(frame, state);
         if (_delayed.Count == MaxDelayedFrames)
             _delayed.Dequeue();
 
-        _delayed.Enqueue((_requested, _receiver, frame));
+        _delayed.Enqueue((_requested, to, frame));
     }
 
     private void StartBackgroundSave()
@@ -191,6 +181,16 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
             _delayed.Dequeue();
             links.LinkTo(next.To)?.Queue?.Append(
                 next.Frame.Length, next.Frame, static (span, in frame) => frame.CopyTo(span));
+        }
+    }
+
+    private sealed class DelayingQueue(TermWriter writer, int to) : IFrameQueue
+    {
+        void IFrameQueue.Append<TState>(int length, in TState state, SpanWriter<TState> write)
+        {
+            byte[] frame = new byte[length];
+            write(frame, state);
+            writer.Delay(to, frame);
         }
     }
 

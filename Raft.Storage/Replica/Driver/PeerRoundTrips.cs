@@ -78,12 +78,15 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     /// </summary>
     public void OnSent(long term, long number)
     {
-        // Only the first message with a number is timed, because a reply does not say which copy it answers.
-        bool canTime = _timed is null && number > _lastSent.Number;
+        bool isNewTerm = term != _lastSent.Term;
+        if (isNewTerm)
+            _timed = null;
 
-        // A new term discards the running measurement. The number 0 identifies no message, and is never timed.
-        if (term != _lastSent.Term || canTime)
-            _timed = number > 0 ? (number, time.Elapsed()) : null;
+        // Only the first message with a number is timed, because a reply does not say which copy it answers.
+        bool hasNumber = number > 0;
+        bool isFirstWithNumber = isNewTerm || number > _lastSent.Number;
+        if (_timed is null && hasNumber && isFirstWithNumber)
+            _timed = (number, time.Elapsed());
 
         _lastSent = (term, number);
     }

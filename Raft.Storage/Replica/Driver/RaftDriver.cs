@@ -31,6 +31,10 @@ internal sealed record DriverParts(
 /// and the host is asked again at every tick.
 /// </para>
 /// <para>
+/// Raft calls this class through <see cref="IRaftCallbacks"/>. The base class encodes Raft's messages, and the
+/// overrides of Send time, delay or drop some of them.
+/// </para>
+/// <para>
 /// Methods and properties must be used within a step, that is, under the lock of <see cref="Steps"/>, unless they are
 /// documented as thread-safe.
 /// </para>
@@ -49,7 +53,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly LogTrace _logTrace;
     private readonly AppendedProposals<TWaiter> _appended;
     private readonly ForwardedProposalHandler<TWaiter> _forwardedProposalHandler; // appends followers' proposals
-    private readonly ThriftyReadQuorum _readQuorum;
+    private readonly ThriftyReadQuorum _readQuorum; // under heavy read load, delays the heartbeats to a minority
     private readonly CommitNotifier _commitNotifier; // sends the commit index after the last write of a burst
     private readonly PeerRoundTrips _roundTrips; // finds the slow links, on which messages are pipelined
     private readonly FollowerSyncTimes _syncTimes; // finds the followers with slow disks
@@ -59,7 +63,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private bool _isNewLeader; // from winning an election until the end of that step
     private volatile bool _isReplicationDeferred;
     private volatile bool _isApplyLagging;
-    private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
+    private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, Term: 0, Leader: 0, "not a member"));
 
     public RaftDriver(IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter> admission, DriverParts parts)
     {
@@ -79,11 +83,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Steps = new RaftSteps(this, time);
         Acknowledgers = new Acknowledgers(Steps, _status.Disk, time);
         Durability = new DurabilityTracker(_links, Acknowledgers, time);
-        // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly delays the others.
-        Action<RaftServer> sendDelayed = _ => SendDelayedHeartbeats();
-        _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendDelayed));
-        Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server, _roundTrips);
-        _commitNotifier = new CommitNotifier(time, () => Steps.Step(flushCommit));
+
+        // These two have timers, whose callbacks must take the lock.
+        _readQuorum = new ThriftyReadQuorum(time, onDue: AsStep(_ => SendDelayedHeartbeats()));
+        _commitNotifier = new CommitNotifier(time, onDue: AsStep(SendCommitIndex));
+
         _appended = new AppendedProposals<TWaiter>(host, Steps, _header, time);
         Outage = new OutageTimer(time);
         Reads = new PendingReads<TWaiter>(host, time, Outage);
@@ -174,7 +178,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             Reads.FailAll();
             _appended.FailAll();
             Forwarding.FailAll();
-            _links.UpdateMembers(ClusterConfiguration.Empty, 0);
+            _links.UpdateMembers(ClusterConfiguration.Empty, self: 0);
         }
     }
 
@@ -385,7 +389,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         // Large appends use a second connection. If any is in flight, TryFollow sends the message after it, because the
         // successor needs those entries to win.
-        if (_links.LinkTo(to)?.Appends.TryFollow(message) != true)
+        bool followsLargeAppend = _links.LinkTo(to) is { } link && link.Appends.TryFollow(message);
+        if (!followsLargeAppend)
             base.Send(to, message);
     }
 
@@ -406,18 +411,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         // Strip the proposal id header. The id's session is 0 if the entry has no header.
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
-        bool hasWaiter = _appended.TryResolve(entry.Id, out TWaiter waiter);
-
-        // The waiter may be in Forwarding instead. The sequence is 0 unless this member has forwarded the entry.
-        long ownSequence = id.Session == Forwarding.Session ? id.Sequence : 0;
-        if (Forwarding.TryResolve(entry.Id, ownSequence, out TWaiter own))
-        {
-            Invariant.Check(!hasWaiter, "a waiter is in only one queue");
-            waiter = own;
-            hasWaiter = true;
-        }
-
-        if (hasWaiter)
+        if (TryTakeWaiter(entry.Id, id, out TWaiter waiter))
             Outage.OnCommitted();
 
         // Copy the entry only if a header was stripped from its payload.
@@ -558,6 +552,19 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return mayApply && cursors.Applied < cursors.Committed;
     }
 
+    /// <summary>Shows a committed entry to both queues of proposals, and takes its waiter if either has it.</summary>
+    private bool TryTakeWaiter(EntryId entry, ProposalId id, out TWaiter waiter)
+    {
+        bool wasAppendedHere = _appended.TryResolve(entry, out waiter);
+        long ownSequence = id.Session == Forwarding.Session ? id.Sequence : 0;
+        if (!Forwarding.TryResolve(entry, ownSequence, out TWaiter forwarded))
+            return wasAppendedHere;
+
+        Invariant.Check(!wasAppendedHere, "a waiter is in only one queue");
+        waiter = forwarded;
+        return true;
+    }
+
     /// <summary>Stops sending large appends, because a follower does not campaign while they keep arriving.</summary>
     private void AbandonLargeAppends()
     {
@@ -643,6 +650,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     private bool IsAnyProposalOverdue() => _appended.IsAnyOverdue || Forwarding.IsAnyOverdue;
+
+    private Action AsStep(Action<RaftServer> input) => () => Steps.Step(input);
+
+    private void SendCommitIndex(RaftServer server) => _commitNotifier.Flush(server, _roundTrips);
 
     private void SendDelayedHeartbeats()
     {

@@ -47,11 +47,10 @@ public sealed class AppliedProposals
         }
 
         int index = IndexOf(sessions, session);
-
-        // Remove the session's previous record. A new session has the index -1, and evicts the oldest record, at
-        // index 0, if the list is full.
-        if (index >= 0 || sessions.Count == SessionsPerNode)
-            sessions.RemoveAt(Math.Max(index, 0));
+        if (index >= 0)
+            sessions.RemoveAt(index);
+        else if (sessions.Count == SessionsPerNode)
+            sessions.RemoveAt(0); // evicts the least recently applied session
 
         sessions.Add(new ProposalId(session, sequence));
     }

@@ -24,7 +24,14 @@ internal readonly record struct OutstandingProposal<T>(
 /// new leader is not safe: that leader may have inherited the proposal's entry, and would then commit the proposal
 /// twice. So the queue waits until an entry of a later term is applied. Terms never decrease along a log, so an old
 /// entry that has not been applied by then never will be, and its proposal can be sent again. Each proposal thus takes
-/// effect at most once, and in order.
+/// effect at most once, and in order. A proposal leaves the queue in one of these ways:
+/// <code>
+/// its entry is applied                             TryResolve
+/// the leader has refused it                        TryTakeRefused
+/// this member refuses it, or appends it as leader  Drop
+/// an installed snapshot may include its effect     TryTakeCoveredBySnapshot, TakeUnrepeatable
+/// it times out, or the node stops                  Abandon
+/// </code>
 /// </remarks>
 internal sealed class OutstandingProposals<T>
 {
@@ -74,7 +81,7 @@ internal sealed class OutstandingProposals<T>
     public bool AnyUnsent => _toSend.Count > 0;
 
     /// <summary>Whether some proposals were sent to the leader of a term other than <paramref name="term"/>.</summary>
-    public bool AnySentToOtherLeader(long term) => _sentInTerm != 0 && _sentInTerm != term;
+    public bool AnySentToOtherLeader(long term) => MayLeaderHaveAny && _sentInTerm != term;
 
     /// <summary>Queues a proposal, and retains its payload until it leaves the queue.</summary>
     public void Add(ReadOnlyMemory<byte> payload, T waiter)
@@ -229,7 +236,7 @@ internal sealed class OutstandingProposals<T>
     /// Whether the proposals went to the leader of a term before this entry's. Once the entry is applied, those that
     /// remain can no longer commit, and will all be resent.
     /// </summary>
-    public bool WereSentBeforeTermOf(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
+    public bool WereSentBeforeTermOf(EntryId entry) => MayLeaderHaveAny && _sentInTerm < entry.Term;
 
     /// <summary>
     /// Removes the proposals whose effect an installed snapshot may include, and returns their waiters. A proposal
@@ -271,9 +278,13 @@ internal sealed class OutstandingProposals<T>
     {
         List<(T Waiter, bool MayCommit)> abandoned = [];
         int seen = 0;
+        AbandonIn(_inFlight);
+        AbandonIn(_toSend);
+        Overdue = Math.Min(count, seen) - abandoned.Count;
+        return abandoned;
 
-        // Each queue is rotated once, so that the proposals that stay keep their order.
-        foreach (Queue<OutstandingProposal<T>> queue in (Queue<OutstandingProposal<T>>[])[_inFlight, _toSend])
+        // The queue is rotated once, so that the proposals that stay keep their order.
+        void AbandonIn(Queue<OutstandingProposal<T>> queue)
         {
             for (int left = queue.Count; left > 0; left--)
             {
@@ -290,16 +301,15 @@ internal sealed class OutstandingProposals<T>
                 abandoned.Add((next.Waiter, mayCommit));
             }
         }
-
-        Overdue = Math.Min(count, seen) - abandoned.Count;
-        return abandoned;
     }
+
+    private bool MayLeaderHaveAny => _sentInTerm != 0;
 
     private OutstandingProposal<T> Oldest => _inFlight.Count > 0 ? _inFlight.Peek() : _toSend.Peek();
 
     /// <summary>Whether a leader may have received a proposal, so that it can still be committed.</summary>
     private bool MayCommit(in OutstandingProposal<T> proposal) =>
-        _sentInTerm != 0 && (proposal.HasSequence || proposal.WasAppended);
+        MayLeaderHaveAny && (proposal.HasSequence || proposal.WasAppended);
 
     private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long appliedSequence)
     {

@@ -37,22 +37,16 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private readonly OutstandingProposals<TWaiter> _proposals = new();
     private readonly List<ForwardedEntry> _frame = [];
-    private readonly StallTimer _stall = new(time);
+    private readonly LargeProposalLane _lane = new();
+    private readonly StallTimer _deadlines = new(time);
     private readonly ResendPolicy _resends = new(initialWindowBytes: FrameBytes);
 
-    // The connection that carried the last frame. If it or the term changes, sending starts over.
-    private IFrameQueue? _queue;
-    private long _term;
+    // If the connection or the term differs from that of the last frame, sending starts over.
+    private IFrameQueue? _lastFrameQueue;
+    private long _lastFrameTerm;
 
-    // A separate connection (a lane) for large proposals, which would delay this member's acknowledgements, and the
-    // link that opened it. No other proposal is sent while a large one is in flight on the lane.
-    private IFrameLane? _lane;
-    private IPeerLink? _laneOwner;
-    private bool _isLargeInFlight;
-
-    // Set while proposals have had to wait, as for a new leader. The host may no longer want such a proposal (it is
-    // "withdrawn"), and is therefore asked before the proposal is sent or appended.
-    private bool _checksWithdrawals;
+    // Whether queued proposals have had to wait, for example for a new leader.
+    private bool _haveProposalsWaited;
     private volatile bool _reachesLeader = true;
     private long _leaderSeenAt = time.Milliseconds();
     private long _reportedOutcomes; // to the host or to the driver; counted only for an invariant
@@ -130,18 +124,18 @@ internal sealed class ProposalForwarder<TWaiter>(
             _reportedOutcomes == _proposals.Completed, "a proposal leaves the queue with exactly one outcome");
         if (_proposals.Count == 0)
         {
-            _checksWithdrawals = false;
+            _haveProposalsWaited = false;
             return;
         }
 
-        _checksWithdrawals |= _proposals.AnySentToOtherLeader(server.Term);
+        _haveProposalsWaited |= _proposals.AnySentToOtherLeader(server.Term);
         ReportRefusals(appliedSequence: 0); // one may have arrived, or a refused proposal may now be the oldest
         if (server.Role == RaftRole.Leader)
             AppendAsLeader(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
             Send(link, queue, server.Term, server.Options.MaxEntryBytes);
 
-        _checksWithdrawals = _proposals.AnyUnsent;
+        _haveProposalsWaited = _proposals.AnyUnsent;
     }
 
     /// <summary>Finds the waiter of a committed entry, if it is one of these proposals.</summary>
@@ -197,7 +191,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (_reachesLeader)
             _leaderSeenAt = now;
         else if (!ExpectsLeader && !WaitsThroughOutages)
-            Abandon(_proposals.Count, keepsAwaited: true);
+            FailUnlessAwaited(_proposals.Count);
 
         _resends.OnTick(now, HasProposals);
 
@@ -218,19 +212,20 @@ internal sealed class ProposalForwarder<TWaiter>(
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
         Affinity.Require(ThreadRole.Consensus);
+
         // The timer numbers the proposals from 1: first the completed ones, then the overdue ones, then all others.
-        // With 5 completed and 2 overdue, a result of 8 means that one more has expired, and Abandon considers 3.
+        // With 5 completed and 2 overdue, a result of 8 means that one more has expired, and 3 are considered.
         long lastHandled = Completed + _proposals.Overdue;
-        long lastExpired = _stall.Sample(lastHandled, Newest, timeout, isPaused, uncommittedBytes + OldestLength);
+        long lastExpired = _deadlines.Sample(lastHandled, Newest, timeout, isPaused, uncommittedBytes + OldestLength);
         bool hasExpired = lastExpired > lastHandled;
         if (hasExpired || IsAnyOverdue)
-            Abandon((int)(lastExpired - Completed), keepsAwaited: true);
+            FailUnlessAwaited((int)(lastExpired - Completed));
 
         return hasExpired;
     }
 
     /// <summary>Fails all proposals. The outcome of those that a leader may have received is unknown.</summary>
-    public void FailAll() => Abandon(_proposals.Count, keepsAwaited: false);
+    public void FailAll() => Fail(_proposals.Abandon(_proposals.Count, keepsWaiting: static (_, _) => false));
 
     /// <summary>
     /// Fails the proposals that an installed snapshot may already include. This member never applies their entries, so
@@ -242,9 +237,9 @@ internal sealed class ProposalForwarder<TWaiter>(
         Affinity.Require(ThreadRole.Consensus);
 
         // Proposals that went to an earlier leader will all be resent, so the idempotent ones can keep their place.
-        bool keepPlace = _proposals.WereSentBeforeTermOf(last);
-        OnCovered?.Invoke(_proposals.CoveredBy(last, appliedSequence), keepPlace);
-        if (TryRepeat is { } tryRepeat && keepPlace)
+        bool willAllBeResent = _proposals.WereSentBeforeTermOf(last);
+        OnCovered?.Invoke(_proposals.CoveredBy(last, appliedSequence), willAllBeResent);
+        if (TryRepeat is { } tryRepeat && willAllBeResent)
         {
             foreach (TWaiter lost in _proposals.TakeUnrepeatable(last, appliedSequence, tryRepeat))
                 Lose(lost);
@@ -263,26 +258,28 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// The milliseconds of silence after which to resend. A large proposal is costly to resend, so it gets half of the
     /// request timeout. StallTimer.Limit extends either timeout in proportion to the oldest proposal's size.
     /// </summary>
-    private double ResendTimeout() => _isLargeInFlight
+    private double ResendTimeout() => _lane.IsBusy
         ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
         : StallTimer.Limit(_resends.SilenceLimit, _proposals.OldestLength);
 
     /// <summary>Forgets the connection, so that the next Send takes it for a new one and starts over.</summary>
-    private void ResendFromOldest() => _queue = null;
+    private void ResendFromOldest() => _lastFrameQueue = null;
 
-    /// <summary>Fails the oldest proposals. With <c>keepsAwaited</c>, keeps those that the host still awaits.</summary>
-    private void Abandon(int count, bool keepsAwaited)
+    /// <summary>Fails the oldest proposals. Those whose outcome the host still awaits become overdue instead.</summary>
+    private void FailUnlessAwaited(int count) => Fail(_proposals.Abandon(count, keepsWaiting: IsAwaited));
+
+    private bool IsAwaited(OutstandingProposal<TWaiter> proposal, bool mayCommit) =>
+        host.AwaitsOutcome(proposal.Waiter, header.Unwrap(proposal.Payload.Span), mayCommit);
+
+    private void Fail(List<(TWaiter Waiter, bool MayCommit)> abandoned)
     {
-        List<(TWaiter Waiter, bool MayCommit)> abandoned = _proposals.Abandon(count, (proposal, mayCommit) =>
-            keepsAwaited && host.AwaitsOutcome(proposal.Waiter, header.Unwrap(proposal.Payload.Span), mayCommit));
-
         // Stop sending a large proposal, unless the host may still await it.
         if (_proposals.Overdue == 0)
-            _lane?.Dispose();
+            _lane.Close();
 
-        foreach ((TWaiter waiter, bool mayHappen) in abandoned)
+        foreach ((TWaiter waiter, bool mayCommit) in abandoned)
         {
-            if (mayHappen)
+            if (mayCommit)
                 Lose(waiter);
             else
                 Refuse(waiter, ProposalRefusal.Unspecified);
@@ -316,12 +313,15 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     private ProposalRefusal Admit(RaftServer server, RaftLog log, in OutstandingProposal<TWaiter> proposal)
     {
-        if (_checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
+        if (IsWithdrawn(proposal.Waiter))
             return ProposalRefusal.Withdrawn;
 
         ProposalRefusal reason = admission.Admit(server, log, condition: null, header.Unwrap(proposal.Payload.Span));
         return reason == ProposalRefusal.None ? admission.Admit(server, log, proposal.Waiter) : reason;
     }
+
+    /// <summary>Whether the host no longer wants a proposal. It is asked only if proposals have had to wait.</summary>
+    private bool IsWithdrawn(in TWaiter waiter) => _haveProposalsWaited && host.IsWithdrawn(waiter);
 
     private ProposalRefusal Propose(
         RaftServer server, in OutstandingProposal<TWaiter> proposal, PendingProposals<TWaiter> pending)
@@ -336,34 +336,25 @@ internal sealed class ProposalForwarder<TWaiter>(
         return ProposalRefusal.None;
     }
 
-    /// <summary>
-    /// Rewinds the queue if frames may have been lost, and renews the resend window. Returns false during the pause
-    /// after a deferral.
-    /// </summary>
-    private bool TryPrepareSending(IFrameQueue queue, long term)
+    private bool HasConnectionOrTermChanged(IFrameQueue queue, long term) =>
+        queue != _lastFrameQueue || term != _lastFrameTerm;
+
+    /// <summary>Prepares to send again from the oldest proposal, because frames may have been lost.</summary>
+    private void StartOver(long term)
     {
-        bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
-        bool mustStartOver = queue != _queue || term != _term || isLargeProposalLost;
-        if (mustStartOver)
-        {
-            if (time.Milliseconds() < _deferredUntil)
-                return false;
+        // In a new term, TryPrepareNext rewinds once that is safe.
+        if (term == _lastFrameTerm)
+            _proposals.Rewind();
 
-            // Frames may be lost with the old connection. In a new term, TryPrepareNext rewinds once that is safe.
-            if (term == _term)
-                _proposals.Rewind();
+        _lane.MarkIdle();
+        _resends.ResetWindow();
+    }
 
-            _isLargeInFlight = false;
-            _resends.ResetWindow();
-        }
-        else if (_resends.IsWindowUsedUp && !_proposals.AnySent)
-        {
+    private void OnNothingInFlight()
+    {
+        _lane.MarkIdle();
+        if (_resends.IsWindowUsedUp)
             _resends.DoubleWindow();
-        }
-
-        // If no proposal is in flight, the large one has been resolved or abandoned.
-        _isLargeInFlight &= _proposals.AnySent;
-        return true;
     }
 
     /// <summary>
@@ -375,7 +366,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     {
         condition = null;
         bool wasSent = proposal.HasSequence;
-        if (!wasSent && _checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
+        if (!wasSent && IsWithdrawn(proposal.Waiter))
             return ProposalRefusal.Withdrawn;
 
         // The leader could not even refuse a proposal that exceeds a frame: it would close the connection.
@@ -388,11 +379,26 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void Send(IPeerLink link, IFrameQueue queue, long term, long maxEntryBytes)
     {
-        if (!TryPrepareSending(queue, term))
-            return;
+        if (_lane.MayHaveLostProposal || HasConnectionOrTermChanged(queue, term))
+        {
+            if (time.Milliseconds() < _deferredUntil)
+                return;
 
-        int length = 0;
-        while (!_isLargeInFlight && _proposals.TryPrepareNext(term, out OutstandingProposal<TWaiter> next))
+            StartOver(term);
+        }
+        else if (!_proposals.AnySent)
+        {
+            OnNothingInFlight();
+        }
+
+        SendQueued(link, queue, term, maxEntryBytes);
+    }
+
+    /// <summary>Packs the queued proposals into frames and sends those, until a proposal has to wait.</summary>
+    private void SendQueued(IPeerLink link, IFrameQueue queue, long term, long maxEntryBytes)
+    {
+        int frameLength = 0;
+        while (!_lane.IsBusy && _proposals.TryPrepareNext(term, out OutstandingProposal<TWaiter> next))
         {
             bool wasSent = next.HasSequence;
             if (wasSent && _resends.IsWindowUsedUp)
@@ -411,10 +417,10 @@ internal sealed class ProposalForwarder<TWaiter>(
             if (isLarge && _proposals.AnySent)
                 break; // a large proposal uses a separate connection, and must not overtake those in flight
 
-            if (length > 0 && length + ForwardingCodec.LengthOf(entry) > FrameBytes)
+            if (frameLength > 0 && frameLength + ForwardingCodec.LengthOf(entry) > FrameBytes)
             {
                 SendFrame(queue, term);
-                length = 0;
+                frameLength = 0;
             }
 
             if (wasSent)
@@ -427,31 +433,17 @@ internal sealed class ProposalForwarder<TWaiter>(
                 break;
             }
 
-            length += ForwardingCodec.LengthOf(entry);
+            frameLength += ForwardingCodec.LengthOf(entry);
             _frame.Add(entry);
         }
 
-        if (length > 0)
+        if (frameLength > 0)
             SendFrame(queue, term);
-    }
-
-    /// <summary>Leaves _lane null if the large proposal has to use the main connection.</summary>
-    private void OpenLaneIfNeeded(IPeerLink link)
-    {
-        if (_lane is { HasEnded: false } && _laneOwner == link)
-            return;
-
-        // After a refused lane, the main connection carries one large proposal, and the next one tries again.
-        bool wasRefused = _laneOwner == link && _lane is { WasAccepted: false };
-        _lane?.Dispose(); // it may lead to a former leader
-        _lane = wasRefused ? null : link.OpenLane();
-        _laneOwner = link;
     }
 
     private void SendLarge(IPeerLink link, IFrameQueue queue, long term, in ForwardedEntry entry)
     {
-        OpenLaneIfNeeded(link);
-        if (_lane is null)
+        if (!_lane.TryOpen(link))
         {
             _frame.Add(entry);
             SendFrame(queue, term);
@@ -459,19 +451,18 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
 
         ForwardingFrameInfo head = new(term, Session, _proposals.OldestSequence, StartsAtOldest: true);
-        _lane.Send(ForwardingCodec.HeadOf(head, entry), entry.Payload, []);
+        _lane.Send(head, entry);
         OnFrameSent(queue, term);
-        _isLargeInFlight = true;
     }
 
     private void SendFrame(IFrameQueue queue, long term)
     {
         // After deferring a proposal, the leader drops this session's frames until one is marked as starting at the
         // oldest proposal. Also set the mark if the earlier proposals were abandoned, since they will never be resent.
-        bool isFirst = queue != _queue || term != _term
+        bool startsAtOldest = HasConnectionOrTermChanged(queue, term)
             || header.SequenceOf(_frame[0].Payload.Span) == _proposals.OldestSequence;
         ForwardingCodec.Write(
-            queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, isFirst), _frame);
+            queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, startsAtOldest), _frame);
         _frame.Clear();
         OnFrameSent(queue, term);
     }
@@ -481,8 +472,8 @@ internal sealed class ProposalForwarder<TWaiter>(
         long now = time.Milliseconds();
         _resends.OnFrameSent(now);
         _leaderSeenAt = now;
-        _queue = queue;
-        _term = term;
+        _lastFrameQueue = queue;
+        _lastFrameTerm = term;
     }
 
     /// <summary>

@@ -12,9 +12,9 @@ namespace Raft.Storage.Holds;
 /// "position" packs the index of its entry and its ordinal in that entry into one number, which grows in log order.
 /// </para>
 /// <para>
-/// Confirm and Promise race. Confirm writes <c>_confirmed</c> and then reads <c>_watchedThrough</c>, without a barrier.
-/// Promise writes the latter, issues a process-wide barrier, and reads the former. So at least one of them sees the
-/// other's write, and Confirm usually needs no atomic instruction.
+/// Confirm and Promise race. Confirm writes <c>_lastConfirmed</c> and then reads <c>_slowPathThrough</c>, without a
+/// barrier. Promise writes <c>_slowPathThrough</c>, issues a process-wide barrier, and reads <c>_lastConfirmed</c>. So
+/// either the command counts as confirmed before the promise, or Confirm takes the lock and sees the promise.
 /// </para>
 /// </remarks>
 internal sealed class ApplyGate
@@ -23,14 +23,14 @@ internal sealed class ApplyGate
     private readonly List<EntryPart> _skipped = [];
     private volatile bool _isClosed;
 
-    // No entry after this index is skipped or promised.
-    private long _watchedThrough;
+    // No entry after this index is skipped or promised, so its commands pass without the lock.
+    private long _slowPathThrough;
 
     // The position of the last call of Confirm. That call may still be blocked.
-    private long _confirmed;
+    private long _lastConfirmed;
 
-    // The index of the entry that must not be applied, or 0; and the value of _confirmed when that was promised.
-    private long _promised;
+    // The index of the entry that must not be applied, or 0; and the value of _lastConfirmed when that was promised.
+    private long _promisedIndex;
     private long _confirmedBeforePromise;
 
     /// <summary>
@@ -47,7 +47,7 @@ internal sealed class ApplyGate
         get
         {
             lock (_lock)
-                return _promised != 0 ? _confirmedBeforePromise : Volatile.Read(ref _confirmed);
+                return _promisedIndex != 0 ? _confirmedBeforePromise : Volatile.Read(ref _lastConfirmed);
         }
     }
 
@@ -63,22 +63,21 @@ internal sealed class ApplyGate
     public void Confirm(long index, int ordinal)
     {
         long position = EntryPart.PositionOf(index, ordinal);
-        Volatile.Write(ref _confirmed, position);
+        Volatile.Write(ref _lastConfirmed, position);
 
-        // Only an entry that may be promised needs the lock.
-        if (index <= Volatile.Read(ref _watchedThrough))
+        if (index <= Volatile.Read(ref _slowPathThrough))
             WaitWhilePromised(index, position);
     }
 
     public bool IsSkipped(long index, int ordinal = 0) =>
-        index <= Volatile.Read(ref _watchedThrough) && IsListed(EntryPart.PositionOf(index, ordinal));
+        index <= Volatile.Read(ref _slowPathThrough) && IsListed(EntryPart.PositionOf(index, ordinal));
 
     public void Skip(EntryPart part)
     {
         lock (_lock)
         {
             _skipped.Add(part);
-            Watch(part.Index);
+            UseSlowPathThrough(part.Index);
         }
     }
 
@@ -90,13 +89,13 @@ internal sealed class ApplyGate
     {
         lock (_lock)
         {
-            if (index == _promised)
+            if (index == _promisedIndex)
                 return;
 
-            Watch(index);
+            UseSlowPathThrough(index);
             Interlocked.MemoryBarrierProcessWide();
-            long confirmed = Volatile.Read(ref _confirmed);
-            _promised = index;
+            long confirmed = Volatile.Read(ref _lastConfirmed);
+            _promisedIndex = index;
             _confirmedBeforePromise = confirmed;
             Monitor.PulseAll(_lock);
         }
@@ -115,7 +114,8 @@ internal sealed class ApplyGate
         }
     }
 
-    private void Watch(long index) => Volatile.Write(ref _watchedThrough, Math.Max(_watchedThrough, index));
+    private void UseSlowPathThrough(long index) =>
+        Volatile.Write(ref _slowPathThrough, Math.Max(_slowPathThrough, index));
 
     private bool IsListed(long position)
     {
@@ -136,7 +136,7 @@ internal sealed class ApplyGate
     {
         lock (_lock)
         {
-            while (_promised == index && position > _confirmedBeforePromise)
+            while (_promisedIndex == index && position > _confirmedBeforePromise)
             {
                 if (_isClosed)
                     throw new OperationCanceledException("The replica has stopped.");
@@ -146,5 +146,5 @@ internal sealed class ApplyGate
         }
     }
 
-    private void WaitForDecision(long index) => Platform.Wait(_lock, () => _promised != index || _isClosed);
+    private void WaitForDecision(long index) => Platform.Wait(_lock, () => _promisedIndex != index || _isClosed);
 }

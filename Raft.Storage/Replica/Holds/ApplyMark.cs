@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using Microsoft.Win32.SafeHandles;
 
 namespace Raft.Storage.Holds;
 
@@ -32,6 +31,13 @@ internal enum Evidence : long
 /// background at each tick, and at once when a command throws. So a sudden death in a quick command leaves no trace.
 /// The next start therefore writes the file around each command of its log that is not known to have been applied.
 /// </para>
+/// <code>
+/// a running command that         is named in the file
+/// was in the log at the start    before it runs, unless it has been applied before
+/// is still running after a tick  at the next tick
+/// throws                         at once
+/// is any other                   only if the node stops during it
+/// </code>
 /// <para>
 /// The file is never synced. A power cut leaves an older version of its one sector, which is consistent in itself, so
 /// a death may be forgotten but is not counted twice.
@@ -47,27 +53,19 @@ internal sealed class ApplyMark
     private const int DeathsToHold = 2;
     private const int MinTickMilliseconds = 50;
 
-    private static readonly TimeSpan SaveTimeout = TimeSpan.FromMilliseconds(200);
-
-    private readonly Lock _saving = new();
-
-    // Null in a simulation, and in a mark that was not opened.
-    private SafeFileHandle? _file;
-
-    private bool _isSavingEnabled;
-
-    // The current mark, and what was last written to the file.
+    private readonly ApplyMarkFile<Page> _file;
     private Page _page;
-    private Page _saved;
-    private volatile Task _backgroundSave = Task.CompletedTask;
 
     // The position that ends the last entry that was in the log when this run started, or the suspect's if later.
     private long _logEndAtStart;
 
     // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
     private long _runningAtTick;
-    private long _longRunning;
+    private long _runningAtTwoTicks;
     private long _nextTickAt;
+
+    /// <summary>Creates an empty mark that is kept only in memory.</summary>
+    public ApplyMark() => _file = new ApplyMarkFile<Page>(PageToSave);
 
     /// <summary>The command that is being applied, or 0.</summary>
     public long Running => Volatile.Read(ref _page.Running);
@@ -95,12 +93,6 @@ internal sealed class ApplyMark
     public static ApplyMark Open(ReplicaFiles files, long lastIndex)
     {
         ApplyMark mark = Read(files);
-        if (files.Directory.Disk is PosixDisk)
-        {
-            mark._file = File.OpenHandle(files.Directory.PathOf(FileName), FileMode.OpenOrCreate, FileAccess.Write,
-                FileShare.ReadWrite | FileShare.Delete);
-        }
-
         long lastKnownIndex = Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect));
         mark._logEndAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
 
@@ -108,10 +100,10 @@ internal sealed class ApplyMark
         // applied any command of the log.
         bool wasKilled = mark._page.IsOpen != 0;
         if (wasKilled && mark.Suspect == 0)
-            mark._page.MayHavePassed = mark._logEndAtStart;
+            mark._page.PossiblyAppliedThrough = mark._logEndAtStart;
 
         mark._page.IsOpen = 1;
-        mark._isSavingEnabled = true;
+        mark._file.Open(files.Directory);
         return mark;
     }
 
@@ -124,7 +116,7 @@ internal sealed class ApplyMark
         if (!MemoryMarshal.TryRead(bytes, out mark._page) || mark._page.StoreId != files.Identity.StoreId)
             mark._page = new Page { StoreId = files.Identity.StoreId }; // new, or left by an earlier member
 
-        mark.CountDeath();
+        mark.CountDeathOfLastRun();
         return mark;
     }
 
@@ -141,21 +133,19 @@ internal sealed class ApplyMark
     public void End(bool isApplied)
     {
         long position = _page.Running;
-
-        // A command is not new if a restart merely replays it.
-        bool isNew = position > _page.Passed;
-        if (isNew && isApplied)
+        bool isReplay = position <= _page.Passed;
+        if (isApplied && !isReplay)
             Volatile.Write(ref _page.Passed, position);
 
         Volatile.Write(ref _page.Running, 0);
-        if (!isNew)
+        if (isReplay)
             return;
 
         // In these two cases the file may name the command as running, so a later kill would be blamed on it.
         if (WasInLogAtStart(position))
             Save();
-        else if (position == Volatile.Read(ref _longRunning))
-            SaveInBackground().Wait(SaveTimeout);
+        else if (position == Volatile.Read(ref _runningAtTwoTicks))
+            _file.SaveWithTimeout();
     }
 
     /// <summary>Saves the mark in the background if it has changed. The time is in monotonic milliseconds.</summary>
@@ -167,21 +157,19 @@ internal sealed class ApplyMark
         _nextTickAt = now + MinTickMilliseconds;
         long position = Running;
         if (position == _runningAtTick && position != 0)
-            Volatile.Write(ref _longRunning, position);
+            Volatile.Write(ref _runningAtTwoTicks, position);
 
         _runningAtTick = position;
-        if (_backgroundSave.IsCompleted && PageToSave() != _saved)
-            _ = SaveInBackground();
+        _file.SaveInBackgroundIfChanged();
     }
 
     /// <summary>Leaves the mark for the next run. A stop that abandons a command counts as a death.</summary>
     public void Close()
     {
-        Volatile.Write(ref _longRunning, Running); // so that the file names the running command, however quick
+        Volatile.Write(ref _runningAtTwoTicks, Running); // so that the file names the running command, however quick
         _page.IsOpen = 0;
-        SaveInBackground().Wait(SaveTimeout);
-        _isSavingEnabled = false;
-        _file?.Dispose();
+        _file.SaveWithTimeout();
+        _file.Close();
     }
 
     /// <summary>Records that the running command has thrown an exception.</summary>
@@ -189,7 +177,7 @@ internal sealed class ApplyMark
     {
         // A killed run may have applied this command and replied to its client, without recording that. So the command
         // counts as applied, and only a forced skip can remove it.
-        if (Running <= _page.MayHavePassed)
+        if (Running <= _page.PossiblyAppliedThrough)
             _page.Passed = Math.Max(Passed, Running);
 
         _page.FailedCommand = Running;
@@ -220,6 +208,9 @@ internal sealed class ApplyMark
         _page.Evidence = Evidence.None;
     }
 
+    /// <summary>Writes the file on this thread.</summary>
+    public void Save() => _file.Save();
+
     private static byte[]? ReadFile(DataDirectory directory)
     {
         string path = directory.PathOf(FileName);
@@ -243,75 +234,40 @@ internal sealed class ApplyMark
     {
         long position = Running;
         bool isRecorded = WasInLogAtStart(position)
-            || position == _longRunning || position == _page.FailedCommand;
+            || position == _runningAtTwoTicks || position == _page.FailedCommand;
         return _page with { Running = isRecorded ? position : 0 };
-    }
-
-    private Task SaveInBackground()
-    {
-        if (_file is null)
-        {
-            Save();
-            return Task.CompletedTask;
-        }
-
-        // Saves run one after another, so that a stalled disk occupies only one thread.
-        TaskCompletionSource saved = new();
-        Task previousSave = Interlocked.Exchange(ref _backgroundSave, saved.Task);
-        previousSave.ContinueWith(_ => SharedThreads.Files.Post(() =>
-        {
-            Save();
-            saved.SetResult();
-        }), CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-        return saved.Task;
-    }
-
-    /// <summary>Writes the file on this thread.</summary>
-    public void Save()
-    {
-        lock (_saving)
-        {
-            if (!_isSavingEnabled)
-                return;
-
-            _saved = PageToSave();
-            ReadOnlySpan<byte> bytes = MemoryMarshal.AsBytes(new ReadOnlySpan<Page>(in _saved));
-            try
-            {
-                if (_file is not null)
-                    RandomAccess.Write(_file, bytes, 0);
-                else if (Platform.Simulation?.MarkFile is { } simulated)
-                    bytes.CopyTo(simulated);
-            }
-            catch (Exception exception)
-                when (exception is IOException or UnauthorizedAccessException or ObjectDisposedException)
-            {
-                _saved = default; // the next tick tries again, and the log reports a disk that has failed
-            }
-        }
     }
 
     /// <summary>
     /// After the file is read: blames the end of the last run on the command that was running, if any.
     /// </summary>
-    private void CountDeath()
+    private void CountDeathOfLastRun()
     {
         long position = Running;
         if (position == 0)
             return;
 
-        Evidence evidence = (_page.FailedCommand == position ? Evidence.Failed : Evidence.None)
-            | (_page.SlowCommand == position ? Evidence.Slow : Evidence.None);
+        Evidence evidence = EvidenceAgainst(position);
+        ClearRunningCommand();
 
-        // These fields describe the last run, and must not be counted again.
+        // A command that has been applied before is known to end. Unless it has thrown, the process was merely killed.
+        if (position > Passed || evidence.HasFlag(Evidence.Failed))
+            Blame(position, evidence);
+    }
+
+    private Evidence EvidenceAgainst(long position) =>
+        (_page.FailedCommand == position ? Evidence.Failed : Evidence.None)
+        | (_page.SlowCommand == position ? Evidence.Slow : Evidence.None);
+
+    private void ClearRunningCommand()
+    {
         _page.Running = 0;
         _page.FailedCommand = 0;
         _page.SlowCommand = 0;
+    }
 
-        // A command that has been applied before is known to end. Unless it has thrown, the process was merely killed.
-        if (position <= Passed && !evidence.HasFlag(Evidence.Failed))
-            return;
-
+    private void Blame(long position, Evidence evidence)
+    {
         if (!RepeatsLastDeath(position, evidence))
             ClearSuspect();
 
@@ -355,6 +311,6 @@ internal sealed class ApplyMark
         public long IsOpen;
 
         // A run that was killed may have applied the commands up to here after its last tick.
-        public long MayHavePassed;
+        public long PossiblyAppliedThrough;
     }
 }
