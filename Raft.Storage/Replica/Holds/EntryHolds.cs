@@ -46,9 +46,6 @@ public sealed class EntryHolds
     /// <summary>The file in a member's data directory that records skips.</summary>
     public const string FileName = HoldFile.FileName;
 
-    // How long a member stays held if nothing shows that the entry has caused its deaths.
-    private const int RetryDelayInElectionTimeouts = 10;
-
     private readonly RaftReplica _replica;
     private readonly IHoldHost _host;
     private readonly IPeerLinks _links;
@@ -58,6 +55,7 @@ public sealed class EntryHolds
     private readonly SkipRequester _requester;
     private readonly SkipScanner _scanner;
     private readonly SlowCommandDetector _slowCommands;
+    private readonly AutomaticRetry _automaticRetry;
     private HoldFile _file = null!; // stores the skips, the promise, and the request from RequestSkip
 
     // from                     event                                              to
@@ -66,7 +64,7 @@ public sealed class EntryHolds
     // AwaitingSnapshot         Reload, if it has not; or the hold moves           Held
     // Held, AwaitingSnapshot   a retry, a skip or a snapshot ends the hold        Applying
     // not AwaitingRestart      an applied command is skipped                      MustReload
-    // MustReload               BeginReload requests a snapshot                    Applying or Held
+    // MustReload               ReplaceWrongState requests a snapshot              Applying or Held
     // any                      the running command is skipped, perhaps half done  AwaitingRestart, which is final
     private HoldState _state;
     private volatile EntryPart? _held;
@@ -76,7 +74,6 @@ public sealed class EntryHolds
     private (long Term, long Round) _lastPoll;
     private long _leaderApplied;
 
-    private long _startedAt;
     private long _nextHeartbeatAt;
 
     internal EntryHolds(RaftReplica replica, IHoldHost host, IPeerLinks links, ReplicaOptions options)
@@ -89,6 +86,7 @@ public sealed class EntryHolds
         _requester = new SkipRequester(replica, options);
         _scanner = new SkipScanner(replica, this, host);
         _slowCommands = new SlowCommandDetector(replica, host);
+        _automaticRetry = new AutomaticRetry(replica, options);
         _coordinator = new HoldCoordinator(replica, this, host, links);
         if (!host.IsOffline)
             replica.Housekeeping += OnTick;
@@ -200,7 +198,7 @@ public sealed class EntryHolds
             _state = HasLeaderAppliedHeldEntry ? HoldState.AwaitingSnapshot : HoldState.Held;
 
         return _state == HoldState.AwaitingSnapshot;
-    }, false);
+    }, otherwise: false);
 
     /// <summary>
     /// For a member that only replays its log (<c>IHoldHost.IsOffline</c>): skips a command whose skip is not in
@@ -231,7 +229,7 @@ public sealed class EntryHolds
 
         OpenMark(server);
         _skips = [.. _file.Skips];
-        _startedAt = Now;
+        _automaticRetry.StartDelay();
         _lastPoll = (_file.Promise.Term, _file.Promise.Round);
         _gate.Promise(_file.Promise.Index);
         UpdateHold(server);
@@ -288,11 +286,13 @@ public sealed class EntryHolds
         _leaderApplied = poll.Applied;
         SetPromiseFrom(poll);
         UpdateHold(server);
-        RetryIfLeaderHasApplied(server);
+        if (HasLeaderAppliedHeldEntry && !IsSkipUnderWay && _automaticRetry.TryAllowAfterLeaderApplied())
+            UpdateHold(server);
 
         // The leader answers its own poll only if the poll asks for a promise. Otherwise each answer would cause
         // another poll.
-        if (server.Role != RaftRole.Leader || poll.Promise != 0)
+        bool asksForPromise = poll.Promise != 0;
+        if (server.Role != RaftRole.Leader || asksForPromise)
             Report(server);
     }
 
@@ -338,8 +338,8 @@ public sealed class EntryHolds
         }
 
         bool isNewEnvironment = Mark.RecordEnvironment(_host.Environment);
-        if (isNewEnvironment && IsCrashLooping)
-            RetryBecause("its build or its memory has changed");
+        if (isNewEnvironment)
+            _automaticRetry.AllowInNewEnvironment();
 
         Mark.Save();
     }
@@ -367,7 +367,9 @@ public sealed class EntryHolds
         if (WantsPolls || Slow is not null)
             _scanner.ScanNextBatch(server);
 
-        RetryIfNoEvidence(server);
+        if (_held is not null && !IsSkipUnderWay)
+            _automaticRetry.AllowAfterDelay(server.Options.ElectionTimeout);
+
         UpdateHold(server);
         if (Now >= _nextHeartbeatAt)
             OnHeartbeat(server);
@@ -392,9 +394,9 @@ public sealed class EntryHolds
         EntryPart? held = FindHeldCommand();
         LimitDelivery(server, held, applied);
         if (_state == HoldState.MustReload)
-            BeginReload(server, held);
+            ReplaceWrongState(server, held);
         else
-            MoveHold(held);
+            SetHeldCommand(held);
 
         _requester.CompleteIfSkipped();
     }
@@ -414,14 +416,14 @@ public sealed class EntryHolds
             server.HoldAt(holdAt);
     }
 
-    private void BeginReload(RaftServer server, EntryPart? held)
+    private void ReplaceWrongState(RaftServer server, EntryPart? held)
     {
         _state = StateFor(held);
-        MoveHold(held);
+        SetHeldCommand(held);
         _replica.Digests.Reload(server);
     }
 
-    private void MoveHold(EntryPart? held)
+    private void SetHeldCommand(EntryPart? held)
     {
         if (held?.Position == _held?.Position)
             return;
@@ -467,7 +469,7 @@ public sealed class EntryHolds
         // keeps the loop from passing the entry while its position is examined.
         _gate.Promise(part.Index);
         if (AppliedPosition >= part.Start)
-            RequireReload(part);
+            OnAppliedCommandSkipped(part);
         else
             RecordSkip(part, loggedAt);
 
@@ -478,7 +480,7 @@ public sealed class EntryHolds
             _gate.Promise(_file.Promise.Index);
     }
 
-    private void RequireReload(EntryPart part)
+    private void OnAppliedCommandSkipped(EntryPart part)
     {
         _options.Logger.LogError(
             "Entry {Index} was skipped, but this node has applied it. It serves nothing until it has reloaded its "
@@ -532,46 +534,16 @@ public sealed class EntryHolds
             WantsSnapshot = _state == HoldState.AwaitingSnapshot,
             Request = _requester.Undecided,
         };
+        SendToLeader(server, report);
+    }
+
+    private void SendToLeader(RaftServer server, in HoldReport report)
+    {
         if (server.Role == RaftRole.Leader)
             _coordinator.OnReport(server, server.NodeId, report);
         else if (server.Leader != 0 && _host.IsSupportedBy(server.Leader))
             HoldCodec.Write(_links.LinkTo(server.Leader)?.Queue, report);
         else if (_links.LinkTo(server.Leader)?.Queue is not null) // the leader is connected, but too old
             OnAnswer(server, new SkipAnswer(report.Request.Id, SkipOutcome.MemberTooOld, server.Leader));
-    }
-
-    /// <summary>The deaths alone prove little: a process that is killed is often in some entry too.</summary>
-    private void RetryIfNoEvidence(RaftServer server)
-    {
-        if (_held is null || !MayRetryByItself(tolerated: Evidence.None))
-            return;
-
-        long delay = RetryDelayInElectionTimeouts * (long)server.Options.ElectionTimeout.TotalMilliseconds;
-        if (Now - _startedAt >= delay)
-            RetryBecause("nothing shows that the entry has ended the process");
-    }
-
-    /// <summary>Once the leader has got past the entry, its slowness here is no reason to stay held.</summary>
-    private void RetryIfLeaderHasApplied(RaftServer server)
-    {
-        if (HasLeaderAppliedHeldEntry && MayRetryByItself(tolerated: Evidence.Slow))
-        {
-            RetryBecause("the leader has applied it");
-            UpdateHold(server);
-        }
-    }
-
-    /// <summary>
-    /// Whether this member may try again without the operator. Evidence against the entry is that it threw, was slow,
-    /// or has been retried before.
-    /// </summary>
-    private bool MayRetryByItself(Evidence tolerated) =>
-        IsCrashLooping && (Mark.Evidence & ~tolerated) == Evidence.None && !IsSkipUnderWay;
-
-    private void RetryBecause(string reason)
-    {
-        _options.Logger.LogWarning(
-            "This node tries entry {Index} once more, because {Reason}", EntryPart.IndexOf(Mark.Suspect), reason);
-        Mark.AllowRetry();
     }
 }
