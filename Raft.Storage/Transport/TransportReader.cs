@@ -362,19 +362,12 @@ public sealed class TransportReader
     {
         Invariant.Check(!IsWindowInPipe, "The unread bytes must be in the buffer.");
         long length = _end - _start;
-        // Also reserve space for the missing part of the message, but only a bounded amount before it has arrived.
-        long missing = _messageLength - length;
-        long maxInAdvance = _readsPeerFrames ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
-        long freeNeeded = Math.Max(count, Math.Min(missing, maxInAdvance));
+        long freeNeeded = Math.Max(count, SpaceInAdvance(length));
         if (freeNeeded <= _buffer.Length - _end)
             return;
 
-        // If the message's full length is unknown, as for a request with many arguments, a little more space is needed
-        // after each read. Compacting each time would be quadratic, so a buffer that is more than half full grows
-        // instead.
         ReadOnlySpan<byte> unread = Unread.Span;
-        bool isLargeEnough = length + freeNeeded <= _buffer.Length && _buffer.Length >= _minCapacity;
-        if (isLargeEnough && (_readsPeerFrames || length <= _buffer.Length / 2))
+        if (IsCompactingEnough(length, freeNeeded))
         {
             unread.CopyTo(_buffer);
         }
@@ -387,6 +380,25 @@ public sealed class TransportReader
 
         _start = 0;
         _end = (int)length;
+    }
+
+    /// <summary>The space to reserve for the part of the message that has not arrived yet.</summary>
+    private long SpaceInAdvance(long unreadLength)
+    {
+        long missing = _messageLength - unreadLength;
+        long limit = _readsPeerFrames ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, unreadLength);
+        return Math.Min(missing, limit);
+    }
+
+    private bool IsCompactingEnough(long unreadLength, long freeNeeded)
+    {
+        if (_buffer.Length < unreadLength + freeNeeded || _buffer.Length < _minCapacity)
+            return false;
+
+        // If the message's full length is unknown, as for a request with many arguments, a little more space is needed
+        // after each read. Compacting each time would be quadratic, so a buffer that is more than half full grows
+        // instead.
+        return _readsPeerFrames || unreadLength <= _buffer.Length / 2;
     }
 
     private int GrownCapacity(long length, long freeNeeded)

@@ -23,8 +23,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
     /// <summary>Whether one of the voters after the change can be counted on to acknowledge entries.</summary>
     private enum Finding
     {
-        /// <summary>Not known yet.</summary>
-        Open,
+        Undecided,
         Acknowledges,
         Silent,
         BadDisk,
@@ -69,7 +68,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
             return (IsSettled: true, Objection: null);
 
         // Keep waiting while the undecided voters could still complete a majority.
-        if (remaining.HasMajority(voter => findings[voter.Id] is Finding.Acknowledges or Finding.Open))
+        if (remaining.HasMajority(voter => findings[voter.Id] is Finding.Acknowledges or Finding.Undecided))
             return (IsSettled: false, Objection: null);
 
         return (IsSettled: true, Objection: Describe(findings));
@@ -94,30 +93,36 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         if (PeerOf(server, id) is not { } peer)
             return ExamineDisk(server, id); // this leader
 
-        if (gaining.Contains(id))
-        {
-            // Count a new voter even if it does not answer. Raft itself then refuses the change, with a result that
-            // makes the sender retry.
-            if (!IsInContact(server, peer))
-                return Finding.Acknowledges;
-        }
-        else if (!context.Mesh.IsConnected(id))
-        {
-            return Finding.Silent;
-        }
-        else if (peer.IsWiped || peer.AnsweredRound < round)
-        {
-            bool hasTimedOut = Platform.ElapsedSince(_began) > server.Options.ElectionTimeout;
-            return hasTimedOut ? Finding.Silent : Finding.Open;
-        }
-
-        // A member stores each part of a snapshot before it answers, so its disk works.
-        return peer.State == PeerState.Snapshot ? Finding.Acknowledges : ExamineDisk(server, id);
+        return gaining.Contains(id) ? ExamineNewVoter(server, peer) : ExamineRemainingVoter(server, peer);
     }
+
+    /// <summary>
+    /// Counts a new voter even if it does not answer. Raft itself then refuses the change, with a result that makes the
+    /// sender retry.
+    /// </summary>
+    private Finding ExamineNewVoter(RaftServer server, PeerStatus peer) =>
+        IsInContact(server, peer) ? ExamineDiskOfPeer(server, peer) : Finding.Acknowledges;
+
+    private Finding ExamineRemainingVoter(RaftServer server, PeerStatus peer)
+    {
+        if (!context.Mesh.IsConnected(peer.Id))
+            return Finding.Silent;
+
+        // The answers of a member that has lost its disk (IsWiped) do not count.
+        if (peer.AnsweredRound >= round && !peer.IsWiped)
+            return ExamineDiskOfPeer(server, peer);
+
+        bool hasTimedOut = Platform.ElapsedSince(_began) > server.Options.ElectionTimeout;
+        return hasTimedOut ? Finding.Silent : Finding.Undecided;
+    }
+
+    // A member stores each part of a snapshot before it answers, so its disk works.
+    private Finding ExamineDiskOfPeer(RaftServer server, PeerStatus peer) =>
+        peer.State == PeerState.Snapshot ? Finding.Acknowledges : ExamineDisk(server, peer.Id);
 
     private Finding ExamineDisk(RaftServer server, int id) => _disks.PollMember(server, id) switch
     {
-        null => Finding.Open,
+        null => Finding.Undecided,
         DiskState.Healthy => Finding.Acknowledges,
 
         // A member with a full disk still acknowledges, but writes that add data are refused if the majority depends on

@@ -13,15 +13,15 @@ namespace Raft.Storage.Driver;
 /// </remarks>
 internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeProvider time)
 {
-    // The value of PermittedNode while no member has permission. It cannot be 0, because 0 permits every member. A
-    // leader of an earlier release has no rotation, and its messages yield 0.
+    // Special values of PermittedNode. A leader of an earlier release has no rotation, and so permits everybody.
+    private const long Everybody = 0;
     private const long Nobody = -1;
 
     // On the leader: the followers that request permission, in order of arrival. The first is served first.
     private readonly List<(int Node, long RepliedAt)> _requests = [];
     private volatile bool _isRequesting;
     private long _permittedNode = Nobody;
-    private long _endedAt = long.MinValue;
+    private long _lastSnapshotEndedAt = long.MinValue;
 
     /// <summary>Whether this member requests permission, or has it.</summary>
     public bool IsRequesting => _isRequesting;
@@ -36,7 +36,7 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
     // There is a pause of one heartbeat interval after each snapshot. The pause lets the leader see that a member has
     // given its permission back before that member asks again. The pause also lets that member catch up before the next
     // member starts its snapshot.
-    private bool IsPausing => time.Milliseconds() < _endedAt + heartbeat.TotalMilliseconds;
+    private bool IsPausing => time.Milliseconds() < _lastSnapshotEndedAt + heartbeat.TotalMilliseconds;
 
     /// <summary>Requests permission; true once this member has it.</summary>
     public bool TryAcquire()
@@ -46,13 +46,13 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
 
         _isRequesting = true;
         long permitted = PermittedNode;
-        return permitted == 0 || permitted == self();
+        return permitted == Everybody || permitted == self();
     }
 
     /// <summary>Gives the permission back.</summary>
     public void Release()
     {
-        Volatile.Write(ref _endedAt, time.Milliseconds());
+        Volatile.Write(ref _lastSnapshotEndedAt, time.Milliseconds());
         _isRequesting = false;
     }
 
@@ -62,29 +62,14 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
     /// <summary>Records the flag in a follower's reply.</summary>
     public void Record(int node, bool isRequesting)
     {
-        if (!isRequesting && _requests.Count == 0)
-            return;
-
-        int place = _requests.Count - 1;
-        while (place >= 0 && _requests[place].Node != node)
-            place--;
-
-        if (!isRequesting && place >= 0)
-        {
-            _requests.RemoveAt(place);
-
-            // If the first follower in the queue stops requesting, its snapshot has ended, and the pause begins.
-            if (place == 0)
-                _endedAt = time.Milliseconds();
-        }
-        else if (isRequesting && place < 0)
-        {
-            _requests.Add((node, time.Milliseconds()));
-        }
-        else if (isRequesting)
-        {
+        int place = PlaceOf(node);
+        bool isQueued = place >= 0;
+        if (isRequesting && isQueued)
             _requests[place] = (node, time.Milliseconds());
-        }
+        else if (isRequesting)
+            _requests.Add((node, time.Milliseconds()));
+        else if (isQueued)
+            EndRequest(place);
     }
 
     /// <summary>Called periodically on the leader: grants the permission to the next member.</summary>
@@ -94,6 +79,26 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         long limit = time.Milliseconds() - (long)server.Options.ElectionTimeout.TotalMilliseconds;
         _requests.RemoveAll(one => one.RepliedAt < limit);
         PermittedNode = ChooseNext(server);
+    }
+
+    private int PlaceOf(int node)
+    {
+        for (int place = 0; place < _requests.Count; place++)
+        {
+            if (_requests[place].Node == node)
+                return place;
+        }
+
+        return -1;
+    }
+
+    private void EndRequest(int place)
+    {
+        _requests.RemoveAt(place);
+
+        // If the first follower in the queue stops requesting, its snapshot has ended, and the pause begins.
+        if (place == 0)
+            _lastSnapshotEndedAt = time.Milliseconds();
     }
 
     private long ChooseNext(RaftServer server)

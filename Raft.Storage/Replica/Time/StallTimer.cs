@@ -71,7 +71,10 @@ public sealed class StallTimer(TimeProvider time)
     /// </summary>
     /// <param name="wait">A number that identifies the pending operation; 0 if there is none.</param>
     /// <param name="timeout">How long the operation may take.</param>
-    public bool HasExpired(long wait, TimeSpan timeout) =>
-        // Treat the operation as item number `wait` of a queue in which all earlier items have completed.
-        Sample(Math.Max(wait - 1, 0), wait, timeout) == wait && wait > 0;
+    public bool HasExpired(long wait, TimeSpan timeout)
+    {
+        // Treat the operation as the newest item of a queue in which all earlier items have completed.
+        long lastExpired = Sample(completed: Math.Max(wait - 1, 0), newest: wait, timeout);
+        return wait > 0 && lastExpired == wait;
+    }
 }

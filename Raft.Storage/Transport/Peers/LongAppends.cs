@@ -41,21 +41,20 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;
 
-    // The term of the large appends in flight.
-    private long _term;
+    private long _termInFlight;
 
     // The previous entry that the main connection's heartbeats name meanwhile, which the follower must already have. It
     // starts as the entry before the first large append, and advances to each large entry that is acknowledged.
     private EntryId _heartbeatPrevious;
 
     // The last large entry that was sent. None once it is acknowledged or rejected, or the lane is replaced.
-    private EntryId _largeAppendEnd;
+    private EntryId _lastLargeEntry;
 
     // The term in which TryFollow sent the peer a TimeoutNow, which makes it this leader's successor; 0 if none.
     private long _timeoutNowTerm;
 
     /// <summary>Whether a large append is in flight: sent, not yet answered, and its lane still open.</summary>
-    private bool IsInFlight => _largeAppendEnd != EntryId.None && IsLaneOpen;
+    private bool IsInFlight => _lastLargeEntry != EntryId.None && IsLaneOpen;
 
     private bool IsLaneOpen => _lane is { HasEnded: false };
 
@@ -69,37 +68,16 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
         if (IsInFlight && !Supersedes(message))
-        {
-            // The large append must not be sent twice. So the lane carries this message only if all its entries come
-            // after the large append. Otherwise the lane carries a heartbeat.
-            bool hasLaterEntries = message.Previous.Index >= _largeAppendEnd.Index && !message.Entries.IsEmpty;
-            Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _largeAppendEnd), snapshotPermit);
-            return HeartbeatFor(message, _heartbeatPrevious);
-        }
+            return ContinueOnLane(message, snapshotPermit);
 
-        if (IndexOfLarge(message.Entries.Span) < 0)
-            return message;
-
-        // A large append that is still in flight here has been superseded.
-        if (IsInFlight || !IsLaneOpen)
-            ReplaceLane();
-
-        // After a refusal, a new lane is only a trial, and is not used until the follower has accepted it.
-        if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
-            return message;
-
-        // No other large append is in flight now, so this one begins a new series.
-        _term = message.Term;
-        _heartbeatPrevious = message.Previous;
-        _unanswered.Clear();
-        Send(_lane, message, snapshotPermit);
-        return HeartbeatFor(message, _heartbeatPrevious);
+        bool isLarge = IndexOfLarge(message.Entries.Span) >= 0;
+        return isLarge ? BeginOnLane(message, snapshotPermit) : message;
     }
 
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void OnReply(in AppendReply reply)
     {
-        if (_largeAppendEnd == EntryId.None || reply.Term < _term)
+        if (_lastLargeEntry == EntryId.None || reply.Term < _termInFlight)
             return;
 
         // The follower now has these large entries, so the main connection's heartbeats may name them.
@@ -108,8 +86,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
 
         // The follower has either stored the last large append, or rejected one, and with it all that follow. In a
         // rejection, Match is the index right before the rejected frame.
-        if (reply.Match >= _largeAppendEnd.Index || (!reply.Success && HasUnansweredFrameRightAfter(reply.Match)))
-            _largeAppendEnd = EntryId.None;
+        if (reply.Match >= _lastLargeEntry.Index || (!reply.Success && HasUnansweredFrameRightAfter(reply.Match)))
+            _lastLargeEntry = EntryId.None;
     }
 
     /// <summary>
@@ -118,7 +96,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </summary>
     public bool TryFollow(in TimeoutNow message)
     {
-        if (!IsInFlight || message.Term != _term)
+        if (!IsInFlight || message.Term != _termInFlight)
             return false;
 
         byte[] frame = new byte[PeerCodec.TimeoutNowSize];
@@ -131,7 +109,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// <summary>This member no longer leads: stops the large appends in flight, except to its successor.</summary>
     public void Abandon()
     {
-        if (IsInFlight && _timeoutNowTerm != _term)
+        bool isPeerSuccessor = _timeoutNowTerm == _termInFlight;
+        if (IsInFlight && !isPeerSuccessor)
         {
             _lane!.Dispose();
             _lane = null;
@@ -142,14 +121,40 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
 
     /// <summary>Whether Raft has changed its term, or gone back to entries before the appends in flight.</summary>
     private bool Supersedes(in AppendRequest message) =>
-        message.Term != _term || message.Previous.Index < _heartbeatPrevious.Index;
+        message.Term != _termInFlight || message.Previous.Index < _heartbeatPrevious.Index;
+
+    private AppendRequest BeginOnLane(in AppendRequest message, long snapshotPermit)
+    {
+        // A large append that is still in flight here has been superseded.
+        if (IsInFlight || !IsLaneOpen)
+            ReplaceLane();
+
+        // After a refusal, a new lane is only a trial, and is not used until the follower has accepted it.
+        if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
+            return message;
+
+        _termInFlight = message.Term;
+        _heartbeatPrevious = message.Previous;
+        _unanswered.Clear();
+        Send(_lane, message, snapshotPermit);
+        return HeartbeatFor(message, _heartbeatPrevious);
+    }
+
+    private AppendRequest ContinueOnLane(in AppendRequest message, long snapshotPermit)
+    {
+        // The large append must not be sent twice. So the lane carries this message only if all its entries come
+        // after the large append. Otherwise the lane carries a heartbeat.
+        bool hasLaterEntries = message.Previous.Index >= _lastLargeEntry.Index && !message.Entries.IsEmpty;
+        Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _lastLargeEntry), snapshotPermit);
+        return HeartbeatFor(message, _heartbeatPrevious);
+    }
 
     private void ReplaceLane()
     {
         _wasLastLaneRefused = _lane is { HasEnded: true, WasAccepted: false };
         _lane?.Dispose(); // its queued frames are obsolete
         _lane = open();
-        _largeAppendEnd = EntryId.None;
+        _lastLargeEntry = EntryId.None;
     }
 
     /// <summary>
@@ -171,7 +176,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             lane.Send(head, last.Payload, tail);
             if (large >= 0)
             {
-                _largeAppendEnd = last.Id;
+                _lastLargeEntry = last.Id;
                 _unanswered.Enqueue((rest.Previous.Index, last.Id));
             }
 

@@ -27,7 +27,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// changes only when the wall clock is set.
     /// </summary>
     private readonly ConcurrentDictionary<int, long> _epochs = [];
-    private volatile Comparison _comparison = new(ClusterConfiguration.Empty, 0, 0);
+    private volatile Comparison _comparison = new(ClusterConfiguration.Empty, LocalEpoch: 0, Correction: 0);
 
     /// <summary>This node's wall clock.</summary>
     internal long LocalTime => wallClock();
@@ -38,12 +38,12 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
         get
         {
             long now = wallClock();
-            return now + Compare(now - monotonicClock()).Correction;
+            return now + RefreshComparison(now - monotonicClock()).Correction;
         }
     }
 
     /// <summary>The majority's time minus this node's, in milliseconds; 0 within the tolerance.</summary>
-    public long Correction => Compare(wallClock() - monotonicClock()).Correction;
+    public long Correction => RefreshComparison(wallClock() - monotonicClock()).Correction;
 
     /// <summary>
     /// How many milliseconds a peer's clock is ahead of the majority's; 0 if within the tolerance or unknown.
@@ -54,7 +54,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
         if (!_epochs.TryGetValue(nodeId, out long epoch))
             return 0;
 
-        long error = epoch - localEpoch - Compare(localEpoch).Correction;
+        long error = epoch - localEpoch - RefreshComparison(localEpoch).Correction;
         return Math.Abs(error) < Tolerance ? 0 : error;
     }
 
@@ -82,7 +82,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     internal void Clear()
     {
         _epochs.Clear();
-        _comparison = new Comparison(ClusterConfiguration.Empty, 0, 0);
+        _comparison = new Comparison(ClusterConfiguration.Empty, LocalEpoch: 0, Correction: 0);
     }
 
     /// <summary>Returns the first of these voters whose clock is known to agree with the majority, or 0.</summary>
@@ -90,10 +90,10 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
         voters.FirstOrDefault(id => _epochs.ContainsKey(id) && OffsetOf(id) == 0);
 
     /// <summary>Returns the cached comparison, or a new one if this node's wall clock has been set since.</summary>
-    private Comparison Compare(long localEpoch)
+    private Comparison RefreshComparison(long localEpoch)
     {
         Comparison last = _comparison;
-        if (Math.Abs(localEpoch - last.Own) < MinChange || last.Members.Members.Count == 0)
+        if (Math.Abs(localEpoch - last.LocalEpoch) < MinChange || last.Members.Members.Count == 0)
             return last;
 
         Comparison current = Compare(last.Members, localEpoch);
@@ -108,14 +108,14 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     /// </summary>
     private Comparison Compare(ClusterConfiguration members, long localEpoch)
     {
-        long correction = members.Members.Select(member => AheadOf(member.Id, localEpoch))
+        long correction = members.Members.Select(member => OffsetFromLocal(member.Id, localEpoch))
             .Where(offset => offset != 0 && members.HasMajority(offset, IsOffByAtLeast))
             .DefaultIfEmpty().MaxBy(Math.Abs);
         return new Comparison(members, localEpoch, correction);
 
         bool IsOffByAtLeast(Member voter, long offset)
         {
-            long ahead = AheadOf(voter.Id, localEpoch);
+            long ahead = OffsetFromLocal(voter.Id, localEpoch);
             return offset > 0 ? ahead >= offset : ahead <= offset;
         }
     }
@@ -123,14 +123,14 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     private bool IsNewOrHasJumped(int nodeId, long epoch) =>
         !_epochs.TryGetValue(nodeId, out long known) || Math.Abs(epoch - known) >= MinChange;
 
-    private long AheadOf(int nodeId, long localEpoch)
+    private long OffsetFromLocal(int nodeId, long localEpoch)
     {
         long ahead = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - localEpoch : 0;
         return Math.Abs(ahead) < Tolerance ? 0 : ahead;
     }
 
     /// <param name="Members">The configuration that was compared.</param>
-    /// <param name="Own">This node's wall clock minus the monotonic clock, at that time.</param>
+    /// <param name="LocalEpoch">This node's wall clock minus the monotonic clock, at that time.</param>
     /// <param name="Correction">See <see cref="PeerClocks.Correction"/>.</param>
-    private sealed record Comparison(ClusterConfiguration Members, long Own, long Correction);
+    private sealed record Comparison(ClusterConfiguration Members, long LocalEpoch, long Correction);
 }
