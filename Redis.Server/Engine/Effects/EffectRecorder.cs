@@ -20,41 +20,29 @@ namespace Redis.Server.Engine.Effects;
 /// </remarks>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
-    // A script's effects can be far larger than its data, so they are sent in parts of about this size.
-    private const int MaxBufferedBytes = 1 << 20;
-
     private readonly CommandContext _context;
     private readonly EffectStream _stream;
+    private readonly StreamCommandEffects _streamCommands;
     private readonly List<KeyPosition> _keys = [];
-    private int _commandCount;
     private int _poppedCount;
-    private int _removedCount;
     private byte[] _changedKey = new byte[64];
     private int _changedKeyLength;
 
     private int _changesOfRunningCommand;
-
-    // The database that the recorded commands have selected.
-    private int _selectedDatabase;
     private bool _isCommandRunning;
 
     public EffectRecorder(CommandContext context, EffectStream stream)
     {
         _context = context;
         _stream = stream;
+        Output = new EffectWriter(context, stream);
+        _streamCommands = new StreamCommandEffects(context, Output);
     }
 
-    /// <summary>The commands of the current entry that have not been sent yet.</summary>
-    public RespWriter Commands { get; } = new();
-
-    /// <summary>The number of recorded commands.</summary>
-    public int Count => _commandCount;
+    public EffectWriter Output { get; }
 
     /// <summary>The members that the current SPOP has removed.</summary>
     private RespWriter PoppedMembers { get; } = new();
-
-    /// <summary>The stream entries that the current command has deleted.</summary>
-    private RespWriter RemovedIds { get; } = new();
 
     /// <summary>The first key that the current command changed.</summary>
     private ReadOnlySpan<byte> FirstChangedKey => _changedKey.AsSpan(0, _changedKeyLength);
@@ -62,19 +50,6 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void BeginEntry() => _stream.BeginEntry();
 
     public void EndEntry() => _stream.EndEntry();
-
-    /// <summary>
-    /// Records SELECT 0 if necessary, because the commands of every log entry assume database 0 at first.
-    /// </summary>
-    public void Finish() => PrepareForCommand(database: 0);
-
-    /// <summary>Discards the recorded commands.</summary>
-    public void Clear()
-    {
-        Commands.Clear();
-        _commandCount = 0;
-        _selectedDatabase = 0;
-    }
 
     /// <summary>Executes a command and records its effects.</summary>
     public void Run(Command command, CommandArgs args)
@@ -101,7 +76,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>Asks replicas to acknowledge their offset, which also serves as a keepalive.</summary>
-    public void RequestAcknowledgement() => Begin(3, "REPLCONF"u8).With("GETACK"u8).With("*"u8);
+    public void RequestAcknowledgement() => Output.Begin(3, "REPLCONF"u8).With("GETACK"u8).With("*"u8);
 
     public void OnMemberPopped(PackedElement member)
     {
@@ -130,41 +105,37 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (_context.Version < GroupVersion.Redis88Details)
             return;
 
-        _commandCount++;
-        StreamStateCommands.WriteReleased(Commands, key, group, [id], isLast: true);
+        Output.Count++;
+        StreamStateCommands.WriteReleased(Output.Commands, key, group, [id], isLast: true);
     }
 
-    public void OnStreamEntryDeleted(StreamId id)
-    {
-        RemovedIds.StreamId(id);
-        _removedCount++;
-    }
+    public void OnStreamEntryDeleted(StreamId id) => _streamCommands.OnEntryDeleted(id);
 
     public void OnPendingEntryDropped(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
-        Begin(4, "XACK"u8).With(key).With(group.Name).With(id);
+        Output.Begin(4, "XACK"u8).With(key).With(group.Name).With(id);
     }
 
     public void OnGroupAdvanced(ReadOnlySpan<byte> key, StreamGroup group)
     {
-        Begin(7, "XGROUP"u8).With("SETID"u8).With(key).With(group.Name).With(group.LastDeliveredId)
+        Output.Begin(7, "XGROUP"u8).With("SETID"u8).With(key).With(group.Name).With(group.LastDeliveredId)
             .With("ENTRIESREAD"u8).With(group.EntriesRead);
     }
 
     public void OnConsumerCreated(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer) =>
-        Begin(5, "XGROUP"u8).With("CREATECONSUMER"u8).With(key).With(group.Name).With(consumer);
+        Output.Begin(5, "XGROUP"u8).With("CREATECONSUMER"u8).With(key).With(group.Name).With(consumer);
 
     // The next two replicate the stream of changes, to which the server itself appends keyspace notifications.
     public void OnChangeAppended(ReadOnlySpan<byte> key, StreamId id, CommandArgs fields) =>
-        Begin(3 + fields.Count, "XADD"u8, database: 0).With(key).With(id).With(fields, 0, fields.Count);
+        Output.Begin(3 + fields.Count, "XADD"u8, database: 0).With(key).With(id).With(fields, 0, fields.Count);
 
     public void OnChangesTrimmed(ReadOnlySpan<byte> key, long length) =>
-        Begin(5, "XTRIM"u8, database: 0).With(key).With("MAXLEN"u8).With("="u8).With(length);
+        Output.Begin(5, "XTRIM"u8, database: 0).With(key).With("MAXLEN"u8).With("="u8).With(length);
 
     public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
         if (_context.Step.IsApplying) // false during a read, which has no log entry and so no effects
-            Begin(3, "HDEL"u8, database).With(key).With(field);
+            Output.Begin(3, "HDEL"u8, database).With(key).With(field);
     }
 
     public void OnModified(ReadOnlySpan<byte> key)
@@ -274,38 +245,29 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 RecordValue(_context.Keyspace.Number, FirstChangedKey);
                 break;
             case EffectForm.Pop:
-                Begin(2, NonBlockingName(command)).With(FirstChangedKey);
+                Output.Begin(2, NonBlockingName(command)).With(FirstChangedKey);
                 break;
             case EffectForm.Move:
-                Begin(args.Count - 1, NonBlockingName(command));
-                With(args, 1, args.Count - 1); // all arguments but the timeout
+                Output.Begin(args.Count - 1, NonBlockingName(command));
+                Output.With(args, 1, args.Count - 1); // all arguments but the timeout
                 break;
             case EffectForm.PopMany:
                 RecordPopMany(command, args);
                 break;
             case EffectForm.StreamEntry:
-                RecordStreamEntry(args);
+                _streamCommands.RecordAdd(args);
                 break;
             case EffectForm.StreamRemovals: // XDELEX and XACKDEL
-                RecordRemovedIds(args[1]);
-                break;
-            case EffectForm.StreamLength when _removedCount > 0: // the trimmed entries may not be the oldest
-                RecordRemovedIds(args[1]);
+                _streamCommands.RecordRemovedIds(args[1]);
                 break;
             case EffectForm.StreamLength:
-                Begin(5, "XTRIM"u8).With(args[1]).With("MAXLEN"u8).With("="u8).With(Find<StreamValue>(args[1])!.Count);
+                _streamCommands.RecordTrim(args[1]);
                 break;
             case EffectForm.Group:
-                RecordGroup(args);
-                break;
-
-            // XCFGSET changes only a stream's deduplication limits. XIDMPRECORD also adds one idempotency id.
-            case EffectForm.Producers when command.Name == "xcfgset":
-                BeginProducers(args[1], ids: 0);
+                _streamCommands.RecordGroup(args);
                 break;
             case EffectForm.Producers:
-                if (BeginProducers(args[1], ids: 1))
-                    With(args, from: 2, to: 5);
+                _streamCommands.RecordDeduplication(command, args);
                 break;
         }
     }
@@ -331,9 +293,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     private void RecordVerbatim(CommandArgs args)
     {
-        PrepareForCommand(_context.Keyspace.Number);
-        Commands.Raw(args.CoversFrame ? args.Frame : FrameRewriting.ToFrame(args));
-        _commandCount++;
+        Output.PrepareForCommand();
+        Output.Commands.Raw(args.CoversFrame ? args.Frame : FrameRewriting.ToFrame(args));
+        Output.Count++;
     }
 
     /// <summary>Records a string's current value and expiry.</summary>
@@ -347,10 +309,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
 
         long expiry = _context.Keyspace.ExpiryOf(key);
-        Begin(expiry < 0 ? 3 : 5, "SET"u8).With(key);
-        value.WriteTo(Commands);
+        Output.Begin(expiry < 0 ? 3 : 5, "SET"u8).With(key);
+        value.WriteTo(Output.Commands);
         if (expiry >= 0)
-            With("PXAT"u8).With(expiry);
+            Output.With("PXAT"u8).With(expiry);
     }
 
     /// <summary>
@@ -373,17 +335,17 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
         long expiry = _context.Keyspace.ExpiryOf(key);
         if (expiry >= 0)
-            Begin(3, "PEXPIREAT"u8).With(key).With(expiry);
+            Output.Begin(3, "PEXPIREAT"u8).With(key).With(expiry);
         else
-            Begin(2, "PERSIST"u8).With(key);
+            Output.Begin(2, "PERSIST"u8).With(key);
     }
 
     private void RecordField(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
-        if (Find<HashValue>(key) is not { } hash || !hash.TryGet(field, _context.ExpiryCutoff, out PackedElement value))
+        if (FindHash(key) is not { } hash || !hash.TryGet(field, _context.ExpiryCutoff, out PackedElement value))
             return;
 
-        Begin(4, "HSET"u8).With(key).With(field).With(value); // HSET clears the field's expiry
+        Output.Begin(4, "HSET"u8).With(key).With(field).With(value); // HSET clears the field's expiry
         long time = FieldExpiryOf(hash, field);
         if (time >= 0)
             RecordFieldExpiry(key, field, time);
@@ -395,10 +357,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     private void RecordFieldExpiry(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field, long time)
     {
-        PrepareForCommand(_context.Keyspace.Number);
-        _commandCount++;
-        FieldExpiryCommand.Begin(Commands, key, fields: 1);
-        FieldExpiryCommand.Add(Commands, field, time);
+        Output.PrepareForCommand();
+        Output.Count++;
+        FieldExpiryCommand.Begin(Output.Commands, key, fields: 1);
+        FieldExpiryCommand.Add(Output.Commands, field, time);
     }
 
     private void RecordPoppedMembers(ReadOnlySpan<byte> key)
@@ -409,28 +371,18 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
         else
         {
-            Begin(2 + _poppedCount, "SREM"u8).With(key);
-            Commands.Raw(PoppedMembers.Written);
+            Output.Begin(2 + _poppedCount, "SREM"u8).With(key);
+            Output.Commands.Raw(PoppedMembers.Written);
         }
 
         PoppedMembers.Clear();
         _poppedCount = 0;
     }
 
-    private void RecordRemovedIds(ReadOnlySpan<byte> key)
-    {
-        if (_removedCount == 0)
-            return;
-        Begin(2 + _removedCount, "XDEL"u8).With(key);
-        Commands.Raw(RemovedIds.Written);
-        RemovedIds.Clear();
-        _removedCount = 0;
-    }
-
     private void RecordClaim(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveryTime, long deliveries)
     {
-        Begin(14, "XCLAIM"u8).With(key).With(group.Name).With(consumer).With("0"u8).With(id)
+        Output.Begin(14, "XCLAIM"u8).With(key).With(group.Name).With(consumer).With("0"u8).With(id)
             .With("TIME"u8).With(deliveryTime).With("RETRYCOUNT"u8).With(deliveries)
             .With("FORCE"u8).With("JUSTID"u8).With("LASTID"u8).With(group.LastDeliveredId);
     }
@@ -439,12 +391,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private void RecordFieldValues(CommandArgs args)
     {
         const int WordsPerField = 2;
-        HashValue? hash = Find<HashValue>(args[1]);
+        HashValue? hash = FindHash(args[1]);
         _ = FieldBlock.TryFind(args, WordsPerField, out int keywordAt, out int end);
         for (int i = keywordAt + 2; i < end; i += WordsPerField)
         {
             if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
-                Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
+                Output.Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
             else
                 RecordField(args[1], args[i]);
         }
@@ -454,12 +406,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private void RecordFieldExpiries(CommandArgs args)
     {
         const int WordsPerField = 1;
-        HashValue? hash = Find<HashValue>(args[1]);
+        HashValue? hash = FindHash(args[1]);
         _ = FieldBlock.TryFind(args, WordsPerField, out int keywordAt, out int end);
         for (int i = keywordAt + 2; i < end; i += WordsPerField)
         {
             if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
-                Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
+                Output.Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
             else if (FieldExpiryOf(hash, args[i]) is >= 0 and long time)
                 RecordFieldExpiry(args[1], args[i], time);
             else if (_context.Version >= GroupVersion.ReplicatedFieldExpiries)
@@ -479,26 +431,30 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
 
         long expiry = Math.Max(0, keyspace.ExpiryOf(key)); // for RESTORE, 0 means none
-
-        // Redis 7.0 cannot RESTORE a hash with field expiries, so such a hash is rebuilt with HSET below.
-        if (value.Object is not HashValue { Expiry: not null } hash)
+        if (value.Object is HashValue { Expiry: not null } hash)
         {
-            using DumpPayload payload = new();
-            Begin(6, "RESTORE"u8, database).With(key).With(expiry).With(payload.Write(value)).With("REPLACE"u8)
-                .With("ABSTTL"u8);
+            RecordHashWithFieldExpiries(database, key, hash, expiry);
             return;
         }
 
+        using DumpPayload payload = new();
+        Output.Begin(6, "RESTORE"u8, database).With(key).With(expiry).With(payload.Write(value)).With("REPLACE"u8)
+            .With("ABSTTL"u8);
+    }
+
+    /// <summary>Redis 7.0 cannot RESTORE such a hash, so it is rebuilt with HSET.</summary>
+    private void RecordHashWithFieldExpiries(int database, ReadOnlySpan<byte> key, HashValue hash, long expiry)
+    {
         RecordDelete(key, database);
-        Begin(2 + (hash.CountAt(_context.ExpiryCutoff) * 2), "HSET"u8, database).With(key);
+        Output.Begin(2 + (hash.CountAt(_context.ExpiryCutoff) * 2), "HSET"u8, database).With(key);
         for (HashCursor at = hash.EnumerateFields(_context.ExpiryCutoff); at.MoveNext();)
-            With(at.Field).With(at.Value);
+            Output.With(at.Field).With(at.Value);
 
         if (_context.Version >= GroupVersion.ReplicatedFieldExpiries)
-            _commandCount += FieldExpiryCommand.Write(Commands, key, hash.Expiry);
+            Output.Count += FieldExpiryCommand.Write(Output.Commands, key, hash.Expiry!);
 
         if (expiry > 0)
-            Begin(3, "PEXPIREAT"u8, database).With(key).With(expiry);
+            Output.Begin(3, "PEXPIREAT"u8, database).With(key).With(expiry);
     }
 
     /// <summary>Records BLMPOP or BZMPOP as a pop from the key that was served.</summary>
@@ -506,172 +462,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         // The arguments are: name, timeout, numkeys, the keys, and then the options, which start at keysEnd.
         int keysEnd = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
-        Begin(3 + args.Count - keysEnd, NonBlockingName(command)).With("1"u8).With(FirstChangedKey);
-        With(args, keysEnd, args.Count);
-    }
-
-    /// <summary>Records XADD with the assigned id, and with an exact trim to the resulting length.</summary>
-    private void RecordStreamEntry(CommandArgs args)
-    {
-        StreamValue stream = Find<StreamValue>(args[1])!;
-        int idIndex = SkipXAddOptions(args, out bool isTrimmed, out bool keepsUnacknowledged);
-
-        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemovedIds records an XDEL instead.
-        isTrimmed &= !keepsUnacknowledged;
-
-        Begin(2 + (isTrimmed ? 3 : 0) + args.Count - idIndex, "XADD"u8).With(args[1]);
-        if (isTrimmed)
-            With("MAXLEN"u8).With("="u8).With(stream.Count);
-
-        With(stream.LastId);
-        With(args, idIndex + 1, args.Count);
-
-        // If the new entry has an idempotency id (XADD IDMP), replicate that id too.
-        if (stream.Producers?.All is { Count: > 0 } records && records.IdAt(records.Last) == stream.LastId
-            && BeginProducers(args[1], ids: 1))
-        {
-            StreamProducers.IdempotencyRecord last = records.ValueAt(records.Last);
-            StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
-        }
-
-        RecordRemovedIds(args[1]);
-    }
-
-    /// <summary>Returns the position of XADD's id argument, which follows the options.</summary>
-    private static int SkipXAddOptions(CommandArgs args, out bool isTrimmed, out bool keepsUnacknowledged)
-    {
-        int idIndex = 2;
-        isTrimmed = false;
-        keepsUnacknowledged = false;
-        while (true)
-        {
-            if (args.Is(idIndex, "nomkstream"u8))
-            {
-                idIndex++;
-            }
-            else if (args.Is(idIndex, "maxlen"u8) || args.Is(idIndex, "minid"u8))
-            {
-                isTrimmed = true;
-                idIndex += args[idIndex + 1] is [(byte)'~'] or [(byte)'='] ? 3 : 2;
-            }
-            else if (args.Is(idIndex, "limit"u8) || args.Is(idIndex, "idmpauto"u8))
-            {
-                idIndex += 2;
-            }
-            else if (args.Is(idIndex, "idmp"u8))
-            {
-                idIndex += 3;
-            }
-            else if (StreamDeletion.TryParse(args, idIndex, out StreamReferences references))
-            {
-                keepsUnacknowledged = references == StreamReferences.Acknowledged;
-                idIndex++;
-            }
-            else
-            {
-                return idIndex;
-            }
-        }
-    }
-
-    /// <summary>
-    /// Starts a command that replicates a stream's deduplication state (XADD IDMP); the caller adds
-    /// <paramref name="ids"/> idempotency ids. Returns false, and records nothing, if the group version is too old.
-    /// </summary>
-    private bool BeginProducers(ReadOnlySpan<byte> key, int ids)
-    {
-        if (_context.Version < GroupVersion.Redis88Details)
-            return false;
-
-        PrepareForCommand(_context.Keyspace.Number);
-        _commandCount++;
-        StreamStateCommands.BeginProducers(Commands, key, Find<StreamValue>(key)!.Producers!, ids);
-        return true;
-    }
-
-    /// <summary>Records XGROUP CREATE or SETID, with "$" replaced by the actual stream id.</summary>
-    private void RecordGroup(CommandArgs args)
-    {
-        StreamGroup group = Find<StreamValue>(args[2])!.FindGroup(args[3])!;
-        bool isNew = args.Is(1, "create"u8);
-        Begin(isNew ? 8 : 7, "XGROUP"u8).With(args[1]).With(args[2]).With(args[3]).With(group.LastDeliveredId);
-        if (isNew)
-            With("MKSTREAM"u8);
-
-        With("ENTRIESREAD"u8).With(group.EntriesRead);
+        Output.Begin(3 + args.Count - keysEnd, NonBlockingName(command)).With("1"u8).With(FirstChangedKey);
+        Output.With(args, keysEnd, args.Count);
     }
 
     private void RecordDelete(ReadOnlySpan<byte> key) => RecordDelete(key, _context.Keyspace.Number);
 
-    private void RecordDelete(ReadOnlySpan<byte> key, int database) => Begin(2, "DEL"u8, database).With(key);
+    private void RecordDelete(ReadOnlySpan<byte> key, int database) => Output.Begin(2, "DEL"u8, database).With(key);
 
-    private T? Find<T>(ReadOnlySpan<byte> key)
-        where T : RedisObject => _context.Keyspace.Peek(key).Object as T;
-
-    /// <summary>Starts a command that has <paramref name="count"/> arguments, including its name.</summary>
-    private EffectRecorder Begin(int count, ReadOnlySpan<byte> name) => Begin(count, name, _context.Keyspace.Number);
-
-    private EffectRecorder Begin(int count, ReadOnlySpan<byte> name, int database)
-    {
-        PrepareForCommand(database);
-        _commandCount++;
-        Commands.ArrayHeader(count);
-        return With(name);
-    }
-
-    private void PrepareForCommand(int database)
-    {
-        SendPartIfLong();
-        RecordSelect(database);
-    }
-
-    /// <summary>Sends a long buffer before the entry ends. Call it between commands, so that none is split.</summary>
-    private void SendPartIfLong()
-    {
-        // ReplicaFeed wraps an entry in MULTI if it has several commands, and must know that at the first part.
-        bool hasSeveralCommands = _commandCount > 1;
-        if (Commands.Length > MaxBufferedBytes && hasSeveralCommands)
-            _stream.SendPart();
-    }
-
-    private void RecordSelect(int database)
-    {
-        if (database != _selectedDatabase)
-        {
-            _selectedDatabase = database;
-            _commandCount++;
-            Commands.ArrayHeader(2);
-            With("SELECT"u8).With(database);
-        }
-    }
-
-    private EffectRecorder With(ReadOnlySpan<byte> word)
-    {
-        Commands.BulkString(word);
-        return this;
-    }
-
-    private EffectRecorder With(PackedElement word)
-    {
-        Commands.BulkString(word);
-        return this;
-    }
-
-    private EffectRecorder With(long number)
-    {
-        Commands.BulkInteger(number);
-        return this;
-    }
-
-    private EffectRecorder With(StreamId id)
-    {
-        Commands.StreamId(id);
-        return this;
-    }
-
-    private void With(CommandArgs args, int from, int to)
-    {
-        for (int i = from; i < to; i++)
-            With(args[i]);
-    }
+    private HashValue? FindHash(ReadOnlySpan<byte> key) => _context.Keyspace.Peek(key).Object as HashValue;
 }

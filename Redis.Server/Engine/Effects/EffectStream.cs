@@ -51,25 +51,25 @@ internal sealed class EffectStream(CommandContext context)
     public void BeginEntry()
     {
         EntryBeginning?.Invoke();
-        Recorder?.Clear();
+        Recorder?.Output.Clear();
     }
 
     /// <summary>Reports the commands that have been recorded so far.</summary>
     public void SendPart()
     {
-        EffectRecorder recorder = Recorder!;
+        EffectWriter output = Recorder!.Output;
         IsPartial = true;
-        _subscribers!(recorder.Commands.Written);
+        _subscribers!(output.Commands.Written);
         IsPartial = false;
-        recorder.Commands.Clear();
+        output.Commands.Clear();
     }
 
     public void EndEntry()
     {
-        if (Recorder is { Count: > 0 } recorder)
+        if (Recorder?.Output is { Count: > 0 } output)
         {
-            recorder.Finish();
-            _subscribers!(recorder.Commands.Written);
+            output.Finish();
+            _subscribers!(output.Commands.Written);
         }
     }
 }

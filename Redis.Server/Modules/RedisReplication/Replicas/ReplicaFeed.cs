@@ -130,7 +130,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         _leaseEnd = leaseEnd;
         _offsets.Clear();
         _isWithinEntry = false;
-        _effects.Recorder!.Clear();
+        _effects.Recorder!.Output.Clear();
         Backlog.Begin(replicationId, offset);
     }
 
@@ -154,7 +154,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     /// <summary>Wraps an entry's effects in a transaction, so that replicas apply them atomically too.</summary>
     private void Append(ReadOnlySpan<byte> commands)
     {
-        bool isTransaction = _effects.Recorder!.Count > 1;
+        bool isTransaction = _effects.Recorder!.Output.Count > 1;
         if (isTransaction && !_isWithinEntry)
             Backlog.Append("*1\r\n$5\r\nMULTI\r\n"u8);
 
