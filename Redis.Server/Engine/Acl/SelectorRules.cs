@@ -81,6 +81,9 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
     /// <summary>Applies a rule such as %R~pattern or %RW~pattern.</summary>
     private static AclRuleError AddKeysWithPermissions(AclSelector selector, string rule)
     {
+        if (selector.AllKeys)
+            return AclRuleError.KeysAfterAll;
+
         KeyPermissions permissions = KeyPermissions.None;
         int i = 1;
         for (; i < rule.Length && rule[i] != '~'; i++)
@@ -92,13 +95,12 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
                 _ => KeyPermissions.None,
             };
             if (permission == KeyPermissions.None || (permissions & permission) != 0)
-                return selector.AllKeys ? AclRuleError.KeysAfterAll : AclRuleError.Syntax;
+                return AclRuleError.Syntax;
 
             permissions |= permission;
         }
 
-        // After ~*, even a malformed key rule gets KeysAfterAll, here from AddKeys.
-        if (permissions == KeyPermissions.None && !selector.AllKeys)
+        if (permissions == KeyPermissions.None)
             return AclRuleError.Syntax;
 
         // As in Redis, permissions without a tilde give the empty pattern.

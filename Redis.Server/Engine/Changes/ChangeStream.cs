@@ -85,28 +85,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     public void Configure(ChangeStreamOptions? options)
     {
         ChangeStreamOptions? former = _options;
-        if (options is null && former is null)
-            return;
-
-        // The stream stays on, in the same key.
-        if (options?.Key == former?.Key)
-        {
-            UseOptions(options);
-            _needsReopen = true;
-            if (DiffersBeyondLength(options!, former!))
-                Reset("selection"u8);
-
-            return;
-        }
-
-        // The stream is turned on or off, or moves to another key. The old key gets "stop", and the new one "start".
-        Reset("stop"u8);
-        AppendPending();
-        IsStalled = _keyHasExpiry = false;
-
-        UseOptions(options);
-        _needsReopen = options is not null;
-        Reset("start"u8);
+        if (options?.Key != former?.Key)
+            SwitchKey(options);
+        else if (options is not null)
+            ReconfigureInPlace(options, former!);
     }
 
     /// <summary>
@@ -267,6 +249,26 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         _lastEventId = unchecked(new StreamId((ulong)reader.Long(), (ulong)reader.Long()));
         IsStalled = reader.Byte() != 0;
         _keyHasExpiry = reader.Byte() != 0;
+    }
+
+    /// <summary>Turns the stream on or off, or moves it. The old key gets "stop", and the new one "start".</summary>
+    private void SwitchKey(ChangeStreamOptions? options)
+    {
+        Reset("stop"u8);
+        AppendPending();
+        IsStalled = _keyHasExpiry = false;
+
+        UseOptions(options);
+        _needsReopen = options is not null;
+        Reset("start"u8);
+    }
+
+    private void ReconfigureInPlace(ChangeStreamOptions options, ChangeStreamOptions former)
+    {
+        UseOptions(options);
+        _needsReopen = true;
+        if (DiffersBeyondLength(options, former))
+            Reset("selection"u8);
     }
 
     /// <summary>Observes the keys only while the stream is on, so that it costs nothing otherwise.</summary>

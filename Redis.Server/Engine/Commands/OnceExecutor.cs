@@ -69,6 +69,8 @@ internal sealed class OnceExecutor(CommandContext context)
 
     private static ReadOnlySpan<byte> TooLongError => "ERR it was done, but the answer is too long"u8;
 
+    private long RetainedUntil => context.Now + context.Options.OnceRetention;
+
     private StoredReplies Replies => context.Databases.StoredReplies;
 
     /// <summary>
@@ -159,7 +161,7 @@ internal sealed class OnceExecutor(CommandContext context)
         if (CapturedReply.IsDropped || CapturedReply.Length > _bufferLimit)
         {
             // An empty reply records that the request has run, but that its reply was too long to store.
-            Replies.Add(request, [], context.Now + context.Options.OnceRetention);
+            Replies.Add(request, [], RetainedUntil);
             reply.Error(TooLongError);
         }
         else if (context.State.Waiting.IsWaiting)
@@ -171,13 +173,7 @@ internal sealed class OnceExecutor(CommandContext context)
         }
         else
         {
-            // A blocked pop "reserves" its elements until the client's node "claims" them with another entry. They are
-            // put back if the client has left, so the reply is stored only in OnClaimed.
-            if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
-                reservation.TokenReply = CapturedReply.Written.ToArray();
-            else
-                Store(request, CapturedReply.Written);
-
+            StoreNowOrOnClaim(request);
             Send(CapturedReply.Written, request.Version, reply);
         }
 
@@ -259,13 +255,20 @@ internal sealed class OnceExecutor(CommandContext context)
         return !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory;
     }
 
+    private void StoreNowOrOnClaim(in OnceRequest request)
+    {
+        // A blocked pop "reserves" its elements until the client's node "claims" them with another entry. They are
+        // put back if the client has left, so the reply is stored only in OnClaimed.
+        if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
+            reservation.TokenReply = CapturedReply.Written.ToArray();
+        else
+            Store(request, CapturedReply.Written);
+    }
+
     private void Store(in OnceRequest request, ReadOnlySpan<byte> answer)
     {
         if (!IsTransientError(answer))
-        {
-            Replies.Add(request, answer.Length > MaxStoredReplyBytes ? [] : answer,
-                context.Now + context.Options.OnceRetention);
-        }
+            Replies.Add(request, answer.Length > MaxStoredReplyBytes ? [] : answer, RetainedUntil);
     }
 
     /// <summary>

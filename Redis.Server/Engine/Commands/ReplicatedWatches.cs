@@ -62,7 +62,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
 
     // The watches whose keys the current entry has changed. EndEntry drops them.
     private readonly HashSet<long> _changed = [];
-    private long _nextDeadline = long.MaxValue;
+    private long _nextDeadline = long.MaxValue; // no watch expires earlier
 
     /// <summary>The number of replicated watches whose keys have not changed.</summary>
     public int Count => _watches.Count;
@@ -70,8 +70,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     /// <summary>Decides whether the transaction in the current entry runs.</summary>
     public WatchVerdict Decide(in WatchClause clause)
     {
-        // A retry consumes the watch that its previous attempt created. If that watch still exists, no key has changed.
-        bool isIntact = clause.Attempt > 0 && !_changed.Contains(clause.Index) && Remove(clause.Index);
+        bool isIntact = clause.Attempt > 0 && TryConsumeWatch(clause.Index);
         if (clause.EarliestExpiry < context.Now)
             return WatchVerdict.Changed;
 
@@ -97,16 +96,8 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
             Remove(index);
 
         _changed.Clear();
-
-        // _nextDeadline may belong to a watch that is gone, so each round first takes it from the oldest watch.
-        while (_nextDeadline < context.Now)
-        {
-            // Drop the oldest watch if it has expired. Otherwise the new _nextDeadline ends the loop.
-            (long index, (long deadline, _)) = _watches.FirstOrDefault();
-            _nextDeadline = _watches.Count == 0 ? long.MaxValue : deadline;
-            if (_nextDeadline < context.Now)
-                Remove(index);
-        }
+        if (_nextDeadline < context.Now)
+            RemoveExpired();
     }
 
     /// <summary>
@@ -139,16 +130,35 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
             Add(index: reader.Long(), deadline: reader.Long(), keys: reader.Take(reader.Int()));
     }
 
+    private void RemoveExpired()
+    {
+        while (_watches.Count > 0)
+        {
+            (long oldest, (long deadline, _)) = _watches.First();
+            _nextDeadline = deadline;
+            if (deadline >= context.Now)
+                return;
+
+            Remove(oldest);
+        }
+
+        _nextDeadline = long.MaxValue;
+    }
+
+    /// <summary>Removes the watch of an earlier attempt. False if it has expired, or a key has changed.</summary>
+    private bool TryConsumeWatch(long index) => !_changed.Contains(index) && Remove(index);
+
     private bool IsProvenUnchanged(in WatchClause clause)
     {
         long index = context.Step.Entry.Index;
+        bool hasNoEntryBetween = clause.Index + 1 == index;
         if (clause.CapacityBits is not { } bits)
-            return clause.Index + 1 == index;
+            return hasNoEntryBetween;
 
         // The first transaction that asks for recent changes starts their recording, for the sake of later ones.
         RecentChanges changes = context.Databases.RecentChanges;
         changes.Start(bits, index, context.Now);
-        return clause.Index + 1 == index || changes.ProvesUnchanged(clause.Keys.Span, clause.Index);
+        return hasNoEntryBetween || changes.ProvesUnchanged(clause.Keys.Span, clause.Index);
     }
 
     private void Add(long index, long deadline, ReadOnlySpan<byte> keys)

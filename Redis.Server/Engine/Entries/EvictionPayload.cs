@@ -46,13 +46,18 @@ internal static class EvictionPayload
         else
             reader = new ByteReader(payload, 1); // there is no target, so go back to the first key
 
-        // 'prefetched' counts how many of the next keys are prefetched already.
-        for (int prefetched = 0; !reader.IsAtEnd && context.Budget.MeasureBytesToEvict(target) > 0; prefetched--)
+        int prefetchedKeys = 0;
+        while (!reader.IsAtEnd && context.Budget.MeasureBytesToEvict(target) > 0)
         {
-            if (Prefetch.IsSupported && prefetched == 0)
-                prefetched = PrefetchNext(reader, context.Databases);
-            int database = reader.Int();
-            TryEvict(context, context.Databases[database], reader.Take(reader.Int()));
+            if (Prefetch.IsSupported && prefetchedKeys == 0)
+                prefetchedKeys = PrefetchNext(reader, context.Databases);
+
+            Keyspace keyspace = context.Databases[reader.Int()];
+            ReadOnlySpan<byte> key = reader.Take(reader.Int());
+            if (!IsProtected(context, keyspace, key))
+                Evict(context, keyspace, key);
+
+            prefetchedKeys--;
         }
     }
 
@@ -70,19 +75,33 @@ internal static class EvictionPayload
         while (misses < MaxMisses && context.Budget.MeasureBytesToEvict(target) > 0
             && context.Budget.UsedBytes > target)
         {
-            // Draw a position among the evictable keys of all databases, and skip to the database that has it.
-            ReadOnlySpan<Keyspace> keyspaces = context.Databases.Used;
-            long position = context.Step.Random.Next(context.Databases.CountEvictable(scope));
-            while (position >= keyspaces[0].CountEvictable(scope))
+            (Keyspace keyspace, int index) = DrawKey(context, scope);
+            ReadOnlySpan<byte> key = keyspace.KeyAt(index);
+            if (IsProtected(context, keyspace, key))
             {
-                position -= keyspaces[0].CountEvictable(scope);
-                keyspaces = keyspaces[1..];
+                misses++;
             }
-
-            int index = scope == EvictionScope.Volatile ? DrawExpiring(context, keyspaces[0]) : (int)position;
-            bool isEvicted = TryEvict(context, keyspaces[0], keyspaces[0].KeyAt(index));
-            misses = isEvicted ? 0 : misses + 1;
+            else
+            {
+                Evict(context, keyspace, key);
+                misses = 0;
+            }
         }
+    }
+
+    private static (Keyspace Keyspace, int Index) DrawKey(CommandContext context, EvictionScope scope)
+    {
+        // Draw a position among the evictable keys of all databases, and skip to the database that has it.
+        ReadOnlySpan<Keyspace> keyspaces = context.Databases.Used;
+        long position = context.Step.Random.Next(context.Databases.CountEvictable(scope));
+        while (position >= keyspaces[0].CountEvictable(scope))
+        {
+            position -= keyspaces[0].CountEvictable(scope);
+            keyspaces = keyspaces[1..];
+        }
+
+        int index = scope == EvictionScope.Volatile ? DrawExpiring(context, keyspaces[0]) : (int)position;
+        return (keyspaces[0], index);
     }
 
     /// <summary>
@@ -101,19 +120,16 @@ internal static class EvictionPayload
         return keyspace.IndexOfFirstExpiring;
     }
 
-    /// <summary>
-    /// Evicts a key if it still exists and the policy covers it. Returns false only if the key is protected: its slot
-    /// is migrating, or it is the stream of changes.
-    /// </summary>
-    private static bool TryEvict(CommandContext context, Keyspace keyspace, ReadOnlySpan<byte> key)
-    {
-        if (context.State.Slots?.IsSettled(key) == false || context.State.Changes.IsPinned(keyspace, key))
-            return false;
+    /// <summary>Whether the key's slot is migrating, or the key is the stream of changes.</summary>
+    private static bool IsProtected(CommandContext context, Keyspace keyspace, ReadOnlySpan<byte> key) =>
+        context.State.Slots?.IsSettled(key) == false || context.State.Changes.IsPinned(keyspace, key);
 
+    /// <summary>Evicts a key if it still exists and the policy covers it.</summary>
+    private static void Evict(CommandContext context, Keyspace keyspace, ReadOnlySpan<byte> key)
+    {
         if (keyspace.Evict(key, needsExpiry: context.Options.Eviction == EvictionScope.Volatile))
             ReservedKeys.Of(context)?.OnDeleted(keyspace.Number, key);
         context.State.Changes.AppendIfMany();
-        return true;
     }
 
     /// <summary>
@@ -124,7 +140,8 @@ internal static class EvictionPayload
     private static int PrefetchNext(ByteReader reader, Databases databases)
     {
         Span<uint> hashes = stackalloc uint[Prefetch.MaxKeys];
-        int database = reader.Int(), count = 0;
+        int database = reader.Int();
+        int count = 0;
         do
         {
             hashes[count++] = KeyTable.HashOf(reader.Take(reader.Int()));

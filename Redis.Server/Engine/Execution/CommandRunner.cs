@@ -2,7 +2,6 @@ using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
-using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
@@ -38,10 +37,9 @@ internal sealed class CommandRunner
     private readonly RequestDecoder _decoder;
     private readonly TransactionRunner _transactions;
     private readonly InternalEntryRunner _internalEntries;
-    private readonly Predicate<Command> _isRefusedWhenFull;
+    private readonly RequestMemoryCheck _memory;
     private ReadOnlyMemory<byte> _runningPayload;
     private bool _runningHasToken;
-    private bool _isFull;
 
     /// <param name="context">The state; see <see cref="EngineState"/>.</param>
     /// <param name="meter">Measures commands.</param>
@@ -57,7 +55,6 @@ internal sealed class CommandRunner
         _once.ReplyInternalError = ReplyInternalError;
         _scripts = Scripts.Of(context);
         context.Budget.ScriptBytes = () => _scripts.Bytes;
-        _isRefusedWhenFull = command => command.DeniesOom(context.Version) && command is not ScriptCommand;
         _commands = new PayloadCommands(context.Table);
         _rights = new ApplyTimeAclCheck(context);
         context.State.Waiting.DenialOf =
@@ -67,6 +64,7 @@ internal sealed class CommandRunner
         _internalEntries = new InternalEntryRunner(context, this);
         Prefetcher = new KeyPrefetcher(context);
         context.Observers = Observers = new LocalObservers(context);
+        _memory = new RequestMemoryCheck(context, _commands, Observers);
     }
 
     /// <summary>This node's subscribers, client tracking and statistics, which are not replicated.</summary>
@@ -102,9 +100,6 @@ internal sealed class CommandRunner
     /// the upstream Redis decides when keys expire.
     /// </summary>
     private bool ExpiresActively => _context.Options.ExpiresActively && !_context.State.IsReplica;
-
-    // Without "-" and CRLF.
-    private ReadOnlySpan<byte> OutOfMemoryError => OutOfMemoryReply.Build(_context.Databases).AsSpan()[1..^2];
 
     /// <summary>
     /// Whether the prepared payload calls a function that may write, according to the currently loaded libraries.
@@ -190,9 +185,9 @@ internal sealed class CommandRunner
 
         // A transaction with watched keys evicts later, in CheckWatchesAndEvict, because it may evict one of them.
         if (request.Watched.IsEmpty)
-            EvictFor(request, watchedKeys: default, out _);
+            _memory.EvictFor(request, watchedKeys: default, out _);
 
-        UpdateIsFull();
+        _memory.UpdateIsFull();
         RunObserved(request, client);
 
         // A command that has blocked keeps its user, whose permissions are checked again when it is served.
@@ -247,18 +242,18 @@ internal sealed class CommandRunner
         // The time that commands such as TTL see.
         databases.Clock = now;
         if (request.Command is null or ScriptCommand) // null for a transaction, which may contain a script
-            UpdateIsFull(); // a script that does not declare its flags is refused even if it only reads
+            _memory.UpdateIsFull(); // a script that does not declare its flags is refused even if it only reads
 
         // This turns on the check for keys that have expired since cluster time, which a repeated read skips.
         databases.RerunCutoff = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
         Observers.Channels.Notifications?.BeginRead();
         RunObserved(request, client);
-        bool isRunAgain = _context.Step.WillRunAgain;
+        bool willRunAgain = _context.Step.WillRunAgain;
         databases.RerunCutoff = 0;
         databases.Clock = 0;
-        Observers.Channels.Notifications?.EndRead(isRunAgain);
-        return !isRunAgain;
+        Observers.Channels.Notifications?.EndRead(willRunAgain);
+        return !willRunAgain;
     }
 
     /// <summary>Runs one data command on this node only, bypassing the log.</summary>
@@ -416,8 +411,8 @@ internal sealed class CommandRunner
         if (!AdmitOrRedirect(request))
             return;
 
-        if (_isFull && _context.Step.IsApplying && IsRefusedWhenFull(request))
-            RefuseForMemory(request, client);
+        if (_memory.IsFull && _context.Step.IsApplying && _memory.IsRefusedWhenFull(request))
+            _memory.Refuse(request, client);
         else
             Execute(request, client);
     }
@@ -432,7 +427,7 @@ internal sealed class CommandRunner
         WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(clause);
         if (verdict == WatchVerdict.Unchanged)
         {
-            EvictFor(request, clause.Keys.Span, out bool hasEvictedWatchedKey);
+            _memory.EvictFor(request, clause.Keys.Span, out bool hasEvictedWatchedKey);
             if (hasEvictedWatchedKey)
                 verdict = WatchVerdict.Changed;
         }
@@ -466,88 +461,29 @@ internal sealed class CommandRunner
         {
             _context.Reply.Error(Errors.ReadOnly);
         }
-        else if (LacksMemoryWithToken(request))
+        else if (_memory.LacksMemoryWithToken(request))
         {
-            _context.Reply.Error(OutOfMemoryError);
+            _context.Reply.Error(_memory.OutOfMemoryError);
         }
         else if (AdmitOrRedirect(request))
         {
-            _once.Begin(once.Version);
-            try
-            {
-                Execute(request, client);
-            }
-            catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
-            {
-                ReplyInternalError(exception, replyAt: 0); // Begin has switched to a buffer for this reply alone
-            }
-
-            _once.End(once);
+            ExecuteAndStoreReply(request, once, client);
         }
     }
 
-    private bool LacksMemoryWithToken(in PreparedRequest request)
+    private void ExecuteAndStoreReply(in PreparedRequest request, in OnceRequest once, EngineClient? client)
     {
-        // Despite its place in ScriptLimits, this flag serves any request with a token. A node above maxmemory cannot
-        // refuse such a request on arrival, because it may be a retry that only needs its stored reply. So it sets the
-        // flag in the entry. UpdateIsFull also sets it if the data exceeds maxmemory now.
-        bool isOrWasFull = _context.Request.ScriptLimits.IsOutOfMemory;
-        if (isOrWasFull && IsRefusedWhenFull(request))
-            return true;
-
-        return !_context.Budget.HasSpaceForWrite; // for the stored reply
-    }
-
-    /// <summary>Evicts keys if the request needs the space.</summary>
-    private void EvictFor(in PreparedRequest request, ReadOnlySpan<byte> watchedKeys, out bool hasEvictedWatchedKey)
-    {
-        hasEvictedWatchedKey = false;
-        if (!_context.Budget.EvictsForWrites)
-            return;
-
-        ReadOnlySpan<byte> payload = request.Payload.Span;
-        long maxUsed = _context.Budget.MaxUsedFor(RequestSize.Of(payload, payload.Length));
-        if (_context.Budget.UsedBytes <= maxUsed
-            || !_commands.Any(payload, static command => command.MayAddData || command is ScriptCommand))
+        _once.Begin(once.Version);
+        try
         {
-            return;
+            Execute(request, client);
+        }
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
+        {
+            ReplyInternalError(exception, replyAt: 0); // Begin has switched to a buffer for this reply alone
         }
 
-        // Watch the transaction's keys during the eviction, to learn whether it removes one of them.
-        WatchSet watches = new(onChange: static () => { }); // belongs to no client
-        watches.AddEncodedKeys(watchedKeys, _context.Databases);
-        EvictionPayload.EvictDownTo(maxUsed, _context);
-        hasEvictedWatchedKey = watches.IsDirty;
-        _context.Databases.Unwatch(watches);
-    }
-
-    /// <summary>
-    /// Notes whether the data exceeds maxmemory. As in Redis, this is checked once for each request, so a transaction
-    /// or script that has begun may exceed the limit.
-    /// </summary>
-    private void UpdateIsFull()
-    {
-        _isFull = _context.Budget.IsFull;
-        if (_isFull)
-            _context.Request.ScriptLimits = _context.Request.ScriptLimits with { IsOutOfMemory = true };
-    }
-
-    /// <summary>
-    /// Whether the request has a command that is refused above maxmemory. Scripts do not count: they check
-    /// <c>ScriptLimits.IsOutOfMemory</c> themselves when they run.
-    /// </summary>
-    private bool IsRefusedWhenFull(in PreparedRequest request) => request.Command is { } command
-        ? _isRefusedWhenFull(command)
-        : _commands.Any(request.Payload.Span, _isRefusedWhenFull);
-
-    private void RefuseForMemory(in PreparedRequest request, EngineClient? client)
-    {
-        ReadOnlySpan<byte> prefix = request.Command is null ? TransactionRunner.AbortPrefix : [];
-        _context.Reply.Error([.. prefix, .. OutOfMemoryError]);
-
-        // Nothing has blocked here. With isRefused, this callback just counts the command as rejected.
-        if (client is not null && request.Command is { } command)
-            Observers.OnBlockedCommandFailed(command, isRefused: true);
+        _once.End(once);
     }
 
     /// <summary>
@@ -557,7 +493,7 @@ internal sealed class CommandRunner
     private OnceRequest OnceRequestOf(in PreparedRequest request)
     {
         const int NoSlot = -1;
-        int version = Math.Max(2, request.StoredReplyVersion); // RESP2 by default
+        int respVersion = Math.Max(2, request.StoredReplyVersion); // RESP2 by default
         if (request.Command is { } single)
         {
             CommandArgs innerArgs = request.Args;
@@ -567,7 +503,8 @@ internal sealed class CommandRunner
             if (request.ResumedFingerprint is { } original) // a blocked command that its node has proposed again
                 fingerprint = new RequestFingerprint(original, original);
             ReadOnlySpan<byte> token = request.Token.Span;
-            return new OnceRequest(token, Prefetcher.HashOf(token, _context.Step.Entry), fingerprint, slot, version);
+            ulong tokenHash = Prefetcher.HashOf(token, _context.Step.Entry);
+            return new OnceRequest(token, tokenHash, fingerprint, slot, respVersion);
         }
 
         ReadOnlySpan<byte> payload = request.Payload.Span;
@@ -575,7 +512,7 @@ internal sealed class CommandRunner
         bool needsCallerRights = _commands.Any(payload, static command => command.NeedsCallerRights);
         return new OnceRequest(request.Token.Span, SipHash.Hash(request.Token.Span),
             OnceCommand.FingerprintOf(_context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? NoSlot,
-            version);
+            respVersion);
     }
 
     /// <summary>Whether this shard group serves the request. Writes the redirection if not.</summary>

@@ -82,25 +82,30 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         switch (bytes[0])
         {
             case EntryPayload.Command:
-                CommandArgs args = Parse(bytes, out _);
-                request.Command = Resolve(args);
-                request.HasToken = OnceCommand.WrapsCommand(request.Command, args);
-                if (request.HasToken)
-                {
-                    request.Token = request.Payload.Slice(args.Ranges[1].Offset, args.Ranges[1].Length);
-                    args = OnceCommand.Unwrap(request.Command, args);
-                    request.Command = Resolve(args);
-                }
-
-                request.Args = args;
-                return request.Command is null || (bytes.Length < LongPayload && request.Command.IsQuickCall(args));
+                DecodeCommand(bytes, ref request);
+                return request.Command is null // only its error remains to be sent
+                    || (bytes.Length < LongPayload && request.Command.IsQuickCall(request.Args));
             case EntryPayload.Transaction or EntryPayload.Options:
                 return false;
             default:
-
                 // Any other internal entry is quick, unless its kind has a test that says otherwise.
                 return context.State.EntryKinds.GetValueOrDefault(bytes[0])?.IsQuick?.Invoke(bytes) ?? true;
         }
+    }
+
+    private void DecodeCommand(ReadOnlySpan<byte> bytes, ref PreparedRequest request)
+    {
+        CommandArgs args = Parse(bytes, out _);
+        request.Command = Resolve(args);
+        request.HasToken = OnceCommand.WrapsCommand(request.Command, args);
+        if (request.HasToken)
+        {
+            request.Token = request.Payload.Slice(args.Ranges[1].Offset, args.Ranges[1].Length);
+            args = OnceCommand.Unwrap(request.Command, args);
+            request.Command = Resolve(args);
+        }
+
+        request.Args = args;
     }
 
     /// <summary>

@@ -19,6 +19,14 @@ internal sealed class Lzf
     private const int MaxLiterals = 32;
     private const int MaxDistance = 8192;
 
+    // No match begins in the last bytes of the input.
+    private const int TailBytes = MinMatch - 1;
+
+    // The fields of a match's control byte.
+    private const int LengthShift = 5;
+    private const int LengthBias = 2;
+    private const int DistanceMask = (1 << LengthShift) - 1;
+
     // The space that must remain in the output before a match, and before the last two bytes of the input.
     private const int MatchMargin = 5;
     private const int EndMargin = 4;
@@ -36,24 +44,20 @@ internal sealed class Lzf
     {
         if (input.Length < MinMatch)
             return 0;
-        if (_consumed > int.MaxValue - input.Length)
-        {
-            Array.Clear(_lastSeen);
-            _consumed = 0;
-        }
 
-        // 'origin' is where this input begins in the positions of _lastSeen; 'encoded' counts its finished bytes.
-        int origin = _consumed, encoded = 0;
-        _consumed += input.Length;
+        int origin = ReservePositions(input.Length);
+        int encoded = 0;
         Span<byte> free = output;
-        while (FindMatch(input, encoded, origin) is (int start, > 0 and int source))
+        while (TryFindMatch(input, encoded, origin, out int start, out int source))
         {
-            int literals = start - encoded, length = MatchLength(input[start..], input[source..]);
-            // Each run of up to MaxLiterals literals needs one control byte.
-            if (literals + ((literals + MaxLiterals - 1) / MaxLiterals) + MatchMargin > free.Length)
+            int literals = start - encoded;
+            int controlBytes = (literals + MaxLiterals - 1) / MaxLiterals;
+            if (literals + controlBytes + MatchMargin > free.Length)
                 return 0;
 
-            free = WriteMatch(WriteLiterals(free, input[encoded..start]), length, start - source);
+            int length = MatchLength(input[start..], input[source..]);
+            free = WriteLiterals(free, input[encoded..start]);
+            free = WriteMatch(free, length, distance: start - source);
             encoded = start + length;
 
             // Of the positions inside a match, only the last two become candidates.
@@ -61,10 +65,12 @@ internal sealed class Lzf
                 _lastSeen[Hash(Trigram(input, at))] = origin + at;
         }
 
-        // The rest becomes literals. EndMargin covers the last two bytes, at which no match can begin.
-        int searched = Math.Max(input.Length - 2 - encoded, 0);
-        return searched + (searched / MaxLiterals) + EndMargin > free.Length ? 0
-            : output.Length - WriteLiterals(free, input[encoded..]).Length;
+        int literalsBeforeTail = Math.Max(input.Length - TailBytes - encoded, 0);
+        if (literalsBeforeTail + (literalsBeforeTail / MaxLiterals) + EndMargin > free.Length)
+            return 0;
+
+        free = WriteLiterals(free, input[encoded..]);
+        return output.Length - free.Length;
     }
 
     /// <summary>
@@ -75,31 +81,37 @@ internal sealed class Lzf
         int written = 0;
         while (input is [byte control, ..])
         {
-            // The item yields 'length' bytes of output, and takes 'size' bytes of input with its control byte.
-            int length = control < MaxLiterals ? control + 1 : (control >> 5) + 2;
-            int size = control < MaxLiterals ? 1 + length : EncodedSizeOfMatch(length);
-            if (size > input.Length)
-                return false;
-
-            if (control >= MaxLiterals)
+            int length;
+            int encodedSize;
+            if (control < MaxLiterals)
             {
-                length += size == 3 ? input[1] : 0; // a long match has an extra byte for its length
-                if (!TryRepeat(output, written, length, distance: ((control & 31) << 8) + input[size - 1] + 1))
+                length = control + 1;
+                encodedSize = 1 + length;
+                if (encodedSize > input.Length || !input[1..encodedSize].TryCopyTo(output[written..]))
                     return false;
             }
-            else if (!input[1..size].TryCopyTo(output[written..]))
+            else
             {
-                return false;
+                length = (control >> LengthShift) + LengthBias;
+                bool hasLengthByte = length == LongMatch;
+                encodedSize = hasLengthByte ? 3 : 2;
+                if (encodedSize > input.Length)
+                    return false;
+
+                if (hasLengthByte)
+                    length += input[1];
+
+                int distance = ((control & DistanceMask) << 8) + input[encodedSize - 1] + 1;
+                if (!TryRepeat(output, written, length, distance))
+                    return false;
             }
 
             written += length;
-            input = input[size..];
+            input = input[encodedSize..];
         }
 
         return written == output.Length;
     }
-
-    private static int EncodedSizeOfMatch(int length) => length == LongMatch ? 3 : 2;
 
     private static bool TryRepeat(Span<byte> output, int at, int length, int distance)
     {
@@ -107,27 +119,52 @@ internal sealed class Lzf
             return false;
 
         // A match may overlap its source. Each copy then doubles the part that can be repeated.
-        // That part reaches from "source" to "at", so its length is at - source.
-        for (int source = at - distance, end = at + length; at < end; at += at - source)
-            output.Slice(source, Math.Min(at - source, end - at)).CopyTo(output[at..]);
+        int source = at - distance;
+        int end = at + length;
+        while (at < end)
+        {
+            int repeatable = at - source;
+            output.Slice(source, Math.Min(repeatable, end - at)).CopyTo(output[at..]);
+            at += repeatable;
+        }
+
         return true;
     }
 
-    /// <summary>The next position whose three bytes occurred before, and where. A source of 0 means none.</summary>
-    private (int Start, int Source) FindMatch(ReadOnlySpan<byte> input, int from, int origin)
+    /// <summary>Returns the origin of a new input: the position that its first byte has in _lastSeen.</summary>
+    private int ReservePositions(int inputLength)
+    {
+        if (_consumed > int.MaxValue - inputLength)
+        {
+            Array.Clear(_lastSeen);
+            _consumed = 0;
+        }
+
+        int origin = _consumed;
+        _consumed += inputLength;
+        return origin;
+    }
+
+    /// <summary>Finds the next three bytes that occurred before, and records each position that it passes.</summary>
+    private bool TryFindMatch(ReadOnlySpan<byte> input, int from, int origin, out int start, out int source)
     {
         int[] lastSeen = _lastSeen;
         for (int at = from; at + MinMatch <= input.Length; at++)
         {
             int trigram = Trigram(input, at);
             ref int seen = ref lastSeen[Hash(trigram)];
-            int source = seen - origin;
+            int candidate = seen - origin; // negative for an earlier input; as in Redis, 0 is never used
             seen = origin + at;
-            if (source > 0 && at - source <= MaxDistance && Trigram(input, source) == trigram)
-                return (at, source);
+            if (candidate > 0 && at - candidate <= MaxDistance && Trigram(input, candidate) == trigram)
+            {
+                start = at;
+                source = candidate;
+                return true;
+            }
         }
 
-        return default;
+        start = source = 0;
+        return false;
     }
 
     /// <summary>
@@ -137,14 +174,15 @@ internal sealed class Lzf
     private static int MatchLength(ReadOnlySpan<byte> rest, ReadOnlySpan<byte> source)
     {
         int alwaysCompared = rest.Length >= 19 ? 19 : MinMatch;
-        int maxLength = Math.Clamp(rest.Length - 2, alwaysCompared, MaxMatch);
+        int maxLength = Math.Clamp(rest.Length - TailBytes, alwaysCompared, MaxMatch);
         return rest[..maxLength].CommonPrefixLength(source);
     }
 
     private static Span<byte> WriteLiterals(Span<byte> free, ReadOnlySpan<byte> literals)
     {
-        while (Math.Min(literals.Length, MaxLiterals) is > 0 and int count)
+        while (!literals.IsEmpty)
         {
+            int count = Math.Min(literals.Length, MaxLiterals);
             free[0] = (byte)(count - 1);
             literals[..count].CopyTo(free[1..]);
             literals = literals[count..];
@@ -157,7 +195,7 @@ internal sealed class Lzf
     private static Span<byte> WriteMatch(Span<byte> free, int length, int distance)
     {
         int size = 0;
-        free[size++] = (byte)(((Math.Min(length, LongMatch) - 2) << 5) | ((distance - 1) >> 8));
+        free[size++] = (byte)(((Math.Min(length, LongMatch) - LengthBias) << LengthShift) | ((distance - 1) >> 8));
         if (length >= LongMatch)
             free[size++] = (byte)(length - LongMatch);
         free[size++] = (byte)(distance - 1);

@@ -49,7 +49,7 @@ internal sealed class BlockingCommands
     private readonly CommandContext _context;
     private readonly BlockedClients _clients;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private byte[]? _servedKey; // while a waiter's command runs again, the key that woke it
+    private byte[]? _wakingKey; // while a waiter's command runs again, the key that woke it
 
     public BlockingCommands(CommandContext context)
     {
@@ -79,7 +79,7 @@ internal sealed class BlockingCommands
     public bool IsWaiting { get; private set; }
 
     /// <summary>Whether a blocked command is being run again.</summary>
-    public bool IsServing => _servedKey != null;
+    public bool IsServing => _wakingKey != null;
 
     /// <summary>While a waiter is served, where its command records the elements that it pops for the client.</summary>
     public Reservation? Reserving { get; private set; }
@@ -88,8 +88,8 @@ internal sealed class BlockingCommands
     /// Whether the current command may pop from <paramref name="key"/>. Normally any key is allowed, as in Redis 7.2.
     /// In log entries of release 0.1.0, a woken command may pop only from the key that woke it.
     /// </summary>
-    public bool MayTake(ReadOnlySpan<byte> key) => _servedKey == null
-        || _context.Version >= GroupVersion.FirstKeyOfWaiters || key.SequenceEqual(_servedKey);
+    public bool MayTake(ReadOnlySpan<byte> key) => !IsServing
+        || _context.Version >= GroupVersion.FirstKeyOfWaiters || key.SequenceEqual(_wakingKey);
 
     /// <summary>
     /// Blocks the current command. Returns false inside MULTI and scripts, where the caller must reply as on a timeout.
@@ -312,8 +312,8 @@ internal sealed class BlockingCommands
 
     private void ForceUnblock(Func<BlockedClient, bool> which)
     {
-        IEnumerable<BlockedClient> served = _clients.Reservations.NewestFirst().Select(static one => one.Waiter);
-        foreach (BlockedClient client in served.Concat(_clients.InArrivalOrder).Where(which).ToArray())
+        IEnumerable<BlockedClient> reserving = _clients.Reservations.NewestFirst().Select(static one => one.Waiter);
+        foreach (BlockedClient client in reserving.Concat(_clients.InArrivalOrder).Where(which).ToArray())
         {
             EndWithReply(client, static reply => reply.Error(
                 "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"u8));
@@ -362,14 +362,14 @@ internal sealed class BlockingCommands
 
         RespWriter reply = Replies!.Begin(client.Id);
         _context.Reply = reply;
-        _servedKey = key;
+        _wakingKey = key;
         IsWaiting = false; // TryWait sets it again if the command still finds no data
         Reservation? reservation = MayReserve(client, key) ? new Reservation(client) : null;
         Reserving = reservation;
 
         // This runs the command, and keeps its reply for retries if it has an idempotency token.
         _context.State.Once.Serve(client, _context.Table.Find(args[0])!, args);
-        _servedKey = null;
+        _wakingKey = null;
         Reserving = null;
         if (IsWaiting)
             Replies.OnStillBlocked();

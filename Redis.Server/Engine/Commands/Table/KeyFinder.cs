@@ -10,6 +10,8 @@ internal readonly record struct KeyPosition(int Position, KeyFlags Flags);
 /// <summary>Finds the keys of a command by its key specifications (Redis's getKeysUsingKeySpecs).</summary>
 internal static class KeyFinder
 {
+    private const int NotFound = -1;
+
     /// <summary>
     /// Adds the command's keys to <paramref name="keys"/>. Returns false if the arguments do not fit the
     /// specifications. Older releases find some keys differently. A caller that affects replicated state must therefore
@@ -37,22 +39,46 @@ internal static class KeyFinder
         first = spec.Position;
         if (spec.Begin == BeginSearch.Index)
             return true;
-        // The keys follow a keyword. A negative StartFrom counts from the last argument, and searches backward. The
-        // search stops before the argument at "end".
-        bool isForward = spec.StartFrom > 0;
-        int end = isForward ? args.Count - 1 : 1;
+
+        int keywordAt = spec.StartFrom > 0 ? FindKeywordForward(spec, args) : FindKeywordBackward(spec, args);
+        first = keywordAt + 1;
+        return keywordAt != NotFound;
+    }
+
+    private static int FindKeywordForward(KeySpec spec, CommandArgs args)
+    {
         byte[] word = spec.WordBytes;
-        int start = isForward ? spec.StartFrom : args.Count + spec.StartFrom;
-        int step = isForward ? 1 : -1;
-        for (int i = start; isForward ? i < end : i > end; i += step)
+        for (int i = spec.StartFrom; i < args.Count - 1; i++)
         {
-            if (!args.Is(i, word))
-                continue;
-            first = i + 1;
-            return true;
+            if (args.Is(i, word))
+                return i;
         }
 
-        return false;
+        return NotFound;
+    }
+
+    /// <summary>For a negative StartFrom, which counts from the end of the arguments.</summary>
+    private static int FindKeywordBackward(KeySpec spec, CommandArgs args)
+    {
+        byte[] word = spec.WordBytes;
+        for (int i = args.Count + spec.StartFrom; i > 1; i--)
+        {
+            if (args.Is(i, word))
+                return i;
+        }
+
+        return NotFound;
+    }
+
+    private static int LastOfRange(KeySpec spec, int first, int argumentCount)
+    {
+        if (spec.LastKey >= 0)
+            return first + spec.LastKey;
+
+        // A negative LastKey counts back from the end. A Limit of 2, as in XREAD, puts that end halfway through the
+        // remaining arguments.
+        int end = spec.Limit == 0 ? argumentCount : first + (argumentCount - first) / spec.Limit;
+        return end + spec.LastKey;
     }
 
     private static bool TryAdd(KeySpec spec, Command command, CommandArgs args, int first, List<KeyPosition> keys)
@@ -60,15 +86,7 @@ internal static class KeyFinder
         long last;
         if (spec.Find == FindKeys.Range)
         {
-            // A negative LastKey counts back from the end of the arguments. With a Limit, only the first part of the
-            // remaining arguments is considered (half of them for a Limit of 2), and LastKey counts back from the end
-            // of that part.
-            if (spec.LastKey >= 0)
-                last = first + spec.LastKey;
-            else if (spec.Limit == 0)
-                last = args.Count + spec.LastKey;
-            else
-                last = first + (args.Count - first) / spec.Limit + spec.LastKey;
+            last = LastOfRange(spec, first, args.Count);
         }
         else
         {
