@@ -11,9 +11,8 @@ namespace Redis.Server.Engine.Memory;
 /// Before GroupVersion.MajorityMemory, the smallest member decides instead.
 /// </summary>
 /// <remarks>
-/// A new member is assumed to have the effective memory, and proposes an entry if its real memory differs. Throughout
-/// this class, 0 bytes means that there is no record. The snapshot field is a format byte, and then a node id (4 bytes)
-/// and its memory (8 bytes) for each member.
+/// A new member is assumed to have the effective memory, and proposes an entry if its real memory differs. The
+/// snapshot field is a format byte, and then a node id (4 bytes) and its memory (8 bytes) for each member.
 /// </remarks>
 internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
 {
@@ -75,24 +74,21 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
 
     /// <summary>
     /// Applies a Raft configuration. The quorums are its sets of voters: two in a joint configuration, otherwise one. A
-    /// new member gets the effective memory: from Update if the majority decides, and otherwise here.
+    /// new member gets the effective memory.
     /// </summary>
     public void SetMembers(int[] members, params int[][] quorums) =>
-        Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, CountsMajority ? 0 : Effective));
+        Update(members, quorums, _state.Memory, legacyDefault: _state.OfSmallest);
 
     /// <summary>Applies what <see cref="Encode(int, long, long?)"/> returned.</summary>
     public void Apply(ReadOnlySpan<byte> encoded)
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
-        bool countsSecond = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
-        int sizeAt = countsSecond ? MemberLength : sizeof(int);
+        bool skipsEarlierBytes = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
+        int sizeAt = skipsEarlierBytes ? MemberLength : sizeof(int);
         long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeAt..]);
 
-        // The sender may be the one small member, so members without a record are left for Update to fill in. Older
-        // group versions assume that they have the sender's memory.
-        long assumed = CountsMajority ? 0 : bytes;
-        Update(_state.Members, _state.Quorums,
-            node => node == sender ? bytes : _state.Memory.GetValueOrDefault(node, assumed));
+        SortedList<int, long> records = new(_state.Memory) { [sender] = bytes };
+        Update(_state.Members, _state.Quorums, records, legacyDefault: bytes);
     }
 
     public void Save(RdbExtras extras)
@@ -119,23 +115,35 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Replaces the state. If the majority decides, members for which memoryOf returns 0 get the memory of the
-    /// majority, provided that it is known.
+    /// Replaces the state. A member without a record gets the majority's memory if that is known, or
+    /// <paramref name="legacyDefault"/> before GroupVersion.MajorityMemory.
     /// </summary>
-    private void Update(int[] members, int[][] quorums, Func<int, long> memoryOf)
+    private void Update(int[] members, int[][] quorums, SortedList<int, long> records, long legacyDefault)
     {
-        // The first Build finds the majority's memory from the known records, and the second fills in the missing ones.
-        // That cannot be left to a later call: a node that loads a snapshot applies its configuration once more, and
-        // would then have records that the other nodes lack.
-        State known = Build(memoryOf);
-        _state = CountsMajority ? Build(node => known.Memory.GetValueOrDefault(node, known.OfMajority)) : known;
-
-        State Build(Func<int, long> memory)
+        if (!CountsMajority)
         {
-            IEnumerable<int> recorded = members.Where(node => memory(node) > 0);
-            SortedList<int, long> records = new(recorded.ToDictionary(static node => node, memory));
-            return new State(members, quorums, records);
+            _state = new State(members, quorums, RecordsOf(members, records, ifMissing: legacyDefault));
+            return;
         }
+
+        // Missing records cannot be left to a later call: a node that loads a snapshot applies its configuration once
+        // more, and would then have records that the other nodes lack.
+        State known = new(members, quorums, RecordsOf(members, records, ifMissing: 0));
+        _state = new State(members, quorums, RecordsOf(members, known.Memory, ifMissing: known.OfMajority));
+    }
+
+    /// <summary>Copies the records of these members. A size of 0 is unknown, and is left out.</summary>
+    private static SortedList<int, long> RecordsOf(int[] members, SortedList<int, long> records, long ifMissing)
+    {
+        SortedList<int, long> result = [];
+        foreach (int node in members)
+        {
+            long bytes = records.GetValueOrDefault(node, ifMissing);
+            if (bytes > 0)
+                result.Add(node, bytes);
+        }
+
+        return result;
     }
 
     private sealed record State(int[] Members, int[][] Quorums, SortedList<int, long> Memory)

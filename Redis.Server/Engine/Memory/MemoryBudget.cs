@@ -4,7 +4,6 @@ using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
-using static Redis.Server.Engine.Memory.MemoryRules;
 
 namespace Redis.Server.Engine.Memory;
 
@@ -25,39 +24,23 @@ namespace Redis.Server.Engine.Memory;
 /// Run gives each command two allowances: the heap that it may allocate, and the part of that which may remain as data.
 /// To "charge" is to deduct from them, and to throw if they do not suffice, which Run turns into an OOM reply. Run
 /// itself charges for the arguments. A handler that may need more, such as that of COPY, calls <see cref="Charge"/>
-/// before it allocates or changes anything, because a refusal unwinds the handler. To "announce" is only to let this
-/// node free real memory ahead of an allocation, and refuses nothing.
-/// </para>
-/// <para>
-/// These constants come from MemoryRules:
-/// <code>
-/// BytesPerWrite      what any write may add beyond its arguments, as when a listpack becomes a table (32 KB)
-/// BytesPerArgument   the table entry that an argument may need
-/// ArgumentCopies     3, because an argument is in memory as input, in the log entry and in the value
-/// MaxChargePerByte   the most that the two above can come to for one byte of a request
-/// BufferCopies       4, for a buffer that doubles and is then copied twice
-/// </code>
+/// before it allocates or changes anything, because a refusal unwinds the handler.
 /// </para>
 /// </remarks>
 internal sealed class MemoryBudget(CommandContext context)
 {
     public const long Unlimited = long.MaxValue;
 
-    private const int AnnounceIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
 
-    // While a snapshot or digest keeps the old values (they are "frozen"), even a tiny change may copy several
-    // kilobytes. Allocations are then announced more often, and each counts with a minimum size.
-    private const int FrozenAnnounceIntervalBytes = 128 << 10;
-    private const int MinFrozenBytes = 1 << 10;
-
     private readonly Databases _databases = context.Databases;
+    private readonly LocalAllocator _allocator = new(context);
+    private readonly TransactionAdmission _transactions = new(context);
 
     // What the running command may still allocate, and how much of that may remain as data.
     private long _heapLeft = Unlimited;
     private long _dataLeft = Unlimited;
     private long _resultBytes; // what ChargeResult has charged the running command
-    private long _unannouncedBytes;
 
     // Every command asks for the limits several times. Any thread may renew this cache, so it is immutable.
     private HeapLimits? _limits;
@@ -66,12 +49,10 @@ internal sealed class MemoryBudget(CommandContext context)
     public GroupMemory Members { get; } = new(context);
 
     /// <summary>The rules of the group's version. Thread-safe.</summary>
-    public MemoryRules Rules => Of(context.Version);
+    public MemoryRules Rules => MemoryRules.Of(context.Version);
 
-    /// <summary>
-    /// A larger buffer that is prepared in advance for a long, growing string, to shorten the pause when it is copied.
-    /// </summary>
-    public NextStringBuffer NextString { get; } = new();
+    /// <inheritdoc cref="LocalAllocator.NextString"/>
+    public NextStringBuffer NextString => _allocator.NextString;
 
     /// <summary>The bytes of cached scripts and function libraries.</summary>
     public Func<long> ScriptBytes { get; set; } = static () => 0;
@@ -122,7 +103,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long LowerScriptMemory(long limit)
     {
         long memory = GroupHeap;
-        return memory > 0 ? Math.Min(limit, ScriptMemory(memory, UsedBytes)) : limit;
+        return memory > 0 ? Math.Min(limit, MemoryRules.ScriptMemory(memory, UsedBytes)) : limit;
     }
 
     /// <summary>
@@ -132,7 +113,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MeasureBufferLimit()
     {
         UpdateUsedBytes();
-        return IsHeapUnknown ? Unlimited : MeasureAllowances(addsData: false).Heap / BufferCopies;
+        return IsHeapUnknown ? Unlimited : MeasureAllowances(addsData: false).Heap / MemoryRules.BufferCopies;
     }
 
     /// <summary>Announces that a buffer grows to this length. Returns false if that exceeds the limit.</summary>
@@ -167,7 +148,7 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         UpdateUsedBytes();
         long limit = Math.Min(MaxMemory, target);
-        return CanEvict(context.Options.Eviction) ? UsedBytes - limit + EvictionSlack(limit) : 0;
+        return CanEvict(context.Options.Eviction) ? UsedBytes - limit + MemoryRules.EvictionSlack(limit) : 0;
     }
 
     /// <summary>
@@ -175,10 +156,10 @@ internal sealed class MemoryBudget(CommandContext context)
     /// budget can refuse it. Thread-safe.
     /// </summary>
     public bool CanReplicate(int length) => length <= MaxUncheckedEntry || IsHeapUnknown
-        || (long)length * ArgumentCopies <= UsableHeap - UsedBytes;
+        || (long)length * MemoryRules.ArgumentCopies <= UsableHeap - UsedBytes;
 
     /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
-    public bool HasSpaceForWrite => UsedBytes + BytesPerWrite <= HardLimit;
+    public bool HasSpaceForWrite => UsedBytes + MemoryRules.BytesPerWrite <= HardLimit;
 
     /// <summary>
     /// Checks that all arguments of a transaction fit before its first command runs, so that it does not fail halfway.
@@ -194,28 +175,7 @@ internal sealed class MemoryBudget(CommandContext context)
 
         UpdateUsedBytes();
         (long heapLeft, long dataLeft) = MeasureAllowances(addsData: true);
-        long worstCase = ((long)payload.Length * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite);
-        if (worstCase <= dataLeft)
-        {
-            admittedBytes = payload.Length;
-            return true;
-        }
-
-        (admittedBytes, long largestCharge, long newTableBytes) = MeasureArguments(payload, commands);
-        bool addsNoData = admittedBytes == 0;
-        if (addsNoData)
-            return true;
-        bool isAtHardLimit = dataLeft < 0;
-        if (isAtHardLimit || largestCharge > heapLeft)
-            return false;
-
-        // The entry stays in memory beside the data that it adds. Other copies last for one command.
-        long neededBytes = 2 * admittedBytes;
-        if (neededBytes > Math.Max(heapLeft, FreeHeap(UsedBytes)))
-            return false;
-
-        // New tables must fit below the hard limit, or else at least into the heap beside the arguments.
-        return newTableBytes <= dataLeft || neededBytes <= FreeHeap(UsedBytes + newTableBytes);
+        return _transactions.TryAdmit(payload, commands, heapLeft, dataLeft, out admittedBytes);
     }
 
     /// <summary>
@@ -237,7 +197,7 @@ internal sealed class MemoryBudget(CommandContext context)
         long requestBytes = addsData ? RequestBytes(command, args) : 0;
         (long heapLeft, long dataLeft) = MeasureAllowances(addsData);
         if (addsData && admittedBytes > 0)
-            (heapLeft, dataLeft) = RaiseForTransaction(heapLeft, dataLeft, args, requestBytes, admittedBytes);
+            (heapLeft, dataLeft) = _transactions.RaiseAllowances(heapLeft, dataLeft, args, requestBytes, admittedBytes);
 
         bool isAtHardLimit = dataLeft < 0;
         if (requestBytes > heapLeft || isAtHardLimit)
@@ -267,6 +227,23 @@ internal sealed class MemoryBudget(CommandContext context)
         }
     }
 
+    /// <summary>
+    /// A script's source counts as data, because it is cached. A short script is exempt, so that it can still delete
+    /// keys on a full node.
+    /// </summary>
+    public static bool AddsData(Command command, in CommandArgs args) => command.MayAddData
+        || (command.Has(CommandTraits.TakesScriptSource) && args.Count > 1
+            && args[1].Length > MemoryRules.MaxUnchargedScript);
+
+    /// <summary>The overhead of storing one argument as an element, such as its table entry.</summary>
+    public int BytesPerArgumentOf(Command command) =>
+        (command.Categories & (AclCategories.List | AclCategories.HyperLogLog)) != 0
+            ? Rules.BytesPerListArgument : MemoryRules.BytesPerArgument;
+
+    /// <summary>The charge for the arguments, which are in memory as input, in the entry and in the value.</summary>
+    public long RequestBytes(Command command, in CommandArgs args) =>
+        ((long)args.TotalLength * MemoryRules.ArgumentCopies) + ((long)args.Count * BytesPerArgumentOf(command));
+
     /// <summary>Charges memory that the running command is about to allocate, or ends the command.</summary>
     public void Charge(long bytes)
     {
@@ -289,21 +266,8 @@ internal sealed class MemoryBudget(CommandContext context)
             _dataLeft += value.CountedBytes;
     }
 
-    /// <summary>Tells the node that memory is about to be allocated, so that it can free some.</summary>
-    public void Announce(long bytes)
-    {
-        bool isFrozen = _databases.FrozenStrings is not null || _databases.FrozenDigestStrings is not null;
-        _unannouncedBytes += isFrozen ? Math.Max(bytes, MinFrozenBytes) : bytes;
-        if (_unannouncedBytes < (isFrozen ? FrozenAnnounceIntervalBytes : AnnounceIntervalBytes))
-            return;
-
-        // Spare bytes are the gaps between records. They count towards no limit, but take real memory.
-        if (UsedBytes + _databases.SpareBytes > HardLimit)
-            _databases.RequestDefragmentation(_unannouncedBytes);
-
-        context.Observers.OnAllocating(_unannouncedBytes);
-        _unannouncedBytes = 0;
-    }
+    /// <summary>Lets this node free real memory ahead of an allocation. It charges and refuses nothing.</summary>
+    public void Announce(long bytes) => _allocator.Announce(bytes);
 
     /// <summary>
     /// Call this before adding an element of <paramref name="length"/> bytes to a collection that is not yet stored, as
@@ -323,7 +287,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public void ChargeEffect(long bytes)
     {
         if (context.State.FeedsReplicas)
-            ChargeTemporary(BufferCopies * bytes);
+            ChargeTemporary(MemoryRules.BufferCopies * bytes);
     }
 
     /// <summary>Like <see cref="RedisValue.Resize"/>, after charging the new buffer.</summary>
@@ -333,33 +297,7 @@ internal sealed class MemoryBudget(CommandContext context)
         long bytes = NewBufferBytes(value, length);
         Deduct(bytes, dataBytes: value.IsNone ? length : Math.Max(length - value.Length, 0));
 
-        // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node. Such
-        // entries therefore still grow a string as Redis does.
-        bool asRedis = context.Version < GroupVersion.AgreedLocalReplies;
-        int capacity = value.Buffer.Length;
-
-        // A long string's next buffer is prepared while the string still grows within its present one.
-        bool isLongAndGrowing = capacity >= NextStringBuffer.MinLength && length > value.Length;
-        if (isLongAndGrowing && !asRedis)
-        {
-            if (length <= capacity)
-                NextString.OnGrowing(length, length - value.Length, capacity, _heapLeft / BufferCopies);
-            else if (NextString.TakeFor(length) is { } prepared)
-                return value.MoveTo(prepared, length);
-        }
-
-        if (length > capacity)
-            Announce(bytes);
-
-        RedisValue resized =
-            AllocateWithRetry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
-
-        // The new part of a long string may stay unwritten, like the gap of SETRANGE. The node may touch those pages,
-        // so that they count towards its resident size at once.
-        if (length > capacity && length > RecordHeader.MaxBytes)
-            context.Observers.OnZerosAllocated(resized.Buffer[(value.IsNone ? 0 : value.Length)..]);
-
-        return resized;
+        return _allocator.ResizeString(value, length, bytes, maxPreparedBytes: _heapLeft / MemoryRules.BufferCopies);
     }
 
     /// <summary>Charges and allocates an array of zeros.</summary>
@@ -369,14 +307,14 @@ internal sealed class MemoryBudget(CommandContext context)
         long bytes = (long)length * Unsafe.SizeOf<T>();
         Deduct(bytes, dataBytes: isTemporary ? 0 : bytes);
         Announce(bytes);
-        return AllocateWithRetry(length, static length => new T[length]);
+        return _allocator.AllocateWithRetry(length, static length => new T[length]);
     }
 
     /// <summary>Charges and makes a deep copy.</summary>
     public RedisValue Clone(in RedisValue value)
     {
         Charge(value.CountedBytes);
-        return AllocateWithRetry(value, static value => value.Clone());
+        return _allocator.AllocateWithRetry(value, static value => value.Clone());
     }
 
     // This may also repack values, which invalidates those that were looked up. At older group versions it must not,
@@ -393,20 +331,6 @@ internal sealed class MemoryBudget(CommandContext context)
         _dataLeft -= dataBytes;
     }
 
-    /// <summary>Raises a command's allowances, because TryAdmit has already accepted its transaction.</summary>
-    private (long Heap, long Data) RaiseForTransaction(
-        long heapLeft, long dataLeft, in CommandArgs args, long requestBytes, long admittedBytes)
-    {
-        heapLeft = Math.Max(heapLeft, BytesPerWrite) + requestBytes;
-        dataLeft += admittedBytes;
-
-        // While the heap lasts, the command may store its own arguments even above the hard limit, but no more.
-        bool hasHeapToGoOn = FreeHeap(UsedBytes) >= admittedBytes / 2;
-        if (hasHeapToGoOn)
-            dataLeft = Math.Max(dataLeft, (long)BytesPerWrite + args.TotalLength);
-        return (heapLeft, dataLeft);
-    }
-
     private static long NewBufferBytes(in RedisValue value, int length)
     {
         if (value.IsNone)
@@ -416,57 +340,8 @@ internal sealed class MemoryBudget(CommandContext context)
         return 0;
     }
 
-    /// <summary>Repeats an allocation that has failed, after the node has freed all that it can.</summary>
-    private TResult AllocateWithRetry<TState, TResult>(TState state, Func<TState, TResult> allocate)
-    {
-        try
-        {
-            return allocate(state);
-        }
-        catch (OutOfMemoryException)
-        {
-            context.Observers.OnAllocating(Unlimited);
-            return allocate(state);
-        }
-    }
-
     [DoesNotReturn]
     private static void ThrowExceeded() => throw new BudgetExceededException();
-
-    // The source of a script is cached, and so is data. A short one is exempt, so that it can delete on a full node.
-    private static bool AddsData(Command command, in CommandArgs args) => command.MayAddData
-        || (command.Has(CommandTraits.TakesScriptSource) && args.Count > 1 && args[1].Length > MaxUnchargedScript);
-
-    private int BytesPerArgumentOf(Command command) =>
-        (command.Categories & (AclCategories.List | AclCategories.HyperLogLog)) != 0
-            ? Rules.BytesPerListArgument : BytesPerArgument;
-
-    private long RequestBytes(Command command, in CommandArgs args) =>
-        ((long)args.TotalLength * ArgumentCopies) + ((long)args.Count * BytesPerArgumentOf(command));
-
-    /// <summary>
-    /// The data that a transaction's arguments may become, the charge of its largest command, and the fixed cost of the
-    /// tables that it creates.
-    /// </summary>
-    private (long Data, long Largest, long Tables) MeasureArguments(
-        ReadOnlySpan<byte> payload, ITransactionReader commands)
-    {
-        long data = 0, largest = 0;
-        NewTables tables = new(context);
-        commands.ForEach(payload, (command, args) =>
-        {
-            tables.Add(command, args);
-            if (!AddsData(command, args))
-                return;
-
-            // Unlike RequestBytes, this counts only the one copy that stays.
-            data += args.TotalLength + ((args.Count - 1L) * BytesPerArgumentOf(command) / ArgumentCopies);
-            largest = Math.Max(largest, RequestBytes(command, args));
-        });
-        return (data, largest, tables.Bytes);
-    }
-
-    private long FreeHeap(long usedBytes) => Rules.FreeHeap(GroupHeap, usedBytes);
 
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
     private (long Heap, long Data) MeasureAllowances(bool addsData)
@@ -475,11 +350,13 @@ internal sealed class MemoryBudget(CommandContext context)
         // one would end the replication.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
         (long heap, long data) = Rules.Space(GroupHeap, UsedBytes, limit, context.State.Once.CapturedBytes);
+
+        // Any write may add BytesPerWrite beyond its arguments, as when a listpack becomes a table.
         if (addsData)
-            return (Heap: heap - BytesPerWrite, Data: data - BytesPerWrite);
+            return (Heap: heap - MemoryRules.BytesPerWrite, Data: data - MemoryRules.BytesPerWrite);
 
         // A command such as GET or DEL gets some working memory, however full the node is.
-        return (Heap: Math.Max(heap, WorkingMemory(limit)), Data: Unlimited);
+        return (Heap: Math.Max(heap, MemoryRules.WorkingMemory(limit)), Data: Unlimited);
     }
 
     private HeapLimits LimitsOf(long heap)
