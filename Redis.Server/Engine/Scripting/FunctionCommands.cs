@@ -55,11 +55,11 @@ internal static class FunctionCommands
         string name = found.Function.Name;
 
         // Run only the part of the library's code that this function needs, provided that all members support this. All
-        // members must switch together, because they must count the existing number of Lua instructions.
+        // members must switch together, because they must count the same number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
         FunctionLibraries libraries = Scripts.Of(context).Libraries;
-        int code = isPart ? libraries.CompiledPartFor(found.Library, name) : libraries.CompiledWhole(found.Library);
-        Scripts.Of(context).Engine.RunFunction(code, isPart, name, run, args, keys);
+        int code = isPart ? libraries.GetOrCompilePart(found.Library, name) : libraries.GetOrCompile(found.Library);
+        Scripts.Of(context).EnsureEngine().RunFunction(code, isPart, name, run, args, keys);
     }
 
     private static void Load(CommandContext context, CommandArgs args)

@@ -49,6 +49,15 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     private long _bytes;
     private int _count;
 
+    private enum LoadKind
+    {
+        /// <summary>A command loads the library, and the script monitor supervises its code.</summary>
+        Requested,
+
+        /// <summary>The code has loaded before, and comes from a snapshot or a rollback.</summary>
+        Reload,
+    }
+
     public IReadOnlyCollection<FunctionLibrary> All => _libraries.Values;
 
     /// <summary>The number of registered functions. Thread-safe.</summary>
@@ -72,9 +81,9 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     /// Returns the Lua registry reference of the part of the library that a function needs, compiling it on first use.
     /// If the library cannot be reduced, the part is the whole library.
     /// </summary>
-    public int CompiledPartFor(FunctionLibrary library, string function)
+    public int GetOrCompilePart(FunctionLibrary library, string function)
     {
-        int whole = CompiledWhole(library); // first, because it may clear Parts
+        int whole = GetOrCompile(library); // first, because a new engine clears Parts
         if (library.Parts.TryGetValue(function, out int part))
             return part;
 
@@ -84,7 +93,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         {
             if (library.PartBytes > Math.Max(MinPartCacheBytes, PartCacheSizeFactor * (long)library.Code.Length))
                 ReleaseParts(library);
-            part = scripts.Engine.CompileLibrary(Encoding.Latin1.GetBytes(code), out _) ?? part;
+            part = scripts.EnsureEngine().CompileLibrary(Encoding.Latin1.GetBytes(code), out _) ?? whole;
             library.PartBytes += code.Count(static letter => letter > ' ');
         }
 
@@ -93,10 +102,10 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     }
 
     /// <summary>Returns the Lua registry reference of the whole library.</summary>
-    public int CompiledWhole(FunctionLibrary library)
+    public int GetOrCompile(FunctionLibrary library)
     {
         // Get the engine first: that may replace the Lua state, and so clear Compiled.
-        ScriptEngine engine = scripts.Engine;
+        ScriptEngine engine = scripts.EnsureEngine();
         return library.Compiled ??= engine.CompileLibrary(library.Code.AsSpan(library.CodeStart), out string error)
             ?? throw new NodeFaultException($"The library {library.Name} compiles no more: {error}");
     }
@@ -123,11 +132,9 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     /// <param name="conflictingLibrary">The library that already defines one of the functions, if that caused the
     /// failure.</param>
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? conflictingLibrary) =>
-        Load(code, replaces, isRequested: true, out error, out conflictingLibrary);
+        Load(code, replaces, LoadKind.Requested, out error, out conflictingLibrary);
 
-    // isRequested is true if a client's command loads the library. It is false for one from a snapshot or a rollback:
-    // that code has loaded before, so the busy-script monitor does not supervise it.
-    private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error,
+    private FunctionLibrary? Load(byte[] code, bool replaces, LoadKind kind, out string error,
         out string? conflictingLibrary)
     {
         conflictingLibrary = null;
@@ -140,7 +147,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             return null;
         }
 
-        if (Build(name, code, codeStart, isRequested, out error) is not { } library)
+        if (Build(name, code, codeStart, kind, out error) is not { } library)
             return null;
         RegisteredFunction? taken = library.Functions.FirstOrDefault(function => IsInOtherLibrary(function.Name, old));
         if (taken is not null)
@@ -164,7 +171,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         foreach (RegisteredFunction function in library.Functions)
             _functions.TryRemove(function.Name, out _);
         Release(library);
-        UpdateTotals(library, -1);
+        UpdateTotals(library, sign: -1);
         return true;
     }
 
@@ -208,7 +215,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         Clear();
         foreach (byte[] code in extras.Functions)
         {
-            if (Load(code, replaces: false, isRequested: false, out string error, out _) is null)
+            if (Load(code, replaces: false, LoadKind.Reload, out string error, out _) is null)
                 throw new FormatException(error);
         }
     }
@@ -217,7 +224,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     {
         Clear();
         foreach (FunctionLibrary library in libraries)
-            Load(library.Code, replaces: false, isRequested: false, out _, out _);
+            Load(library.Code, replaces: false, LoadKind.Reload, out _, out _);
     }
 
     private bool IsInOtherLibrary(string function, FunctionLibrary? replaced) =>
@@ -253,29 +260,29 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
 
     private void Add(FunctionLibrary library)
     {
-        UpdateTotals(library, 1);
+        UpdateTotals(library, sign: 1);
         _libraries.Add(library.Name, library);
         foreach (RegisteredFunction function in library.Functions)
             _functions[function.Name] = (library, function);
     }
 
-    private FunctionLibrary? Build(string name, byte[] code, int codeStart, bool isRequested, out string error)
+    private FunctionLibrary? Build(string name, byte[] code, int codeStart, LoadKind kind, out string error)
     {
-        ScriptEngine engine = scripts.Engine;
-        FunctionLibrary? library = Build(engine, name, code, codeStart, isRequested, out error);
-        if (library is not null || isRequested)
+        ScriptEngine engine = scripts.EnsureEngine();
+        FunctionLibrary? library = CompileAndRun(engine, name, code, codeStart, kind, out error);
+        if (library is not null || kind == LoadKind.Requested)
             return library;
 
         // The library has loaded before, but perhaps in the other kind of engine (before or after
         // GroupVersion.ScriptCosts), which counts instructions differently. Nothing records which, so try that one too.
         using ScriptEngine other = scripts.CreateEngine(!engine.IsMetered);
-        library = Build(other, name, code, codeStart, isRequested, out error);
+        library = CompileAndRun(other, name, code, codeStart, kind, out error);
         library?.Compiled = null; // the reference ends with the other engine
         return library;
     }
 
-    private static FunctionLibrary? Build(ScriptEngine engine, string name, byte[] code, int codeStart,
-        bool isRequested, out string error)
+    private static FunctionLibrary? CompileAndRun(ScriptEngine engine, string name, byte[] code, int codeStart,
+        LoadKind kind, out string error)
     {
         if (engine.CompileLibrary(code.AsSpan(codeStart), out error) is not { } compiled)
         {
@@ -283,6 +290,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             return null;
         }
 
+        bool isRequested = kind == LoadKind.Requested;
         IReadOnlyList<RegisteredFunction>? functions = engine.LoadLibrary(compiled, isRequested, out error);
         if (functions is { Count: > 0 })
             return new FunctionLibrary(name, code, codeStart, functions) { Compiled = compiled };

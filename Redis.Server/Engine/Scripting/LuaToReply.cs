@@ -87,15 +87,11 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
     /// <summary>Writes the table on top of the stack without popping it.</summary>
     private void WriteTable(int depth)
     {
-        if (TryWriteSpecial(depth))
-            lua.Pop();
-        else
+        if (!TryWriteSpecial(depth))
             WriteArray(depth);
     }
 
-    /// <summary>
-    /// Writes the table if it has a special field (err, ok, double, …), and leaves that field on top of the stack.
-    /// </summary>
+    /// <summary>Writes the table if it has a special field (err, ok, double, …).</summary>
     private bool TryWriteSpecial(int depth)
     {
         if (TryPushField("err"u8, LuaType.String))
@@ -111,7 +107,9 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
         else if (TryPushField("big_number"u8, LuaType.String))
             reply.BigNumber(WithoutLineEnds(lua.Bytes(-1)));
         else
-            return TryPushField("verbatim_string"u8, LuaType.Table) && TryWriteVerbatim();
+            return TryPushField("verbatim_string"u8, LuaType.Table) && TryWriteVerbatimAndPop();
+
+        lua.Pop(); // the field
         return true;
     }
 
@@ -203,10 +201,10 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
     }
 
     /// <summary>
-    /// Writes the table on top of the stack as a verbatim string. Pops the table and returns false if it lacks the
-    /// "format" or "string" field.
+    /// Writes the table on top of the stack as a verbatim string. Returns false if it lacks the "format" or "string"
+    /// field.
     /// </summary>
-    private bool TryWriteVerbatim()
+    private bool TryWriteVerbatimAndPop()
     {
         LuaType formatType = lua.GetField(-1, "format"u8);
         LuaType textType = lua.GetField(-2, "string"u8);
@@ -220,7 +218,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
             reply.VerbatimString(format, lua.Bytes(-1));
         }
 
-        lua.Pop(hasBoth ? 2 : 3);
+        lua.Pop(3); // both fields and their table
         return hasBoth;
     }
 

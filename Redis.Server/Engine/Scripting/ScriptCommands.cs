@@ -188,7 +188,7 @@ internal static class ScriptCommands
         {
             if (context.Step.IsApplying)
                 cache.Touch(script);
-            Scripts.Of(context).Engine.RunScript(compiled, script.Sha, run, args, keys);
+            Scripts.Of(context).EnsureEngine().RunScript(compiled, script.Sha, run, args, keys);
         }
     }
 

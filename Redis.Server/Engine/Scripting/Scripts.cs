@@ -35,29 +35,6 @@ internal sealed class Scripts : IDisposable
 
     public FunctionLibraries Libraries { get; }
 
-    /// <summary>
-    /// The Lua engine for the current group version. Reading this property creates the engine on first use, and
-    /// replaces it when the version crosses ScriptCosts. From that version on, an engine is "metered": it charges each
-    /// operation by its cost. Replacing the engine invalidates all references to compiled code, so read this property
-    /// before using such a reference.
-    /// </summary>
-    public ScriptEngine Engine
-    {
-        get
-        {
-            bool isMetered = Context.Version >= GroupVersion.ScriptCosts;
-            if (_engine?.IsMetered == isMetered)
-                return _engine;
-            ScriptEngine? old = _engine;
-            Volatile.Write(ref _engine, CreateEngine(isMetered));
-            _compiled = new CompiledScripts();
-            Cache.ForgetCompiled();
-            Libraries.ForgetCompiled();
-            old?.Dispose();
-            return _engine;
-        }
-    }
-
     /// <summary>The memory use of script and library sources, which counts toward used_memory. Thread-safe.</summary>
     public long Bytes => Cache.Bytes + Libraries.Bytes;
 
@@ -69,36 +46,51 @@ internal sealed class Scripts : IDisposable
     public static Scripts Of(CommandContext context) => context.State.Parts.Get(static owner => new Scripts(owner));
 
     /// <summary>
+    /// Returns the Lua engine, after creating or replacing it to suit the group version. From ScriptCosts on, it is
+    /// "metered": it charges each operation by its cost. A new engine invalidates all references to compiled code, so
+    /// call this before reading one.
+    /// </summary>
+    public ScriptEngine EnsureEngine()
+    {
+        bool isMetered = Context.Version >= GroupVersion.ScriptCosts;
+        if (_engine?.IsMetered == isMetered)
+            return _engine;
+
+        ScriptEngine? old = _engine;
+        Volatile.Write(ref _engine, CreateEngine(isMetered));
+        _compiled = new CompiledScripts();
+        Cache.ForgetCompiled();
+        Libraries.ForgetCompiled();
+        old?.Dispose();
+        return _engine;
+    }
+
+    /// <summary>
     /// Compiles the script if necessary, and sets its IsInferredReadOnly. Returns its Lua registry reference, or null
     /// on error. This may free the compiled code of other scripts, which are compiled again on their next call.
     /// </summary>
     public int? Compile(CachedScript script, out string error)
     {
         error = "";
-        ScriptEngine engine = Engine;
-        if (script.Compiled is null)
+        ScriptEngine engine = EnsureEngine();
+        if (script.Compiled is not null)
+            return script.Compiled;
+
+        ReadOnlySpan<byte> code = script.Body.AsSpan(script.Header.CodeStart);
+        script.Compiled = engine.CompileScript(code, out error);
+        script.IsInferredReadOnly = script.Compiled is not null && CallsOnlyReads(code);
+
+        // An unmetered engine keeps all code, because there Lua's addresses can affect a script's result.
+        if (script.Compiled is not null && engine.IsMetered)
         {
-            ReadOnlySpan<byte> code = script.Body.AsSpan(script.Header.CodeStart);
-            script.Compiled = engine.CompileScript(code, out error);
-
-            // The script is read-only if its source reveals every command that it calls, and all of them are reads.
-            script.IsInferredReadOnly = script.Compiled is not null
-                && CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
-
-            // Keep the scripts' code within a share of a member's memory, by freeing the oldest. An unmetered engine
-            // keeps everything, because there Lua's addresses can affect a script's result.
-            if (script.Compiled is not null && engine.IsMetered)
-            {
-                _compiled.Add(script);
-                while (_compiled.FindExcess(Context.Budget.Members.Effective) is { } excess)
-                    Release(excess);
-            }
+            _compiled.Add(script);
+            ReleaseExcessCode();
         }
 
         return script.Compiled;
     }
 
-    /// <summary>Creates a separate engine, which the caller must dispose. It does not replace Engine.</summary>
+    /// <summary>Creates a separate engine, which the caller must dispose. The current one stays in use.</summary>
     public ScriptEngine CreateEngine(bool isMetered) =>
         new(Context, Monitor, (level, text) => Log(level, text), isMetered);
 
@@ -110,6 +102,16 @@ internal sealed class Scripts : IDisposable
     }
 
     public void Dispose() => _engine?.Dispose();
+
+    /// <summary>Keeps the scripts' code within a share of a member's memory, by freeing the oldest.</summary>
+    private void ReleaseExcessCode()
+    {
+        while (_compiled.FindExcess(Context.Budget.Members.Effective) is { } excess)
+            Release(excess);
+    }
+
+    private bool CallsOnlyReads(ReadOnlySpan<byte> code) =>
+        CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
 
     // Whether a script that calls this command can still run as a read, without a log entry. The command must not
     // write, and scripts must be allowed to call it. It must either be a data command (one with a Handler), or a

@@ -10,11 +10,11 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// Converts the work of a redis.call into Lua instructions, so that the instruction limit also stops a script that
 /// loops over expensive commands. The arguments and the reply are charged elsewhere. The cost has three parts:
 /// <list type="bullet">
-/// <item>An estimate from the arguments and the sizes of the values, as for KEYS (InitialCharge).</item>
+/// <item>An estimate from the arguments and the sizes of the values, as for KEYS (Estimate).</item>
 /// <item>The work that the handler adds to <see cref="CurrentRequest.Work"/>, if it can end early, as in SINTER.</item>
 /// <item>The size of what the command has stored, as for SETRANGE (OfStoredResult).</item>
 /// </list>
-/// Before GroupVersion.ActualWork, the commands that WorstCase lists pay that cost instead of the first two parts.
+/// Before GroupVersion.ActualWork, the commands that LegacyCost lists pay that cost instead of the first two parts.
 /// Removing elements is free, because the charge for adding them covers it.
 /// </summary>
 /// <remarks>
@@ -27,29 +27,29 @@ internal sealed class CommandCost(CommandContext context)
     private readonly List<KeyPosition> _sourceKeys = [];
     private long _stringLengthBefore;
 
-    // If set, it counts instead of the initial charge and the work that the handler reports.
-    private long? _fixedCost;
+    // If set, it counts instead of the estimate and the work that the handler reports.
+    private long? _overridingCost;
 
     /// <summary>Call before the command runs.</summary>
     public void Begin(Command command, CommandArgs args)
     {
         _stringLengthBefore = MayGrowString(command) ? BytesOf(context.Keyspace.Peek(args[1])) : 0;
-        _fixedCost = FixedCostOf(command, args);
-        context.Request.Work = InitialCharge(command, args); // the handler adds the work that it reports
+        _overridingCost = OverridingCostOf(command, args);
+        context.Request.Work = Estimate(command, args); // the handler adds the work that it reports
     }
 
     /// <summary>Returns the cost of the command that has just run.</summary>
     public long End(Command command, CommandArgs args) =>
-        (_fixedCost ?? context.Request.Work) + OfStoredResult(command, args);
+        (_overridingCost ?? context.Request.Work) + OfStoredResult(command, args);
 
-    private long? FixedCostOf(Command command, CommandArgs args)
+    private long? OverridingCostOf(Command command, CommandArgs args)
     {
         if (context.Version < GroupVersion.ActualWork)
-            return WorstCase(command, args);
+            return LegacyCost(command, args);
         return SubtractsItself(command, args) ? 0 : null;
     }
 
-    private long InitialCharge(Command command, CommandArgs args) => command.Name switch
+    private long Estimate(Command command, CommandArgs args) => command.Name switch
     {
         "bitop" or "digest" => OfStrings(command, args) * 2,
         "delex" when args.Count > 3 && IsDigestCondition(args, position: 2) => OfStrings(command, args),
@@ -85,7 +85,7 @@ internal sealed class CommandCost(CommandContext context)
     /// <summary>
     /// The cost of a command that can end early, at group versions before ActualWork. Null for any other command.
     /// </summary>
-    private long? WorstCase(Command command, CommandArgs args) => command.Name switch
+    private long? LegacyCost(Command command, CommandArgs args) => command.Name switch
     {
         "sunion" or "sunionstore" => OfSources(command, args, SetElement),
         "zunion" or "zunionstore" => OfSources(command, args, SortedElement),

@@ -100,13 +100,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
                     PushChoice(item, ref choices, first: 1, last: 0);
                 return true;
             case PatternItemKind.ZeroOrMore or PatternItemKind.OneOrMore:
-                int min = item.Kind == PatternItemKind.OneOrMore ? 1 : 0;
-                int run = RunLength(item, rest, rest.Length);
-                _unchargedSteps += (run - min) / GreedyBytesPerStep;
-                if (run < min || !TryChargeStep())
-                    return false;
-                PushChoice(item, ref choices, first: run, last: min);
-                return true;
+                return TryRepeatGreedily(item, rest, ref choices);
             case PatternItemKind.Lazy:
                 if (!TryChargeStep())
                     return false;
@@ -132,6 +126,18 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         }
     }
 
+    private bool TryRepeatGreedily(in PatternItem item, scoped ReadOnlySpan<byte> rest, scoped ref ChoiceStack choices)
+    {
+        int min = item.Kind == PatternItemKind.OneOrMore ? 1 : 0;
+        int run = RunLength(item, rest, rest.Length);
+        _unchargedSteps += (run - min) / GreedyBytesPerStep;
+        if (run < min || !TryChargeStep())
+            return false;
+
+        PushChoice(item, ref choices, first: run, last: min);
+        return true;
+    }
+
     /// <summary>
     /// Consumes the first length of a repetition, and pushes a choice so that backtracking can try the other lengths,
     /// up to the last. On the text "aaa", the pattern "a+" tries the lengths 3 down to 1, and the lazy "a-" 0 up to 3.
@@ -141,7 +147,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         AddComplexity();
         int limit = _state.TextIndex + last;
         _state.TextIndex += first;
-        choices[_choiceCount++] = (_state, item.Kind, _state.PatternIndex - item.Length, limit);
+        choices[_choiceCount++] = new Choice(_state, item.Kind, _state.PatternIndex - item.Length, limit);
     }
 
     /// <summary>Resumes after the latest repetition that has another length to try.</summary>
@@ -149,19 +155,14 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     {
         for (; _choiceCount > 0; _choiceCount--)
         {
-            (State afterRepetition, PatternItemKind kind, int itemStart, int limit) = choices[_choiceCount - 1];
-            _state = afterRepetition;
-            bool isLazy = kind == PatternItemKind.Lazy;
-            int itemLength = _state.PatternIndex - itemStart;
-            machine.Spend(isLazy ? itemLength : 1);
-            if (_state.TextIndex == limit)
-                continue;
-            if (isLazy && !PatternItem.Parse(_pattern[itemStart..]).Contains(_text[_state.TextIndex]))
+            ref Choice choice = ref choices[_choiceCount - 1];
+            _state = choice.After;
+            bool hasNextLength = choice.Kind == PatternItemKind.Lazy ? TryLengthen(choice) : TryShorten(choice);
+            if (!hasNextLength)
                 continue;
 
-            _state.TextIndex += isLazy ? 1 : -1; // a lazy repetition grows, and the others shrink
-            choices[_choiceCount - 1].After.TextIndex = _state.TextIndex;
-            if (kind != PatternItemKind.Optional)
+            choice.After = _state;
+            if (choice.Kind != PatternItemKind.Optional)
                 return TryChargeStep();
 
             // An optional item has no third length to try.
@@ -171,6 +172,29 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         }
 
         return false;
+    }
+
+    private bool TryLengthen(scoped in Choice lazy)
+    {
+        int itemLength = _state.PatternIndex - lazy.ItemStart;
+        machine.Spend(itemLength);
+        if (_state.TextIndex == lazy.TextLimit)
+            return false;
+        if (!PatternItem.Parse(_pattern[lazy.ItemStart..]).Contains(_text[_state.TextIndex]))
+            return false;
+
+        _state.TextIndex++;
+        return true;
+    }
+
+    private bool TryShorten(scoped in Choice greedy)
+    {
+        machine.Spend(1);
+        if (_state.TextIndex == greedy.TextLimit)
+            return false;
+
+        _state.TextIndex--;
+        return true;
     }
 
     private void AddCapture(int start, int length, bool isOpen)
@@ -284,6 +308,12 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     /// <param name="Complexity">One for each choice, and for each "(", ")" or "()", on the path so far.</param>
     private record struct State(int TextIndex, int PatternIndex, int CaptureCount, uint OpenCaptures, int Complexity);
 
+    /// <param name="After">The state after the repetition, with the length that is being tried.</param>
+    /// <param name="Kind">The kind of repetition.</param>
+    /// <param name="ItemStart">The item's position in the pattern.</param>
+    /// <param name="TextLimit">The position in the text at which the last length to try ends.</param>
+    private record struct Choice(State After, PatternItemKind Kind, int ItemStart, int TextLimit);
+
     [InlineArray(MaxCaptures)]
     private struct CaptureList
     {
@@ -293,8 +323,6 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     [InlineArray(MaxComplexity)]
     private struct ChoiceStack
     {
-        // The state after the repetition, the item's kind and position in the pattern, and the position in the text at
-        // which the last length to try ends.
-        private (State After, PatternItemKind Kind, int Item, int Limit) _first;
+        private Choice _first;
     }
 }

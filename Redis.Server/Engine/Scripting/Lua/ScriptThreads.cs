@@ -33,9 +33,9 @@ internal sealed unsafe class ScriptThreads(nint mainThread, LuaStack* script, Lu
     }
 
     /// <summary>Makes calling a table fail with "attempt to call", even if it has a __call metamethod.</summary>
-    public void DisableCallMetamethods() => internals.HideCallHandlers(true);
+    public void DisableCallMetamethods() => internals.DisableCallMetamethods();
 
-    public void EnableCallMetamethods() => internals.HideCallHandlers(false);
+    public void EnableCallMetamethods() => internals.EnableCallMetamethods();
 
     /// <summary>Makes Lua call the count hook at the next instruction of each running thread.</summary>
     /// <param name="resizedBlock">The block being resized, or 0. If it is a stack, its frames cannot be read.</param>

@@ -54,9 +54,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     private LuaCollector _collector = null!;
 
     private long _instructionLimit;
-    private long _nextCheck; // the value of Used at which the periodic check is due
+    private long _checkAtWork; // the value of Used at which the periodic check is due
     private long _pauseInterval;
-    private long _nextPause; // likewise a value of Used
+    private long _pauseAtWork;
 
     // The script's blocks, including its garbage.
     private long _heldBytes;
@@ -107,6 +107,7 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     private bool IsAwaitingRetry => _refusedSize != 0;
 
+    // The limit applies to what survives a collection. Until then, the script may hold a quarter more.
     private long LimitWithGarbage => _memoryLimit + _memoryLimit / 4;
 
     /// <summary>Takes over the collector of a state whose standard libraries are open.</summary>
@@ -130,13 +131,13 @@ internal sealed unsafe class WorkMeter : IDisposable
         _allocator.BeginRun();
         Used = 0;
         _instructionLimit = instructions;
-        _nextCheck = CheckInterval;
+        _checkAtWork = CheckInterval;
         _heldBytes = 0;
         _heldBlocks = 0;
         _memoryLimit = Math.Min(memory, long.MaxValue / 2);
         _refusedSize = 0;
         _pauseInterval = Math.Min(MaxPauseInterval, memory / LimitBytesPerInstruction);
-        _nextPause = _pauseInterval;
+        _pauseAtWork = _pauseInterval;
         _samples.BeginScript();
         IsStopping = false;
         IsOutOfMemory = false;
@@ -172,7 +173,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool TrySpend(long instructions)
     {
         Used += instructions;
-        return Used < _nextCheck || RunPeriodicCheck();
+        return Used < _checkAtWork || RunPeriodicCheck();
     }
 
     /// <summary>
@@ -226,13 +227,13 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool TryCountBlock(nint resizedBlock, nuint size, long growth)
     {
         bool isAtLimit = _heldBytes + growth > LimitWithGarbage || IsAwaitingRetry;
-        if (isAtLimit && growth > 0 && !TryAllocateAtLimit(resizedBlock, size, growth))
+        if (isAtLimit && growth > 0 && !TryAdmitAtLimit(resizedBlock, size, growth))
             return false;
         _heldBytes += (long)size;
         _heldBlocks++;
         Used += BlockCost + CostOfBytes((long)size);
 
-        bool isCheckUrgent = _collector.IsDueByBytes(_heldBytes) || Used - _nextCheck > MaxCheckDelay;
+        bool isCheckUrgent = _collector.IsDueByBytes(_heldBytes) || Used - _checkAtWork > MaxCheckDelay;
         if (growth > 0 && isCheckUrgent)
             CheckAtNextInstruction(resizedBlock);
         return true;
@@ -280,7 +281,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         bool isWithinLimits = !IsOutOfMemory && Used < _instructionLimit;
         bool continues = isWithinLimits && CollectIfDue() && _poll() && PauseIfDue();
         if (continues)
-            _nextCheck = Used + CheckInterval;
+            _checkAtWork = Used + CheckInterval;
         else
             Stop();
         return continues;
@@ -293,15 +294,15 @@ internal sealed unsafe class WorkMeter : IDisposable
         if (!isDue)
             return true;
         _collector.CollectAll();
-        return TryContinueAfterCollection(wanted: 0);
+        return TryContinueAfterCollection(wantedBytes: 0);
     }
 
     /// <summary>Returns false if the script must stop.</summary>
     private bool PauseIfDue()
     {
-        if (Used < _nextPause)
+        if (Used < _pauseAtWork)
             return true;
-        _nextPause = Used + _pauseInterval;
+        _pauseAtWork = Used + _pauseInterval;
         return _pause();
     }
 
@@ -309,11 +310,11 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// Charges for the collection that has just run, and schedules the next. If the wanted bytes still do not fit,
     /// stops the script and returns false.
     /// </summary>
-    private bool TryContinueAfterCollection(long wanted, nint resizedBlock = 0)
+    private bool TryContinueAfterCollection(long wantedBytes, nint resizedBlock = 0)
     {
         Used += CollectionCost + _heldBlocks * SurvivorCost;
         _collector.ScheduleNext(_heldBytes, Used, _memoryLimit);
-        if (_heldBytes + wanted <= _memoryLimit)
+        if (_heldBytes + wantedBytes <= _memoryLimit)
             return true;
         if (!IsStopping) // an earlier reason to stop prevails
             IsOutOfMemory = true;
@@ -325,7 +326,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// <param name="resizedBlock">The block that Lua is resizing, or 0. It may be a stack, and is not read.</param>
     private void CheckAtNextInstruction(nint resizedBlock)
     {
-        _nextCheck = 0;
+        _checkAtWork = 0;
         _threads.HookNextInstruction(resizedBlock);
     }
 
@@ -333,7 +334,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// Refuses the first attempt at an allocation, which makes Lua collect garbage and retry once. The retry,
     /// recognized by its size, succeeds if the block then fits.
     /// </summary>
-    private bool TryAllocateAtLimit(nint resizedBlock, nuint size, long growth)
+    private bool TryAdmitAtLimit(nint resizedBlock, nuint size, long growth)
     {
         if (!_heap.CanRefuse) // managed code is allocating (see TryReserve)
             return true;
