@@ -28,10 +28,10 @@ internal sealed class SnapshotView : IDisposable
     private const int LargeValueBytes = 64 * 1024;
 
     // Keys that are saved early are buffered while a large value is being written. Once that buffer exceeds this size,
-    // EarlyPace bytes of the large value are written for each further buffered byte. The buffer thus stays a fraction
-    // of the value, however fast clients write.
-    private const int UnpacedEarlyBytes = 1024 * 1024;
-    private const int EarlyPace = 16;
+    // CatchUpFactor bytes of the large value are written for each further buffered byte. The buffer thus stays a
+    // fraction of the value, however fast clients write.
+    private const int EarlyBufferThreshold = 1024 * 1024;
+    private const int CatchUpFactor = 16;
 
     private readonly Databases _databases;
     private readonly List<SnapshotSection> _sections = [];
@@ -74,13 +74,6 @@ internal sealed class SnapshotView : IDisposable
         _sink = sink;
         _output = new RdbOutput(compress, sink, ChunkSize);
         _earlyBuffer = new RdbOutput(compress);
-    }
-
-    private enum WalkResult
-    {
-        Saved,
-        AlreadySaved,
-        EndOfSection,
     }
 
     /// <summary>Whether everything is in the sink.</summary>
@@ -161,9 +154,16 @@ internal sealed class SnapshotView : IDisposable
                 Finish();
                 return true;
             }
-            else if (WalkNextKey(_sections[_sectionIndex]) == WalkResult.AlreadySaved)
+            else
             {
-                limit -= SkipCost;
+                SnapshotSection section = _sections[_sectionIndex];
+                int index = section.Next++;
+                if (index >= section.Keys.Count)
+                    _sectionIndex++;
+                else if (section.IsSaved(index))
+                    limit -= SkipCost;
+                else
+                    SaveInOrder(section, index);
             }
         }
 
@@ -184,18 +184,9 @@ internal sealed class SnapshotView : IDisposable
             Abort();
     }
 
-    private WalkResult WalkNextKey(SnapshotSection section)
+    /// <summary>Saves the key that the walk has reached.</summary>
+    private void SaveInOrder(SnapshotSection section, int index)
     {
-        int index = section.Next++;
-        if (index >= section.Keys.Count)
-        {
-            _sectionIndex++;
-            return WalkResult.EndOfSection;
-        }
-
-        if (section.IsSaved(index))
-            return WalkResult.AlreadySaved;
-
         if (FreezeIfLarge(section, index, isEarly: false) is { } large)
         {
             BeginLargeValue(large);
@@ -205,8 +196,6 @@ internal sealed class SnapshotView : IDisposable
             SelectDatabase(section, _output);
             WriteKey(section, index, _walkWriter, _output);
         }
-
-        return WalkResult.Saved;
     }
 
     /// <summary>Saves a key that is about to change before the walk has reached it.</summary>
@@ -225,8 +214,8 @@ internal sealed class SnapshotView : IDisposable
         long start = output.Count;
         WriteKey(section, index, _earlyWriter, output);
         long keyBytes = output.Count - start;
-        if (_earlyBuffer.Written.Length > UnpacedEarlyBytes && !_sink.IsFull)
-            ContinueLargeValue(limit: _output.Count + (keyBytes * EarlyPace));
+        if (_earlyBuffer.Written.Length > EarlyBufferThreshold && !_sink.IsFull)
+            ContinueLargeValue(limit: _output.Count + (keyBytes * CatchUpFactor));
     }
 
     /// <summary>Selects a database in the file, unless it is already selected.</summary>
@@ -296,7 +285,7 @@ internal sealed class SnapshotView : IDisposable
         SelectDatabase(key.Section, _output);
         if (key.IsEarly)
             key.Section.RecordOutOfOrder(key.Index, _output);
-        if (key.Text is { } text)
+        if (key.LongString is { } text)
         {
             RdbFile.WriteKey(_output, key.Name, RdbType.String, key.Expiry);
             _output.Length((ulong)text.Length);
@@ -305,7 +294,7 @@ internal sealed class SnapshotView : IDisposable
             return;
         }
 
-        BeginKey(key.Section, key.Name, key.Value, key.Expiry, _walkWriter, _output);
+        BeginKey(key.Section, key.Name, key.Collection, key.Expiry, _walkWriter, _output);
     }
 
     /// <summary>Writes a key whose value is not large.</summary>
@@ -398,10 +387,10 @@ internal sealed class SnapshotView : IDisposable
     /// <param name="Index">The key's index in its table when it was frozen.</param>
     /// <param name="IsEarly">Whether it was frozen before the walk reached it.</param>
     /// <param name="Name">The key's name.</param>
-    /// <param name="Value">The frozen collection, or none for a string.</param>
-    /// <param name="Text">The frozen string, or null for a collection.</param>
+    /// <param name="Collection">The frozen collection, or none for a string.</param>
+    /// <param name="LongString">The frozen string, or null for a collection.</param>
     /// <param name="Expiry">The expiry time, or -1 for none.</param>
     private sealed record FrozenKey(
-        SnapshotSection Section, int Index, bool IsEarly, byte[] Name, RedisValue Value, FrozenString? Text,
+        SnapshotSection Section, int Index, bool IsEarly, byte[] Name, RedisValue Collection, FrozenString? LongString,
         long Expiry);
 }

@@ -371,10 +371,16 @@ internal sealed class Databases
     {
         while (_bytesToDefragment > 0)
         {
-            if (TryDefragment(isMemoryShort: true))
-                _bytesToDefragment -= DefragmentStepBytes;
-            else
+            // Memory is short, so even a mildly fragmented ("loose") database is worth the work.
+            Keyspace? next = FindFragmented() ?? Array.Find(_keyspaces, static keyspace => keyspace.IsLoose);
+            if (next is null)
+            {
                 _bytesToDefragment = 0;
+                return;
+            }
+
+            next.Defragment(DefragmentStepBytes);
+            _bytesToDefragment -= DefragmentStepBytes;
         }
     }
 
@@ -390,21 +396,10 @@ internal sealed class Databases
     public void Defragment()
     {
         EndEntry(); // a node-local command may have modified a value
-        TryDefragment(isMemoryShort: false);
+        FindFragmented()?.Defragment(DefragmentStepBytes);
     }
 
-    /// <summary>
-    /// Takes one step in a fragmented database or, if memory is short, in one that is only mildly fragmented ("loose").
-    /// </summary>
-    private bool TryDefragment(bool isMemoryShort)
-    {
-        Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented);
-        if (fragmented is null && isMemoryShort)
-            fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsLoose);
-
-        fragmented?.Defragment(DefragmentStepBytes);
-        return fragmented is not null;
-    }
+    private Keyspace? FindFragmented() => Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented);
 
     /// <summary>Counts values that UNLINK and FLUSHALL ASYNC remove.</summary>
     public void CountLazilyFreed(long values) => LazilyFreed += values;

@@ -49,7 +49,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // A record is identified by its address, a uint. Its header has the value's encoding (Kind, with details in Tag),
     // and the lengths that give its size in Units of 8 bytes. A key that has no value yet has the kind None.
     private readonly RecordArena _records;
-    private readonly OutOfLineValues _outOfLine = new();
+    private readonly OutOfLineValues _slots = new();
 
     // The slots that the current log entry has modified. A slot may be listed more than once.
     private readonly List<int> _modifiedSlots = [];
@@ -131,7 +131,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         KeyEntry entry = default;
         int reserved = valueSizeHint <= RecordHeader.MaxBytes ? valueSizeHint : 0;
         if (!TryAddRecord(ref entry, key, RecordKind.None, tag: 0, reserved))
-            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), IndexOfNewKey);
+            entry.OutOfLineIndex = AddSlot(default, RecordArena.NullAddress, key.ToArray(), IndexOfNewKey);
         return Add(entry, hash);
     }
 
@@ -150,9 +150,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
         else
         {
-            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, IndexOfNewKey);
+            int slot = AddSlot(value, RecordArena.NullAddress, key, IndexOfNewKey);
             entry.OutOfLineIndex = slot;
-            UpdateNominalBytes(ref _outOfLine[slot]);
+            UpdateNominalBytes(ref _slots[slot]);
         }
 
         Recount(in entry, before: 0);
@@ -163,7 +163,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public RedisValue ValueAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        return entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Value : ValueIn(entry.Record);
+        return entry.IsOutOfLine ? _slots[entry.OutOfLineIndex].Value : ValueIn(entry.Record);
     }
 
     /// <summary>Returns the value at an index, for modification in place.</summary>
@@ -173,7 +173,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (entry.IsOutOfLine)
         {
             MarkModified(entry.OutOfLineIndex);
-            return _outOfLine[entry.OutOfLineIndex].Value;
+            return _slots[entry.OutOfLineIndex].Value;
         }
 
         RedisValue value = ValueIn(entry.Record);
@@ -182,8 +182,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (value.Object is not null)
         {
             long bytes = CountedSize.OfKey(_records.HeaderAt(entry.Record).NameLength, value.CountedBytes);
-            MoveOutOfLine(ref entry, index, value, NominalBytesOf(entry.Record, value));
-            _outOfLine[entry.OutOfLineIndex].CountedBytes = bytes;
+            MoveToSlot(ref entry, index, value, NominalBytesOf(entry.Record, value));
+            _slots[entry.OutOfLineIndex].CountedBytes = bytes;
         }
 
         return value;
@@ -196,7 +196,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public RedisValue OutOfLineValueAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        return entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Value : default;
+        return entry.IsOutOfLine ? _slots[entry.OutOfLineIndex].Value : default;
     }
 
     /// <summary>Replaces the value at an index, or stores one that was modified in place.</summary>
@@ -222,13 +222,13 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         ref KeyEntry entry = ref EntryAt(index);
         DataBytes -= CountedBytesOf(in entry);
         if (entry.IsOutOfLine)
-            RemoveOutOfLine(entry.OutOfLineIndex);
+            RemoveSlot(entry.OutOfLineIndex);
         else
             _records.Free(entry.Record);
         base.RemoveAt(index);
         // The removal has moved the last entry to this index. Update that entry's back reference.
         if (index < Count && EntryAt(index) is { IsOutOfLine: true } moved)
-            _outOfLine[moved.OutOfLineIndex].KeyIndex = index;
+            _slots[moved.OutOfLineIndex].KeyIndex = index;
     }
 
     /// <summary>Reorders the keys, and updates the index by which each slot refers back to its key.</summary>
@@ -238,7 +238,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         for (int i = 0; i < Count; i++)
         {
             if (EntryAt(i) is { IsOutOfLine: true } entry)
-                _outOfLine[entry.OutOfLineIndex].KeyIndex = i;
+                _slots[entry.OutOfLineIndex].KeyIndex = i;
         }
     }
 
@@ -249,9 +249,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     {
         for (; _measuredCount < _modifiedSlots.Count; _measuredCount++)
         {
-            ref OutOfLineValue item = ref _outOfLine[_modifiedSlots[_measuredCount]];
+            ref OutOfLineValue item = ref _slots[_modifiedSlots[_measuredCount]];
             if (!item.IsFree)
-                Recount(ref item, item.CountedBytes);
+                RecountSlot(ref item, item.CountedBytes);
         }
     }
 
@@ -346,7 +346,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     {
         ref KeyEntry entry = ref EntryAt(index);
         if (entry.IsOutOfLine)
-            Prefetch.Struct(ref _outOfLine[entry.OutOfLineIndex]);
+            Prefetch.Struct(ref _slots[entry.OutOfLineIndex]);
         else
             _records.PrefetchAt(entry.Record);
     }
@@ -367,10 +367,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ReadOnlySpan<byte> NameOf(in KeyEntry entry) =>
-        entry.IsOutOfLine ? NameOf(in _outOfLine[entry.OutOfLineIndex]) : _records.NameAt(entry.Record);
+        entry.IsOutOfLine ? NameOf(in _slots[entry.OutOfLineIndex]) : _records.NameAt(entry.Record);
 
-    private ReadOnlySpan<byte> NameOf(in OutOfLineValue outOfLine) =>
-        outOfLine.Name ?? _records.NameAt(outOfLine.Record);
+    private ReadOnlySpan<byte> NameOf(in OutOfLineValue item) =>
+        item.Name ?? _records.NameAt(item.Record);
 
     private RedisValue ValueIn(uint record)
     {
@@ -399,7 +399,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     /// <summary>A short record has no nominal size, and gives 0.</summary>
     private long NominalBytesOf(in KeyEntry entry) => entry.IsOutOfLine
-        ? _outOfLine[entry.OutOfLineIndex].NominalBytes : NominalBytesOf(entry.Record, ValueIn(entry.Record));
+        ? _slots[entry.OutOfLineIndex].NominalBytes : NominalBytesOf(entry.Record, ValueIn(entry.Record));
 
     private long NominalBytesOf(uint record, in RedisValue value) =>
         _records.HeaderAt(record) is { IsLong: true } header
@@ -420,11 +420,11 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         RedisValue owned = value.IsInShortRecord ? value.Clone() : value;
         if (!entry.IsOutOfLine)
         {
-            MoveOutOfLine(ref entry, index, owned, NominalBytesOf(in entry));
+            MoveToSlot(ref entry, index, owned, NominalBytesOf(in entry));
             return;
         }
 
-        _outOfLine[entry.OutOfLineIndex].Value = owned;
+        _slots[entry.OutOfLineIndex].Value = owned;
         MarkModified(entry.OutOfLineIndex);
     }
 
@@ -438,19 +438,20 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         RedisValue old = ValueAt(index);
         int slackDivisor = _keepsBuffersTight ? 8 : 4; // an eighth or a quarter of a reused buffer may stay unused
         if (old.CanHold(packed, slackDivisor))
-        {
-            // MarkModified is not needed: the string keeps its buffer, so there is nothing to repack and its nominal
-            // size stays the same. SetString updates the counted size.
-            RedisValue value = old.Overwrite(packed);
-            if (entry.IsOutOfLine)
-                _outOfLine[entry.OutOfLineIndex].Value = value;
-            else
-                value.Pack(scratch: []).CopyTo(_records.ValueAt(entry.Record)); // updates the length in its prefix
-            return;
-        }
-
-        if (!TrySetLongRecord(ref entry, index, packed))
+            OverwriteString(ref entry, old, packed);
+        else if (!TrySetLongRecord(ref entry, index, packed))
             StoreValue(ref entry, index, RedisValue.FromPacked(packed));
+    }
+
+    /// <summary>The string keeps its buffer and its nominal size, so its slot is not marked as modified.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void OverwriteString(ref KeyEntry entry, in RedisValue old, PackedValue packed)
+    {
+        RedisValue value = old.Overwrite(packed);
+        if (entry.IsOutOfLine)
+            _slots[entry.OutOfLineIndex].Value = value;
+        else
+            value.Pack(scratch: []).CopyTo(_records.ValueAt(entry.Record)); // updates the length in its prefix
     }
 
     /// <summary>Stores a string that is too long for a short record, if it fits a long one.</summary>
@@ -463,7 +464,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             return false;
 
         // The slot only keeps the old nominal size until the log entry ends.
-        MoveOutOfLine(ref entry, index, ValueIn(entry.Record), oldNominalBytes);
+        MoveToSlot(ref entry, index, ValueIn(entry.Record), oldNominalBytes);
         return true;
     }
 
@@ -496,7 +497,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             return false;
         packed.CopyTo(_records.ValueAt(changed.Record));
         if (entry.IsOutOfLine)
-            RemoveOutOfLine(entry.OutOfLineIndex);
+            RemoveSlot(entry.OutOfLineIndex);
         else
             _records.Free(entry.Record);
         entry = changed;
@@ -507,7 +508,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool TryOverwriteRecord(ref KeyEntry entry, PackedValue packed)
     {
-        uint record = entry.IsOutOfLine ? _outOfLine[entry.OutOfLineIndex].Record : entry.Record;
+        uint record = entry.IsOutOfLine ? _slots[entry.OutOfLineIndex].Record : entry.Record;
         if (record == RecordArena.NullAddress)
             return false;
         RecordHeader header = _records.HeaderAt(record);
@@ -525,35 +526,35 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void MoveBackToRecord(ref KeyEntry entry, uint record)
     {
-        // Detach the record first, because RemoveOutOfLine would free it.
-        _outOfLine[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
-        RemoveOutOfLine(entry.OutOfLineIndex);
+        // Detach the record first, because RemoveSlot would free it.
+        _slots[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
+        RemoveSlot(entry.OutOfLineIndex);
         entry.Record = record;
     }
 
     /// <summary>
     /// Adds a slot. The key's name is either in the record, or in "name" if the record is NullAddress.
     /// </summary>
-    private int AddOutOfLine(in RedisValue value, uint record, byte[]? name, int index)
+    private int AddSlot(in RedisValue value, uint record, byte[]? name, int index)
     {
-        int slot = _outOfLine.Add();
-        _outOfLine[slot] = new OutOfLineValue { Value = value, Record = record, Name = name, KeyIndex = index };
+        int slot = _slots.Add();
+        _slots[slot] = new OutOfLineValue { Value = value, Record = record, Name = name, KeyIndex = index };
         return slot;
     }
 
-    private void MoveOutOfLine(ref KeyEntry entry, int index, in RedisValue value, long nominalBytes)
+    private void MoveToSlot(ref KeyEntry entry, int index, in RedisValue value, long nominalBytes)
     {
-        entry.OutOfLineIndex = AddOutOfLine(value, entry.Record, name: null, index);
-        _outOfLine[entry.OutOfLineIndex].NominalBytes = nominalBytes;
+        entry.OutOfLineIndex = AddSlot(value, entry.Record, name: null, index);
+        _slots[entry.OutOfLineIndex].NominalBytes = nominalBytes;
         MarkModified(entry.OutOfLineIndex);
     }
 
-    private void RemoveOutOfLine(int slot)
+    private void RemoveSlot(int slot)
     {
-        ref OutOfLineValue outOfLine = ref _outOfLine[slot];
-        if (outOfLine.Record != RecordArena.NullAddress)
-            _records.Free(outOfLine.Record);
-        _outOfLine.Remove(slot);
+        ref OutOfLineValue item = ref _slots[slot];
+        if (item.Record != RecordArena.NullAddress)
+            _records.Free(item.Record);
+        _slots.Remove(slot);
     }
 
     private void MarkModified(int slot)
@@ -569,7 +570,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     private void Repack(int slot, bool shrinks)
     {
-        ref OutOfLineValue item = ref _outOfLine[slot];
+        ref OutOfLineValue item = ref _slots[slot];
         if (item.IsFree)
             return; // the value was removed or has already been repacked
         if (shrinks && item.Value.Object is { IsSparse: true })
@@ -599,7 +600,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private long CountedBytesOf(in KeyEntry entry)
     {
         if (entry.IsOutOfLine)
-            return _outOfLine[entry.OutOfLineIndex].CountedBytes;
+            return _slots[entry.OutOfLineIndex].CountedBytes;
         RecordHeader header = _records.HeaderAt(entry.Record);
         if (header.Kind == RecordKind.None)
             return 0;
@@ -612,12 +613,12 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private void Recount(in KeyEntry entry, long before)
     {
         if (entry.IsOutOfLine)
-            Recount(ref _outOfLine[entry.OutOfLineIndex], before);
+            RecountSlot(ref _slots[entry.OutOfLineIndex], before);
         else
             DataBytes += CountedBytesOf(in entry) - before;
     }
 
-    private void Recount(ref OutOfLineValue item, long before)
+    private void RecountSlot(ref OutOfLineValue item, long before)
     {
         item.CountedBytes = CountedSize.OfKey(NameOf(in item).Length, item.Value.CountedBytes);
         DataBytes += item.CountedBytes - before;
