@@ -38,16 +38,15 @@ internal static class StreamCommands
             context.Reply.Integer(stream?.Count ?? 0);
     }
 
-    private static void XRange(CommandContext context, CommandArgs args) => Range(context, args, start: 2, end: 3);
+    private static void XRange(CommandContext context, CommandArgs args) => Range(context, args, isReverse: false);
 
-    private static void XRevRange(CommandContext context, CommandArgs args) => Range(context, args, start: 3, end: 2);
+    private static void XRevRange(CommandContext context, CommandArgs args) => Range(context, args, isReverse: true);
 
-    /// <summary>
-    /// Implements XRANGE and XREVRANGE. <paramref name="start"/> and <paramref name="end"/> are the argument positions
-    /// of the lower and the upper id. XREVRANGE gives the upper id first.
-    /// </summary>
-    private static void Range(CommandContext context, CommandArgs args, int start, int end)
+    private static void Range(CommandContext context, CommandArgs args, bool isReverse)
     {
+        // XREVRANGE gives the upper id first.
+        int start = isReverse ? 3 : 2;
+        int end = isReverse ? 2 : 3;
         if (!StreamArguments.TryStart(context, args[start], out StreamId from)
             || !StreamArguments.TryEnd(context, args[end], out StreamId to))
         {
@@ -74,7 +73,7 @@ internal static class StreamCommands
         else if (maxCount <= 0)
             context.Reply.NullArray();
         else
-            context.Reply.Entries(start < end ? stream.Range(from, to) : stream.ReverseRange(from, to), maxCount);
+            context.Reply.Entries(isReverse ? stream.ReverseRange(from, to) : stream.Range(from, to), maxCount);
     }
 
     private static void XDel(CommandContext context, CommandArgs args)
@@ -85,12 +84,17 @@ internal static class StreamCommands
         if (!context.TryWrite(args[1], out StreamValue? stream))
             return;
 
-        // If the stream is absent, the reply is 0 even for invalid ids.
-        if (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
+        if (stream is null)
+        {
+            context.Reply.Integer(0); // even for invalid ids
+            return;
+        }
+
+        if (!StreamArguments.TryIds(context, args, first, ids[..count]))
             return;
 
         int deleted = 0;
-        for (int i = 0; i < count && stream is not null; i++)
+        for (int i = 0; i < count; i++)
         {
             if (stream.Delete(ids[i]))
                 deleted++;

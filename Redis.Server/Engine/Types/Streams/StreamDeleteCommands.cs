@@ -26,7 +26,10 @@ internal static class StreamDeleteCommands
         if (context.TryWrite(args[1], out StreamValue? stream)
             && TryParse(context, args, 2, out int first, out int count, out StreamReferences references))
         {
-            Delete(context, args, stream, null, first, count, references);
+            if (stream is null)
+                ReplyAllNotFound(context.Reply, count);
+            else
+                Delete(context, args, stream, group: null, first, count, references);
         }
     }
 
@@ -35,25 +38,35 @@ internal static class StreamDeleteCommands
         if (StreamGroupCommands.TryFindGroup(context, args, out StreamValue? stream, out StreamGroup? group)
             && TryParse(context, args, 3, out int first, out int count, out StreamReferences references))
         {
-            Delete(context, args, group is null ? null : stream, group, first, count, references);
+            if (stream is null || group is null)
+                ReplyAllNotFound(context.Reply, count);
+            else
+                Delete(context, args, stream, group, first, count, references);
         }
+    }
+
+    private static void ReplyAllNotFound(RespWriter reply, int count)
+    {
+        reply.ArrayHeader(count);
+        for (int i = 0; i < count; i++)
+            reply.Integer(NotFound);
     }
 
     /// <summary>Deletes the entries and replies with a status for each.</summary>
     /// <param name="context">The command's context.</param>
     /// <param name="args">The command's arguments.</param>
-    /// <param name="stream">The stream, or null if there is nothing to delete.</param>
+    /// <param name="stream">The stream.</param>
     /// <param name="group">The group that acknowledges the entries first (XACKDEL), or null.</param>
     /// <param name="first">The index of the first id among the arguments.</param>
     /// <param name="count">The number of ids.</param>
     /// <param name="references">
     /// The option KEEPREF, DELREF or ACKED: what to do if the entry is pending in a consumer group.
     /// </param>
-    private static void Delete(CommandContext context, CommandArgs args, StreamValue? stream, StreamGroup? group,
+    private static void Delete(CommandContext context, CommandArgs args, StreamValue stream, StreamGroup? group,
         int first, int count, StreamReferences references)
     {
         Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
-        if (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
+        if (!StreamArguments.TryIds(context, args, first, ids[..count]))
             return;
 
         int deleted = 0;
@@ -61,7 +74,7 @@ internal static class StreamDeleteCommands
         for (int i = 0; i < count; i++)
         {
             // XACKDEL acknowledges the entry first, and deletes it only if it was pending in the group.
-            if (stream is null || (group is not null && !Acknowledge(context, args[1], group, ids[i])))
+            if (group is not null && !Acknowledge(context, args[1], group, ids[i]))
             {
                 context.Reply.Integer(NotFound);
                 continue;

@@ -30,21 +30,31 @@ internal static class StreamDelivery
         int count = claimed.Count;
         foreach (StreamId id in claimed)
             Claim(context, key, stream, group, consumer, id);
-        if (!hasNew)
-        {
-            consumer.ActiveTime = context.Now;
-            context.Reply.EndDeferred(headerOffset, '*', count);
-            return true;
-        }
+        if (hasNew)
+            count += DeliverNew(context, key, stream, group, consumer, read, ref cursor, read.MaxCount - count);
 
+        bool hasGainedPending = claimed.Count > 0 || !read.IsNoAck;
+        if (hasGainedPending)
+            consumer.ActiveTime = context.Now;
+        if (hasNew)
+            context.Step.Effects?.OnGroupAdvanced(key, group);
+        context.Reply.EndDeferred(headerOffset, '*', count);
+        return true;
+    }
+
+    /// <summary>Delivers the cursor's current entry and those after it, and returns their number.</summary>
+    private static int DeliverNew(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group,
+        StreamConsumer consumer, in StreamReadArguments read, ref StreamCursor cursor, long maxCount)
+    {
         // NOACK leaves no pending entries. So if a blocked command is being served, record what it reads, which can
         // then be undone if the client has left.
         if (read.IsNoAck && context.State.Waiting.Reserving is { } reservation)
         {
             reservation.Taken.Add(
-                TakenElements.OfGroup(context.Keyspace, key, stream, group, consumer, read.MaxCount - count));
+                TakenElements.OfGroup(context.Keyspace, key, stream, group, consumer, maxCount));
         }
 
+        int count = 0;
         do
         {
             group.RecordRead(stream, cursor.Id);
@@ -55,7 +65,7 @@ internal static class StreamDelivery
             }
 
             if (read.Claims)
-                ReplyDelivered(context.Reply, ref cursor, idle: 0, deliveries: 0);
+                ReplyWithClaimInfo(context.Reply, ref cursor, idle: 0, deliveries: 0);
             else
                 context.Reply.Entry(ref cursor);
 
@@ -63,14 +73,9 @@ internal static class StreamDelivery
             group.LastDeliveredBookmark = stream.Bookmark(ref cursor);
             count++;
         }
-        while (count < read.MaxCount && cursor.MoveNext());
+        while (count < maxCount && cursor.MoveNext());
 
-        // A consumer counts as active only when it gains pending entries.
-        if (!read.IsNoAck || claimed.Count > 0)
-            consumer.ActiveTime = context.Now;
-        context.Step.Effects?.OnGroupAdvanced(key, group);
-        context.Reply.EndDeferred(headerOffset, '*', count);
-        return true;
+        return count;
     }
 
     /// <summary>
@@ -105,11 +110,12 @@ internal static class StreamDelivery
         context.Step.Effects?.OnDelivered(key, group, id);
         StreamCursor entry = stream.Range(id, id);
         entry.MoveNext();
-        ReplyDelivered(context.Reply, ref entry, Math.Max(0, context.Now - before.DeliveryTime), before.DeliveryCount);
+        long idle = Math.Max(0, context.Now - before.DeliveryTime);
+        ReplyWithClaimInfo(context.Reply, ref entry, idle, before.DeliveryCount);
     }
 
     /// <summary>Writes an entry with its idle time and its previous delivery count.</summary>
-    private static void ReplyDelivered(RespWriter reply, ref StreamCursor at, long idle, long deliveries)
+    private static void ReplyWithClaimInfo(RespWriter reply, ref StreamCursor at, long idle, long deliveries)
     {
         if (reply.IsMuted)
             return;
@@ -151,23 +157,27 @@ internal static class StreamDelivery
         {
             StreamGroup.PendingCursor cursor = group.PendingOf(consumer, first, StreamId.Max);
             for (; count < maxCount && cursor.MoveNext(); count++)
-            {
-                PendingEntry pending = cursor.Current;
-                StreamCursor entry = stream.Range(pending.Id, pending.Id);
-                if (entry.MoveNext())
-                {
-                    group.SetPending(pending.Id, consumer, context.Now, pending.NextCount(context.Version));
-                    context.Step.Effects?.OnDelivered(key, group, pending.Id);
-                    reply.Entry(ref entry);
-                    continue;
-                }
-
-                reply.ArrayHeader(2);
-                reply.StreamId(pending.Id);
-                reply.NullArray();
-            }
+                Redeliver(context, key, stream, group, consumer, cursor.Current);
         }
 
         reply.EndDeferred(headerOffset, '*', count);
+    }
+
+    private static void Redeliver(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group,
+        StreamConsumer consumer, PendingEntry pending)
+    {
+        StreamCursor entry = stream.Range(pending.Id, pending.Id);
+        bool isDeleted = !entry.MoveNext();
+        if (isDeleted)
+        {
+            context.Reply.ArrayHeader(2);
+            context.Reply.StreamId(pending.Id);
+            context.Reply.NullArray();
+            return;
+        }
+
+        group.SetPending(pending.Id, consumer, context.Now, pending.NextCount(context.Version));
+        context.Step.Effects?.OnDelivered(key, group, pending.Id);
+        context.Reply.Entry(ref entry);
     }
 }

@@ -31,47 +31,62 @@ internal static class StreamPendingCommands
 
     private static void XPending(CommandContext context, CommandArgs args)
     {
-        // XPENDING key group [[IDLE min-idle-time] start end count [consumer]]
-        if (args.Count != 3 && args.Count is < 6 or > 9)
-        {
+        if (args.Count == 3)
+            XPendingSummary(context, args);
+        else if (args.Count is >= 6 and <= 9)
+            XPendingRange(context, args);
+        else
             context.Reply.Error(Errors.Syntax);
-            return;
-        }
+    }
 
-        long idle = 0, count = 0;
-        StreamId from = StreamId.Min, to = StreamId.Max;
-        bool hasRange = args.Count > 3;
-        bool hasIdle = hasRange && args.Is(3, "idle"u8);
-        int at = hasIdle ? 5 : 3; // the index of start
-        if (hasIdle && !context.TryInteger(args[4], out idle))
-            return;
-        if (hasIdle && args.Count < at + 3)
-        {
-            context.Reply.Error(Errors.Syntax);
-            return;
-        }
-
-        if (hasRange)
-        {
-            bool isValid = context.TryInteger(args[at + 2], out count)
-                && StreamArguments.TryStart(context, args[at], out from)
-                && StreamArguments.TryEnd(context, args[at + 1], out to);
-            if (!isValid)
-                return;
-        }
-
-        if (!context.TryRead(args[1], out StreamValue? stream))
-            return;
-        if (stream?.FindGroup(args[2]) is not { } group)
-            context.Reply.NoGroup(args[1], args[2]);
-        else if (!hasRange)
+    /// <summary>XPENDING key group.</summary>
+    private static void XPendingSummary(CommandContext context, CommandArgs args)
+    {
+        if (FindGroupOrReplyError(context, args) is { } group)
             Summarize(context.Reply, group);
-        else if (args.Count <= at + 3)
-            ReplyPending(context, group.Pending(from, to), idle, count);
-        else if (group.FindConsumer(args[at + 3]) is { } consumer)
-            ReplyPending(context, group.PendingOf(consumer, from, to), idle, count);
+    }
+
+    /// <summary>XPENDING key group [IDLE min-idle-time] start end count [consumer].</summary>
+    private static void XPendingRange(CommandContext context, CommandArgs args)
+    {
+        long minIdle = 0;
+        bool hasIdle = args.Is(3, "idle"u8);
+        if (hasIdle && !context.TryInteger(args[4], out minIdle))
+            return;
+
+        int startAt = hasIdle ? 5 : 3;
+        int consumerAt = startAt + 3;
+        if (args.Count < consumerAt)
+        {
+            context.Reply.Error(Errors.Syntax);
+            return;
+        }
+
+        if (!context.TryInteger(args[startAt + 2], out long count)
+            || !StreamArguments.TryStart(context, args[startAt], out StreamId from)
+            || !StreamArguments.TryEnd(context, args[startAt + 1], out StreamId to)
+            || FindGroupOrReplyError(context, args) is not { } group)
+        {
+            return;
+        }
+
+        if (args.Count == consumerAt)
+            ReplyPending(context, group.Pending(from, to), minIdle, count);
+        else if (group.FindConsumer(args[consumerAt]) is { } consumer)
+            ReplyPending(context, group.PendingOf(consumer, from, to), minIdle, count);
         else
             context.Reply.EmptyArray();
+    }
+
+    private static StreamGroup? FindGroupOrReplyError(CommandContext context, CommandArgs args)
+    {
+        if (!context.TryRead(args[1], out StreamValue? stream))
+            return null;
+
+        StreamGroup? group = stream?.FindGroup(args[2]);
+        if (group is null)
+            context.Reply.NoGroup(args[1], args[2]);
+        return group;
     }
 
     /// <summary>Writes XPENDING's summary: the count, the lowest and highest ids, and the count per consumer.</summary>
@@ -207,14 +222,19 @@ internal static class StreamPendingCommands
             }
         }
 
-        context.Reply.ArrayHeader(3);
+        StreamId nextStart = cursor.MoveNext() ? cursor.Current.Id : StreamId.Min; // 0-0 ends the scan
+        ReplyAutoClaim(context, stream, claim, nextStart, claimed, deleted);
+    }
 
-        // The id at which the next call continues, or 0-0 at the end of the pending list.
-        context.Reply.StreamId(cursor.MoveNext() ? cursor.Current.Id : StreamId.Min);
+    private static void ReplyAutoClaim(CommandContext context, StreamValue stream, in StreamClaim claim,
+        StreamId nextStart, List<StreamId> claimed, List<StreamId> deleted)
+    {
+        context.Reply.ArrayHeader(3);
+        context.Reply.StreamId(nextStart);
         context.Reply.ArrayHeader(claimed.Count);
         foreach (StreamId id in claimed)
         {
-            StreamCursor entry = stream!.Range(id, id);
+            StreamCursor entry = stream.Range(id, id);
             entry.MoveNext();
             claim.Reply(context.Reply, ref entry);
         }

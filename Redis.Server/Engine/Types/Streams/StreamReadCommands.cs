@@ -108,41 +108,20 @@ internal static class StreamReadCommands
         if (!StreamReadArguments.TryParse(context, args, isGroup: true, out StreamReadArguments read))
             return;
 
-        // Validate all keys, groups and ids before the reply begins, so that the second loop cannot fail.
-        StreamValue? stream = null;
-        StreamGroup? group = null;
-        for (int i = 0; i < read.KeyCount; i++)
-        {
-            ReadOnlySpan<byte> key = args[read.FirstKey + i];
-            if (!context.TryWrite(key, out stream))
-                return;
-            context.Keyspace.RecordLookup(key, isFound: stream is not null);
-            group = stream?.FindGroup(args[read.GroupIndex]);
-            if (group is null)
-            {
-                context.Reply.NoGroup(key, args[read.GroupIndex], " in XREADGROUP with GROUP option"u8);
-                return;
-            }
-
-            if (!TryParseGroupReadId(context, args[read.FirstId + i], out _, out _))
-                return;
-        }
-
-        ReadOnlySpan<byte> consumerName = args[read.GroupIndex + 1];
+        if (!TryValidateGroupRead(context, args, read, out StreamValue? stream, out StreamGroup? group))
+            return;
 
         // The consumer may have to be created in each stream.
+        ReadOnlySpan<byte> consumerName = args[read.GroupIndex + 1];
         context.Budget.Charge((long)read.KeyCount * (CountedSize.Table + consumerName.Length));
+        StreamReadArguments limited = LimitCountToBudget(context, read);
 
-        // Each delivery adds a pending entry, so deliver only as many as the memory budget allows. The consumer reads
-        // the rest later.
-        long fitting = Math.Max(1, context.Budget.Available / CountedSize.PendingEntry / read.KeyCount);
-        StreamReadArguments limited = read.IsNoAck ? read : read with { MaxCount = Math.Min(read.MaxCount, fitting) };
         int headerOffset = context.Reply.BeginDeferred(); // writes nothing, so it needs no end if the client blocks
         int repliedKeys = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
             ReadOnlySpan<byte> key = args[read.FirstKey + i];
-            // With a single key, stream and group are still set from the validation loop above.
+            // A single key needs no second lookup, because the validation has returned its stream and group.
             if (read.KeyCount > 1)
             {
                 context.TryWrite(key, out stream);
@@ -166,6 +145,43 @@ internal static class StreamReadCommands
             EndKeys(context.Reply, headerOffset, repliedKeys);
         else
             BlockOrReplyNull(context, args, read, after: []);
+    }
+
+    /// <summary>
+    /// Checks all keys, groups and ids before the reply begins, and returns the last key's stream and group. Returns
+    /// false after replying with an error.
+    /// </summary>
+    private static bool TryValidateGroupRead(CommandContext context, CommandArgs args, in StreamReadArguments read,
+        out StreamValue? stream, out StreamGroup? group)
+    {
+        stream = null;
+        group = null;
+        for (int i = 0; i < read.KeyCount; i++)
+        {
+            ReadOnlySpan<byte> key = args[read.FirstKey + i];
+            if (!context.TryWrite(key, out stream))
+                return false;
+
+            context.Keyspace.RecordLookup(key, isFound: stream is not null);
+            group = stream?.FindGroup(args[read.GroupIndex]);
+            if (group is null)
+            {
+                context.Reply.NoGroup(key, args[read.GroupIndex], " in XREADGROUP with GROUP option"u8);
+                return false;
+            }
+
+            if (!TryParseGroupReadId(context, args[read.FirstId + i], out _, out _))
+                return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Lowers COUNT so that the new pending entries fit in memory. NOACK adds no such entries.</summary>
+    private static StreamReadArguments LimitCountToBudget(CommandContext context, in StreamReadArguments read)
+    {
+        long fitting = Math.Max(1, context.Budget.Available / CountedSize.PendingEntry / read.KeyCount);
+        return read.IsNoAck ? read : read with { MaxCount = Math.Min(read.MaxCount, fitting) };
     }
 
     /// <summary>

@@ -48,10 +48,12 @@ internal static class StreamReleaseCommand
         {
             // FORCE also releases an existing entry that is not pending. Its delivery count then starts from 0.
             bool isPending = group.TryFindPending(id, out PendingEntry pending);
-            if (!isPending && !(options.AddsPending && stream.Contains(id)))
+            bool isReleasable = isPending || (options.IsForced && stream.Contains(id));
+            if (!isReleasable)
                 continue;
-            context.Step.Effects?.OnReleased(args[1], group, id, pending.ConsumerName, options.CountAfter(pending));
-            group.ReleaseEntry(id, options.CountAfter(pending));
+            long deliveryCount = options.DeliveryCountAfterRelease(pending);
+            context.Step.Effects?.OnReleased(args[1], group, id, pending.ConsumerName, deliveryCount);
+            group.ReleaseEntry(id, deliveryCount);
             released++;
         }
 
@@ -78,7 +80,7 @@ internal static class StreamReleaseCommand
             bool hasOperand = i + 1 < args.Count;
             if (args.Is(i, "force"u8))
             {
-                options.AddsPending = true;
+                options.IsForced = true;
             }
             else if (hasOperand && args.Is(i, "retrycount"u8))
             {
@@ -90,7 +92,7 @@ internal static class StreamReleaseCommand
                     return false;
                 }
 
-                options.Deliveries = count;
+                options.RetryCount = count;
             }
             else if (hasOperand && options.Count == 0 && args.Is(i, "ids"u8))
             {
@@ -134,11 +136,10 @@ internal static class StreamReleaseCommand
         public Reason Reason;
         public int First; // the position of the first id among the arguments
         public int Count; // the number of ids
-        public bool AddsPending; // FORCE
-        public long? Deliveries; // RETRYCOUNT
+        public bool IsForced;
+        public long? RetryCount;
 
-        /// <summary>Returns an entry's delivery count after its release.</summary>
-        public readonly long CountAfter(in PendingEntry pending) => Deliveries ?? Reason switch
+        public readonly long DeliveryCountAfterRelease(in PendingEntry pending) => RetryCount ?? Reason switch
         {
             Reason.Silent => Math.Max(0, pending.DeliveryCount - 1),
             Reason.Fail => pending.DeliveryCount,

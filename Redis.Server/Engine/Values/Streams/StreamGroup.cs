@@ -102,9 +102,8 @@ internal sealed class StreamGroup : INamed
     {
         if (id <= LastDeliveredId)
             return;
-        // Incrementing EntriesRead is exact only if no entry between the last delivered one and this one has been
-        // deleted.
-        if (EntriesRead != UnknownCount && LastDeliveredId >= stream.FirstId && !stream.HasDeletedFrom(LastDeliveredId))
+        bool mayHaveSkippedEntries = LastDeliveredId < stream.FirstId || stream.HasDeletedFrom(LastDeliveredId);
+        if (EntriesRead != UnknownCount && !mayHaveSkippedEntries)
             EntriesRead++;
         else if (stream.EntriesAdded > 0)
             EntriesRead = stream.EntriesReadAt(id);
@@ -260,18 +259,21 @@ internal sealed class StreamGroup : INamed
     {
         Delivery delivery = new(timeOrSequence, deliveryCount, owner?.Number ?? NoOwner);
 
-        // The order is a set of (time, id). If the time is unchanged, this adds nothing, and the old pair must stay.
         _deliveryOrder?.Add(delivery.TimeOrSequence, id);
         if (TryAddPending(id, delivery))
-        {
             AddToOwner(owner, id);
-            return;
-        }
+        else
+            ReplacePending(id, owner, delivery);
+    }
 
+    private void ReplacePending(StreamId id, StreamConsumer? owner, Delivery delivery)
+    {
         _pending.TryFind(id, out IdPosition place);
         ref Delivery found = ref _pending.ValueForWrite(place);
         Delivery before = found;
         found = delivery;
+
+        // The order is a set of (time, id) pairs. If the time is unchanged, the old pair is also the new one.
         if (before.TimeOrSequence != delivery.TimeOrSequence)
             _deliveryOrder?.Remove(before.TimeOrSequence, id);
         if (before.Consumer != delivery.Consumer)
@@ -353,25 +355,28 @@ internal sealed class StreamGroup : INamed
 
         public PendingEntry Current { get; private set; }
 
-        public bool MoveNext()
-        {
-            IdPosition place = _next;
-            if (_consumer is null)
-            {
-                if (_group._pending.IsNone(place) || _group._pending.IdAt(place) > _to)
-                    return false;
-                _next = _group._pending.Next(place);
-            }
-            else
-            {
-                if (_consumer.Pending.IsNone(place) || _consumer.Pending.IdAt(place) > _to)
-                    return false;
-                _next = _consumer.Pending.Next(place);
-                // A consumer's table holds only ids, so continue with the entry's position in the group's table.
-                _group._pending.TryFind(_consumer.Pending.IdAt(place), out place);
-            }
+        public bool MoveNext() => _consumer is null ? MoveNextOfGroup() : MoveNextOf(_consumer);
 
-            Current = _group.EntryAt(place);
+        private bool MoveNextOfGroup()
+        {
+            IdTable<Delivery> pending = _group._pending;
+            if (pending.IsNone(_next) || pending.IdAt(_next) > _to)
+                return false;
+
+            Current = _group.EntryAt(_next);
+            _next = pending.Next(_next);
+            return true;
+        }
+
+        private bool MoveNextOf(StreamConsumer consumer)
+        {
+            IdTable<StreamConsumer.Nothing> ids = consumer.Pending;
+            if (ids.IsNone(_next) || ids.IdAt(_next) > _to)
+                return false;
+
+            _group._pending.TryFind(ids.IdAt(_next), out IdPosition placeInGroup);
+            Current = _group.EntryAt(placeInGroup);
+            _next = ids.Next(_next);
             return true;
         }
     }

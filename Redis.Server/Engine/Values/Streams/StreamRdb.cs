@@ -38,55 +38,80 @@ internal static class StreamRdb
         output.Length((ulong)stream.Groups.Count);
         foreach (StreamGroup group in stream.Groups)
         {
-            output.String(group.Name);
-            WriteIdAsLengths(output, group.LastDeliveredId);
-            output.Length(unchecked((ulong)group.EntriesRead));
-            output.Length((ulong)group.PendingCount);
+            WriteGroupHeader(group, output);
             for (StreamGroup.PendingCursor cursor = group.Pending(StreamId.Min, StreamId.Max); cursor.MoveNext();)
             {
-                WriteRaw(output, cursor.Current.Id);
-                output.Int64LittleEndian(cursor.Current.DeliveryTime);
-                output.Length((ulong)cursor.Current.DeliveryCount);
+                WritePendingEntry(cursor.Current, output);
                 yield return true;
             }
 
-            List<StreamId> released = group.GetReleased();
-            // A released entry is pending but has no consumer, because XNACK gave it back. Only the newest format has a
-            // section for such entries. In older formats they are assigned to the consumer with the empty name. If the
-            // group has no such consumer, a placeholder is written.
-            bool storesReleased = type >= FormatWithReleasedEntries;
-            bool addsPlaceholder = !storesReleased && StreamSupplement.NeedsPlaceholderConsumer(group);
-            output.Length((ulong)(group.Consumers.Count + (addsPlaceholder ? 1 : 0)));
-            if (addsPlaceholder)
-                WritePlaceholderConsumer(released, output);
-            foreach (StreamConsumer consumer in group.Consumers)
-            {
-                output.String(consumer.Name);
-                output.Int64LittleEndian(consumer.SeenTime);
-                if (type >= FormatWithActiveTimes)
-                    output.Int64LittleEndian(consumer.ActiveTime);
-                bool ownsReleased = !storesReleased && consumer.Name.IsEmpty;
-                output.Length((ulong)(consumer.PendingCount + (ownsReleased ? released.Count : 0)));
-                for (StreamGroup.PendingCursor cursor = group.PendingOf(consumer, StreamId.Min, StreamId.Max);
-                    cursor.MoveNext();)
-                {
-                    WriteRaw(output, cursor.Current.Id);
-                    yield return true;
-                }
-
-                if (ownsReleased)
-                    WriteRaw(output, released);
-            }
-
-            if (storesReleased)
-            {
-                output.Length((ulong)released.Count);
-                WriteRaw(output, released);
-            }
+            foreach (bool step in WriteOwners(group, type, output))
+                yield return step;
         }
 
         if (type >= FormatWithProducers)
             WriteProducers(stream.Producers ?? new StreamProducers(new MemoryCounter()), output);
+    }
+
+    private static void WriteGroupHeader(StreamGroup group, RdbOutput output)
+    {
+        output.String(group.Name);
+        WriteIdAsLengths(output, group.LastDeliveredId);
+        output.Length(unchecked((ulong)group.EntriesRead));
+        output.Length((ulong)group.PendingCount);
+    }
+
+    private static void WritePendingEntry(PendingEntry entry, RdbOutput output)
+    {
+        WriteRaw(output, entry.Id);
+        output.Int64LittleEndian(entry.DeliveryTime);
+        output.Length((ulong)entry.DeliveryCount);
+    }
+
+    /// <summary>Writes each consumer with the ids of its pending entries, and the released entries.</summary>
+    /// <remarks>
+    /// A released entry is pending but has no consumer, because XNACK gave it back. Only the newest format has a
+    /// section for such entries. In older formats they are assigned to the consumer with the empty name. If the group
+    /// has no such consumer, a placeholder is written.
+    /// </remarks>
+    private static IEnumerable<bool> WriteOwners(StreamGroup group, RdbType type, RdbOutput output)
+    {
+        List<StreamId> released = group.GetReleased();
+        bool hasReleasedSection = type >= FormatWithReleasedEntries;
+        bool addsPlaceholder = !hasReleasedSection && StreamSupplement.NeedsPlaceholderConsumer(group);
+        output.Length((ulong)(group.Consumers.Count + (addsPlaceholder ? 1 : 0)));
+        if (addsPlaceholder)
+            WritePlaceholderConsumer(released, output);
+
+        foreach (StreamConsumer consumer in group.Consumers)
+        {
+            WriteNameAndTimes(consumer, type, output);
+            bool ownsReleased = !hasReleasedSection && consumer.Name.IsEmpty;
+            output.Length((ulong)(consumer.PendingCount + (ownsReleased ? released.Count : 0)));
+            StreamGroup.PendingCursor cursor = group.PendingOf(consumer, StreamId.Min, StreamId.Max);
+            while (cursor.MoveNext())
+            {
+                WriteRaw(output, cursor.Current.Id);
+                yield return true;
+            }
+
+            if (ownsReleased)
+                WriteRaw(output, released);
+        }
+
+        if (hasReleasedSection)
+        {
+            output.Length((ulong)released.Count);
+            WriteRaw(output, released);
+        }
+    }
+
+    private static void WriteNameAndTimes(StreamConsumer consumer, RdbType type, RdbOutput output)
+    {
+        output.String(consumer.Name);
+        output.Int64LittleEndian(consumer.SeenTime);
+        if (type >= FormatWithActiveTimes)
+            output.Int64LittleEndian(consumer.ActiveTime);
     }
 
     /// <summary>

@@ -41,7 +41,7 @@ internal sealed class StreamValue : RedisObject
     private long _countedNodeBytes;
 
     // The ExcessBytes that the last TrimExcess could not free. It tries again only when the excess has grown.
-    private long _keptExcess;
+    private long _unfreeableExcess;
 
     // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
     // unchanged.
@@ -159,7 +159,7 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Deletes an entry; false when there is none.</summary>
     public bool Delete(StreamId id)
     {
-        if (!Remove(id))
+        if (!RemoveEntry(id))
             return false;
         if (id > MaxDeletedId)
             MaxDeletedId = id;
@@ -179,7 +179,7 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>Removes an entry without raising MaxDeletedId, as trimming requires.</summary>
-    private bool Remove(StreamId id)
+    private bool RemoveEntry(StreamId id)
     {
         StreamCursor cursor = Range(id, id);
         if (!cursor.MoveNext())
@@ -272,60 +272,6 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// Whether an entry at or after <paramref name="id"/> may have been deleted from the middle of the stream, which
-    /// makes read counts unreliable.
-    /// </summary>
-    public bool HasDeletedFrom(StreamId id) => _count > 0 && FirstId <= MaxDeletedId && id <= MaxDeletedId;
-
-    /// <summary>
-    /// Returns how many entries were ever added up to and including this id, which is the entries-read of a group at
-    /// that id; -1 if it is unknown.
-    /// </summary>
-    /// <remarks>
-    /// For example, after the ids 1 to 10 are added and the first three are trimmed:
-    /// <code>
-    /// id       1 to 3   4 (FirstId)   5 to 9   10 (LastId)
-    /// result   3        4             -1       10
-    /// </code>
-    /// </remarks>
-    public long EntriesReadAt(StreamId id)
-    {
-        if (EntriesAdded == 0)
-            return 0;
-        if (id == LastId || (_count == 0 && id < LastId))
-            return EntriesAdded;
-        // If no entry was deleted from the middle, the count is also known for the first entry's id and all lower ids.
-        bool mayHaveGaps = MaxDeletedId != StreamId.Min && MaxDeletedId >= FirstId;
-        if (id > LastId || mayHaveGaps || id > FirstId)
-            return StreamGroup.UnknownCount;
-        if (id == FirstId)
-            return EntriesAdded - _count + 1;
-        return EntriesAdded - _count;
-    }
-
-    /// <summary>
-    /// Returns the number of entries that the consumer group has yet to read, or -1 if that would need a scan. The
-    /// groupVersion is the feature level of the Raft group, and has nothing to do with consumer groups.
-    /// </summary>
-    public long LagOf(StreamGroup group, int groupVersion = GroupVersion.Newest)
-    {
-        if (EntriesAdded == 0 || _count == 0)
-            return 0;
-        bool isAllUnread = group.LastDeliveredId < FirstId;
-        bool hasNoGaps = MaxDeletedId < FirstId;
-        if (isAllUnread && hasNoGaps)
-            return _count;
-
-        // The group's own counter is used if it is known, unless a deletion may lie among its unread entries.
-        bool isCountExact = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId);
-        long read = isCountExact ? group.EntriesRead : EntriesReadAt(group.LastDeliveredId);
-        // XSETID can lower EntriesAdded below what the group has read. Older versions then return a negative lag.
-        if (read > EntriesAdded && groupVersion >= GroupVersion.Redis88Details)
-            return group.LastDeliveredId >= LastId ? 0 : StreamGroup.UnknownCount;
-        return read == StreamGroup.UnknownCount ? StreamGroup.UnknownCount : EntriesAdded - read;
-    }
-
-    /// <summary>
     /// Adds a node loaded from an RDB file; call UpdateFirstId after the last one. Returns false if its id already
     /// exists. The stream must then be discarded, because its counts include the rejected node.
     /// </summary>
@@ -351,12 +297,18 @@ internal sealed class StreamValue : RedisObject
 
         // This runs after every change, so it must rarely copy.
         long excess = ExcessBytes;
-        _keptExcess = Math.Min(_keptExcess, excess);
+        _unfreeableExcess = Math.Min(_unfreeableExcess, excess);
         bool isLarge = excess > CountedBytes / 5;
-        bool hasGrown = excess > _keptExcess + (CountedBytes / 16);
-        if (!isLarge || !hasGrown)
-            return;
+        bool hasGrown = excess > _unfreeableExcess + (CountedBytes / 16);
+        if (isLarge && hasGrown)
+        {
+            FreeSpareCapacity();
+            _unfreeableExcess = ExcessBytes;
+        }
+    }
 
+    private void FreeSpareCapacity()
+    {
         long sizeChangeOfNodes = _blocks.TrimExcess(_nodeBytes);
         _nodeBytes += sizeChangeOfNodes;
         bool lastNodeHasOwnArray = _nodes.Count > 0 && !_nodes.ValueAt(_nodes.Last).Pack.IsSlice;
@@ -371,7 +323,6 @@ internal sealed class StreamValue : RedisObject
         Producers?.All.TrimExcess();
         for (int i = 0; i < _groups.Count; i++)
             _groups[i].TrimExcess();
-        _keptExcess = ExcessBytes;
     }
 
     public override RedisObject Clone() => new StreamValue(this);
@@ -484,9 +435,9 @@ internal sealed class StreamValue : RedisObject
                 continue;
             }
 
-            // The first node cannot be removed whole. Approximate trimming (~) with KEEPREF, the default, stops here,
-            // as in Redis. Any other trimming goes on with single entries.
-            if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
+            // As in Redis, "~" spares a partial node only with KEEPREF, the default.
+            bool trimsOnlyWholeNodes = rule.IsApproximate && rule.References == StreamReferences.Keep;
+            if (!trimsOnlyWholeNodes)
                 TrimWithinFirstNode(rule, removed);
             break;
         }
@@ -544,7 +495,7 @@ internal sealed class StreamValue : RedisObject
         }
 
         for (int i = firstSelected; i < removed.Count; i++)
-            Remove(removed[i]);
+            RemoveEntry(removed[i]);
     }
 
     // MarkDeleted moves no bytes, so the cursor stays valid. CountDeleted may move them, and must follow the loop.
