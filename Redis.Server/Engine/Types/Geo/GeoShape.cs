@@ -14,16 +14,16 @@ internal readonly record struct GeoShape
 
     private readonly bool _isCircle;
 
-    // For a circle, both _width and _height hold the radius.
-    private readonly double _width;
-    private readonly double _height;
+    // The distances from the centre to the edges. For a circle, both are the radius.
+    private readonly double _halfWidth;
+    private readonly double _halfHeight;
 
-    private GeoShape(GeoPoint centre, bool isCircle, double width, double height)
+    private GeoShape(GeoPoint centre, bool isCircle, double halfWidth, double halfHeight)
     {
         Centre = centre;
         _isCircle = isCircle;
-        _width = width;
-        _height = height;
+        _halfWidth = halfWidth;
+        _halfHeight = halfHeight;
     }
 
     public GeoPoint Centre { get; }
@@ -37,12 +37,12 @@ internal readonly record struct GeoShape
 
     /// <summary>The greatest distance from the centre to a point of the shape.</summary>
     private double BoundingRadius =>
-        _isCircle ? _width : Math.Sqrt((_width / 2 * (_width / 2)) + (_height / 2 * (_height / 2)));
+        _isCircle ? _halfWidth : Math.Sqrt((_halfWidth * _halfWidth) + (_halfHeight * _halfHeight));
 
     public static GeoShape Circle(GeoPoint centre, double radius) => new(centre, isCircle: true, radius, radius);
 
     public static GeoShape Rectangle(GeoPoint centre, double width, double height) =>
-        new(centre, isCircle: false, width, height);
+        new(centre, isCircle: false, width / 2, height / 2);
 
     /// <summary>
     /// Creates the shape for a polygon. The search covers the circle around the polygon's bounding box, and then tests
@@ -75,7 +75,7 @@ internal readonly record struct GeoShape
         distance = Distance(Centre, point, Trigonometry);
         if (Polygon is not null)
             return Polygon.Contains(point);
-        return !_isCircle || distance <= _width;
+        return !_isCircle || distance <= BoundingRadius;
     }
 
     /// <summary>
@@ -117,8 +117,8 @@ internal readonly record struct GeoShape
     private bool IsOutsideRectangle(GeoPoint point)
     {
         double northward = EarthRadius * Math.Abs(Radians(Centre.Latitude) - Radians(point.Latitude));
-        return northward > _height / 2
-            || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude), Trigonometry) > _width / 2;
+        return northward > _halfHeight
+            || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude), Trigonometry) > _halfWidth;
     }
 
     private static GeoHash Neighbour(GeoHash cell, int east, int north, bool isWanted) =>
@@ -155,14 +155,11 @@ internal readonly record struct GeoShape
 
     private GeoBox Bounds()
     {
-        double height = _isCircle ? _height : _height / 2;
-        double width = _isCircle ? _width : _width / 2;
-
         // The distances from the centre to the edges, in degrees. The width spans the most degrees at the edge that is
         // nearer to the pole.
-        double north = Degrees(height / EarthRadius);
+        double north = Degrees(_halfHeight / EarthRadius);
         double nearerPole = Centre.Latitude < 0 ? Centre.Latitude - north : Centre.Latitude + north;
-        double east = Degrees(width / EarthRadius / Trigonometry.Cos(Radians(nearerPole)));
+        double east = Degrees(_halfWidth / EarthRadius / Trigonometry.Cos(Radians(nearerPole)));
         return new GeoBox(Centre.Longitude - east, Centre.Latitude - north, Centre.Longitude + east,
             Centre.Latitude + north);
     }

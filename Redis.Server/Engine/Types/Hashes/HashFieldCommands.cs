@@ -37,16 +37,13 @@ internal static class HashFieldCommands
     private static void HGetDel(CommandContext context, CommandArgs args)
     {
         if (!HashAccess.TryWrite(context, args, out HashValue? hash)
-            || !HashExpiryCommands.TryCheckFields(context, args, 2))
+            || !TryBeginReply(context, args, keywordAt: 2, out int firstField))
         {
             return;
         }
 
         bool isDeleted = false;
-
-        // HGETDEL key FIELDS numfields field …: the fields begin at index 4.
-        context.Reply.ArrayHeader(args.Count - 4);
-        for (int index = 4; index < args.Count; index++)
+        for (int index = firstField; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
             if (hash is { Count: > 0 } && hash.Remove(args[index]))
@@ -64,47 +61,77 @@ internal static class HashFieldCommands
     {
         if (!HashAccess.TryWrite(context, args, out HashValue? hash))
             return;
-        bool persists = args.Is(2, "persist"u8);
-        bool expires = TryReadExpiryUnit(context, args, 2, out long from, out long unit);
-        long time = 0;
-        if (expires && !HashExpiryCommands.TryParseTime(context, args, 3, from, unit, out time))
+        // HGETEX key [EX seconds | PERSIST] FIELDS numfields field …
+        if (args.Is(2, "persist"u8))
+            GetAndPersist(context, args, hash, keywordAt: 3);
+        else if (!TryReadExpiryUnit(context, args, 2, out long from, out long unit))
+            GetOnly(context, args, hash, keywordAt: 2);
+        else if (HashExpiryCommands.TryParseTime(context, args, 3, from, unit, out long time))
+            GetAndExpire(context, args, hash, keywordAt: 4, time);
+    }
+
+    private static void GetOnly(CommandContext context, CommandArgs args, HashValue? hash, int keywordAt)
+    {
+        if (!TryBeginReply(context, args, keywordAt, out int firstField))
+            return;
+        for (int index = firstField; index < args.Count; index++)
+            HashCommands.ReplyField(context, hash, args[index]);
+    }
+
+    private static void GetAndPersist(CommandContext context, CommandArgs args, HashValue? hash, int keywordAt)
+    {
+        if (!TryBeginReply(context, args, keywordAt, out int firstField))
             return;
 
-        // HGETEX key [EX seconds | PERSIST] FIELDS numfields field
-        int keywordAt = 2;
-        if (expires)
-            keywordAt += 2;
-        else if (persists)
-            keywordAt++;
-
-        if (!HashExpiryCommands.TryCheckFields(context, args, keywordAt))
-            return;
-        int firstField = keywordAt + 2;
         bool isChanged = false;
-        context.Reply.ArrayHeader(args.Count - firstField);
         for (int index = firstField; index < args.Count; index++)
         {
-            HashCommands.ReplyField(context, hash, args[index]);
-            if (hash is not { Count: > 0 } || !hash.Contains(args[index], context.ExpiryCutoff))
-                continue;
-            if (persists)
+            ReadOnlySpan<byte> field = args[index];
+            HashCommands.ReplyField(context, hash, field);
+            if (hash is { Count: > 0 } && hash.Contains(field, context.ExpiryCutoff) && hash.ClearExpiry(field))
             {
-                bool isCleared = hash.ClearExpiry(args[index]);
-                if (isCleared)
-                    context.Keyspace.AddChangedField(args[index]);
-                isChanged |= isCleared;
-            }
-            else if (expires)
-            {
-                Expire(context, hash, args[index], time);
+                context.Keyspace.AddChangedField(field);
                 isChanged = true;
             }
         }
 
-        if (isChanged && persists)
+        if (isChanged)
             HashAccess.OnFieldsChanged(context, args[1], hash!, "hpersist"u8);
-        else if (isChanged)
+    }
+
+    private static void GetAndExpire(
+        CommandContext context, CommandArgs args, HashValue? hash, int keywordAt, long time)
+    {
+        if (!TryBeginReply(context, args, keywordAt, out int firstField))
+            return;
+
+        bool isChanged = false;
+        for (int index = firstField; index < args.Count; index++)
+        {
+            ReadOnlySpan<byte> field = args[index];
+            HashCommands.ReplyField(context, hash, field);
+            if (hash is { Count: > 0 } && hash.Contains(field, context.ExpiryCutoff))
+            {
+                Expire(context, hash, field, time);
+                isChanged = true;
+            }
+        }
+
+        if (isChanged)
             NotifyExpiry(context, args[1], hash!, time);
+    }
+
+    /// <summary>
+    /// Validates "FIELDS numfields field …", and begins an array with one element for each field. Returns false after
+    /// replying with an error.
+    /// </summary>
+    private static bool TryBeginReply(CommandContext context, CommandArgs args, int keywordAt, out int firstField)
+    {
+        firstField = keywordAt + 2;
+        if (!HashExpiryCommands.TryCheckFields(context, args, keywordAt))
+            return false;
+        context.Reply.ArrayHeader(args.Count - firstField);
+        return true;
     }
 
     private static void HSetEx(CommandContext context, CommandArgs args)

@@ -62,7 +62,9 @@ internal static class BlockingListCommands
 
         for (int i = pop.FirstKey; i < pop.FirstKey + pop.KeyCount; i++)
         {
-            if (context.State.Waiting.MayTake(args[i]) && ListPops.TryPopWithKey(context, args[i], pop.End, pop.Count))
+            if (!context.State.Waiting.MayTake(args[i]))
+                continue;
+            if (ListPops.PopWithKey(context, args[i], pop.End, pop.Count) == PopResult.Replied)
                 return;
         }
 
@@ -76,7 +78,9 @@ internal static class BlockingListCommands
             return;
         for (int i = 1; i < args.Count - 1; i++)
         {
-            if (context.State.Waiting.MayTake(args[i]) && ListPops.TryPopPair(context, args[i], end))
+            if (!context.State.Waiting.MayTake(args[i]))
+                continue;
+            if (ListPops.PopOneWithKey(context, args[i], end) == PopResult.Replied)
                 return;
         }
 
@@ -88,7 +92,7 @@ internal static class BlockingListCommands
     {
         if (!TimeoutArgument.TryParse(context, args[^1], out long deadline))
             return;
-        if (ListPops.TryMove(context, args[1], args[2], from, to))
+        if (ListPops.Move(context, args[1], args[2], from, to) == PopResult.Replied)
             return;
 
         if (!context.State.Waiting.TryWait(args, 1, 1, RedisType.List, deadline))

@@ -256,8 +256,7 @@ internal static class ListCommands
     {
         if (!ListPops.TryParseMultiple(context, args, 1, out ListPops.MultiPopArguments pop))
             return;
-        bool hasReplied = ListPops.TryPopFirst(context, args, pop);
-        if (!hasReplied)
+        if (ListPops.PopFirst(context, args, pop) == PopResult.KeyAbsent)
             context.Reply.NullArray();
     }
 
@@ -327,8 +326,7 @@ internal static class ListCommands
 
     private static void Move(CommandContext context, CommandArgs args, ListEnd from, ListEnd to)
     {
-        bool hasReplied = ListPops.TryMove(context, args[1], args[2], from, to);
-        if (!hasReplied)
+        if (ListPops.Move(context, args[1], args[2], from, to) == PopResult.KeyAbsent)
             context.Reply.Null();
     }
 }

@@ -4,6 +4,16 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
+/// <summary>The outcome of a pop from a list or sorted set.</summary>
+internal enum PopResult
+{
+    /// <summary>There is nothing to pop, and no reply yet. The caller blocks, or replies with null.</summary>
+    KeyAbsent,
+
+    /// <summary>The reply is written: the popped elements, or a WRONGTYPE error.</summary>
+    Replied,
+}
+
 /// <summary>Removes elements from lists: the common part of LPOP, LMOVE, LMPOP and the blocking commands.</summary>
 internal static class ListPops
 {
@@ -55,62 +65,53 @@ internal static class ListPops
         return false;
     }
 
-    /// <summary>
-    /// LMPOP: pops from the first existing list and replies with its key and the elements. Returns false without
-    /// replying if none of the lists exists. Returns true after any reply, including a WRONGTYPE error.
-    /// </summary>
-    public static bool TryPopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
+    /// <summary>LMPOP: pops from the first existing list and replies with its key and the elements.</summary>
+    public static PopResult PopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
     {
         for (int index = pop.FirstKey; index < pop.FirstKey + pop.KeyCount; index++)
         {
-            if (TryPopWithKey(context, args[index], pop.End, pop.Count))
-                return true;
+            if (PopWithKey(context, args[index], pop.End, pop.Count) == PopResult.Replied)
+                return PopResult.Replied;
         }
-        return false;
+        return PopResult.KeyAbsent;
     }
 
-    /// <summary>As <see cref="TryPopFirst"/> with one key.</summary>
-    public static bool TryPopWithKey(CommandContext context, ReadOnlySpan<byte> key, ListEnd end, long count)
+    /// <summary>As <see cref="PopFirst"/> with one key.</summary>
+    public static PopResult PopWithKey(CommandContext context, ReadOnlySpan<byte> key, ListEnd end, long count)
     {
         if (!context.TryWrite(key, out QuickList? list))
-            return true;
+            return PopResult.Replied;
         if (list == null)
-            return false;
+            return PopResult.KeyAbsent;
         context.Reply.ArrayHeader(2);
         context.Reply.BulkString(key);
         PopRange(context, key, list, end, count);
-        return true;
+        return PopResult.Replied;
     }
 
-    /// <summary>
-    /// BLPOP: pops one element and replies with the key and the element. Returns false without replying if the list
-    /// does not exist, and true after an error reply.
-    /// </summary>
-    public static bool TryPopPair(CommandContext context, ReadOnlySpan<byte> key, ListEnd end)
+    /// <summary>BLPOP: pops one element and replies with the key and the element.</summary>
+    public static PopResult PopOneWithKey(CommandContext context, ReadOnlySpan<byte> key, ListEnd end)
     {
         if (!context.TryWrite(key, out QuickList? list))
-            return true;
+            return PopResult.Replied;
         if (list == null)
-            return false;
+            return PopResult.KeyAbsent;
         context.Reply.ArrayHeader(2);
         context.Reply.BulkString(key);
         PopOne(context, key, list, end);
-        return true;
+        return PopResult.Replied;
     }
 
-    /// <summary>
-    /// LMOVE: moves one element and replies with it; returns false without replying if the source list does not exist,
-    /// and true after an error reply.
-    /// </summary>
-    public static bool TryMove(CommandContext context, ReadOnlySpan<byte> source, ReadOnlySpan<byte> destination,
+    /// <summary>LMOVE: moves one element and replies with it.</summary>
+    public static PopResult Move(CommandContext context, ReadOnlySpan<byte> source, ReadOnlySpan<byte> destination,
         ListEnd from, ListEnd to)
     {
         if (!context.TryWrite(source, out QuickList? list))
-            return true;
+            return PopResult.Replied;
         if (list == null)
-            return false;
+            return PopResult.KeyAbsent;
         if (!context.TryWrite(destination, out QuickList? target))
-            return true;
+            return PopResult.Replied;
         byte[] element = list.At(from).Element.ToArray();
 
         // The move may need memory, because a snapshot in progress keeps the element in its old place too.
@@ -125,7 +126,7 @@ internal static class ListPops
         context.Keyspace.SignalModified(destination, EventClass.List, to == ListEnd.Head ? "lpush"u8 : "rpush"u8);
         context.Reply.BulkString(element);
         OnElementsRemoved(context, source, list, from == ListEnd.Head ? "lpop"u8 : "rpop"u8);
-        return true;
+        return PopResult.Replied;
     }
 
     /// <summary>Pops and replies with one element of a list that is not empty.</summary>

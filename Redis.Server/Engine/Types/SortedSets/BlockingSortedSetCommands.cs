@@ -43,11 +43,10 @@ internal static class BlockingSortedSetCommands
         {
             // MayTake is false only in entries of release 0.1.0, where a woken command may pop only from the key that
             // woke it.
-            if (context.State.Waiting.MayTake(args[i])
-                && SortedSetPops.TryPopWithKey(context, args[i], pop.IsMax, pop.Count))
-            {
+            if (!context.State.Waiting.MayTake(args[i]))
+                continue;
+            if (SortedSetPops.PopWithKey(context, args[i], pop.IsMax, pop.Count) == PopResult.Replied)
                 return;
-            }
         }
 
         // All sets are empty, so block. Inside MULTI or a script that is not possible; reply as on a timeout.
@@ -61,7 +60,9 @@ internal static class BlockingSortedSetCommands
             return;
         for (int i = 1; i < args.Count - 1; i++)
         {
-            if (context.State.Waiting.MayTake(args[i]) && SortedSetPops.TryPopOneWithKey(context, args[i], isMax))
+            if (!context.State.Waiting.MayTake(args[i]))
+                continue;
+            if (SortedSetPops.PopOneWithKey(context, args[i], isMax) == PopResult.Replied)
                 return;
         }
 

@@ -18,30 +18,31 @@ internal ref struct RangeQuery
 {
     private RangeKind _kind;
 
-    // Null while the direction is open: the command's name implies none, and REV has not been seen.
-    private bool? _isReverse;
+    // Whether REV is accepted: only once, and only if the command's name implies no direction.
+    private bool _allowsRev;
 
-    private long _offset;
+    private long _limitOffset;
 
     // The count of LIMIT; a negative count means all.
-    private long _limit = -1;
+    private long _limitCount = -1;
 
     // The bounds. _kind says which are used: these two ranks, the scores, or the members.
-    private long _start;
-    private long _end;
+    private long _startRank;
+    private long _endRank;
     private ScoreRange _scores;
     private LexRange _members;
 
     private RangeQuery(RangeKind kind, bool? isReverse)
     {
         _kind = kind;
-        _isReverse = isReverse;
+        _allowsRev = isReverse is null;
+        IsReverse = isReverse == true;
     }
 
     /// <summary>Whether WITHSCORES was given.</summary>
     public bool HasScores { get; private set; }
 
-    public readonly bool IsReverse => _isReverse == true;
+    public bool IsReverse { get; private set; }
 
     /// <summary>Parses a command of the ZRANGE family.</summary>
     /// <param name="context">The command's context, which receives any error reply.</param>
@@ -61,8 +62,8 @@ internal ref struct RangeQuery
         {
             if (args.Is(index, "limit"u8) && index + 2 < args.Count)
             {
-                if (!context.TryInteger(args[index + 1], out query._offset)
-                    || !context.TryInteger(args[index + 2], out query._limit))
+                if (!context.TryInteger(args[index + 1], out query._limitOffset)
+                    || !context.TryInteger(args[index + 2], out query._limitCount))
                 {
                     return false;
                 }
@@ -77,31 +78,30 @@ internal ref struct RangeQuery
         }
         if (query._kind == RangeKind.Unspecified)
             query._kind = RangeKind.Rank;
-        return query.TryValidateOptions(context) && query.TryBounds(context, args, key);
+        return query.TryValidateOptions(context) && query.TryParseBounds(context, args, key);
     }
 
     /// <summary>The ranks that the query selects, after LIMIT.</summary>
-    public readonly RankRange Select(SortedSetValue set)
+    public readonly RankRange Select(SortedSetValue set) => _kind switch
     {
-        RankRange range = _kind switch
-        {
-            RangeKind.Score => set.Within(_scores),
-            RangeKind.Lex => set.Within(_members),
-            _ => ByRank(set.Count),
-        };
-        if (_kind == RangeKind.Rank)
-            return range;
-        if (_offset < 0 || _offset >= range.Count)
+        RangeKind.Score => ApplyLimit(set.Within(_scores)),
+        RangeKind.Lex => ApplyLimit(set.Within(_members)),
+        _ => ByRank(set.Count),
+    };
+
+    private readonly RankRange ApplyLimit(RankRange range)
+    {
+        if (_limitOffset < 0 || _limitOffset >= range.Count)
             return RankRange.Empty;
         // In a reverse query, the offset and the count apply from the high end of the range.
-        int remaining = range.Count - (int)_offset;
-        int count = _limit < 0 ? remaining : (int)Math.Min(_limit, remaining);
-        return new RankRange(IsReverse ? range.First + remaining - count : range.First + (int)_offset, count);
+        int remaining = range.Count - (int)_limitOffset;
+        int count = _limitCount < 0 ? remaining : (int)Math.Min(_limitCount, remaining);
+        return new RankRange(IsReverse ? range.First + remaining - count : range.First + (int)_limitOffset, count);
     }
 
     private readonly RankRange ByRank(int length)
     {
-        (long first, long count) = ListReplies.Clamp(_start, _end, length);
+        (long first, long count) = ListReplies.Clamp(_startRank, _endRank, length);
         return new RankRange((int)(IsReverse ? length - first - count : first), (int)count);
     }
 
@@ -109,8 +109,8 @@ internal ref struct RangeQuery
     {
         if (!isStored && args.Is(index, "withscores"u8))
             HasScores = true;
-        else if (_isReverse == null && args.Is(index, "rev"u8))
-            _isReverse = true;
+        else if (_allowsRev && args.Is(index, "rev"u8))
+            Reverse();
         else if (_kind == RangeKind.Unspecified && args.Is(index, "bylex"u8))
             _kind = RangeKind.Lex;
         else if (_kind == RangeKind.Unspecified && args.Is(index, "byscore"u8))
@@ -120,9 +120,15 @@ internal ref struct RangeQuery
         return true;
     }
 
+    private void Reverse()
+    {
+        IsReverse = true;
+        _allowsRev = false;
+    }
+
     private readonly bool TryValidateOptions(CommandContext context)
     {
-        if (_limit != -1 && _kind == RangeKind.Rank)
+        if (_limitCount != -1 && _kind == RangeKind.Rank)
         {
             context.Reply.Error(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"u8);
@@ -139,10 +145,10 @@ internal ref struct RangeQuery
         return false;
     }
 
-    private bool TryBounds(CommandContext context, CommandArgs args, int key)
+    private bool TryParseBounds(CommandContext context, CommandArgs args, int key)
     {
         if (_kind == RangeKind.Rank)
-            return context.TryInteger(args[key + 1], out _start) && context.TryInteger(args[key + 2], out _end);
+            return context.TryInteger(args[key + 1], out _startRank) && context.TryInteger(args[key + 2], out _endRank);
         // A reverse range gives the maximum first.
         int min = IsReverse ? key + 2 : key + 1;
         int max = IsReverse ? key + 1 : key + 2;

@@ -18,7 +18,9 @@ internal static class SortedSetPops
 
     public static void ZMPop(CommandContext context, CommandArgs args)
     {
-        if (TryParseMultiple(context, args, 1, out MultiPopArguments pop) && !TryPopFirst(context, args, pop))
+        if (!TryParseMultiple(context, args, 1, out MultiPopArguments pop))
+            return;
+        if (PopFirst(context, args, pop) == PopResult.KeyAbsent)
             context.Reply.NullArray();
     }
 
@@ -48,49 +50,43 @@ internal static class SortedSetPops
         return true;
     }
 
-    /// <summary>
-    /// ZMPOP: pops from the first existing sorted set and replies with its key and the members. Returns false without
-    /// replying if none exists, and true after an error reply.
-    /// </summary>
-    public static bool TryPopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
+    /// <summary>ZMPOP: pops from the first existing sorted set and replies with its key and the members.</summary>
+    public static PopResult PopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
     {
         for (int index = pop.FirstKey; index < pop.FirstKey + pop.KeyCount; index++)
         {
-            if (TryPopWithKey(context, args[index], pop.IsMax, pop.Count))
-                return true;
+            if (PopWithKey(context, args[index], pop.IsMax, pop.Count) == PopResult.Replied)
+                return PopResult.Replied;
         }
-        return false;
+        return PopResult.KeyAbsent;
     }
 
-    /// <summary>As <see cref="TryPopFirst"/> with one key.</summary>
-    public static bool TryPopWithKey(CommandContext context, ReadOnlySpan<byte> key, bool isMax, long count)
+    /// <summary>As <see cref="PopFirst"/> with one key.</summary>
+    public static PopResult PopWithKey(CommandContext context, ReadOnlySpan<byte> key, bool isMax, long count)
     {
         if (!context.TryWrite(key, out SortedSetValue? set))
-            return true;
+            return PopResult.Replied;
         if (set == null)
-            return false;
+            return PopResult.KeyAbsent;
         int popped = (int)Math.Min(count, set.Count);
         context.Reply.ArrayHeader(2);
         context.Reply.BulkString(key);
         context.Reply.ArrayHeader(popped);
         PopEntries(context, key, set, isMax, popped, isNested: true);
-        return true;
+        return PopResult.Replied;
     }
 
-    /// <summary>
-    /// BZPOPMIN: pops one member and replies with the key, member and score. Returns false without replying if the set
-    /// does not exist, and true after an error reply.
-    /// </summary>
-    public static bool TryPopOneWithKey(CommandContext context, ReadOnlySpan<byte> key, bool isMax)
+    /// <summary>BZPOPMIN: pops one member and replies with the key, member and score.</summary>
+    public static PopResult PopOneWithKey(CommandContext context, ReadOnlySpan<byte> key, bool isMax)
     {
         if (!context.TryWrite(key, out SortedSetValue? set))
-            return true;
+            return PopResult.Replied;
         if (set == null)
-            return false;
+            return PopResult.KeyAbsent;
         context.Reply.ArrayHeader(3);
         context.Reply.BulkString(key);
         PopEntries(context, key, set, isMax, 1, isNested: false);
-        return true;
+        return PopResult.Replied;
     }
 
     private static void Pop(CommandContext context, CommandArgs args, bool isMax)

@@ -72,11 +72,14 @@ internal static class StringCommands
 
         bool hasOnlyExpiry = args.Count == 5 && options.Expiry.IsSpecified;
         if (hasOnlyExpiry)
-        {
             SetWithExpiry(context, key, args[2], "set", options.Expiry);
-            return;
-        }
+        else
+            SetWithOptions(context, key, args[2], options);
+    }
 
+    private static void SetWithOptions(
+        CommandContext context, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, in SetOptions options)
+    {
         long expiresAt = 0;
         if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "set", out expiresAt))
             return;
@@ -91,18 +94,19 @@ internal static class StringCommands
         if (options.ReturnOld && !TryReplyOld(context, old))
             return;
 
-        if (!isMet)
+        if (isMet)
         {
-            if (!options.ReturnOld)
-                context.Reply.Null();
-            return;
+            SetAndNotify(context, key, value, options.KeepExpiry);
+            if (options.Expiry.IsSpecified)
+                SetExpiryAndNotify(context, key, expiresAt);
         }
 
-        SetAndNotify(context, key, args[2], options.KeepExpiry);
-        if (options.Expiry.IsSpecified)
-            SetExpiryAndNotify(context, key, expiresAt);
-        if (!options.ReturnOld)
+        if (options.ReturnOld)
+            return; // the old value is the whole reply
+        if (isMet)
             context.Reply.Ok();
+        else
+            context.Reply.Null();
     }
 
     public static void SetNx(CommandContext context, CommandArgs args)

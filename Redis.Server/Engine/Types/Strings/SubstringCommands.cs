@@ -25,12 +25,12 @@ internal static class SubstringCommands
     public static void Append(CommandContext context, CommandArgs args)
     {
         ReadOnlySpan<byte> key = args[1], suffix = args[2];
-        if (!context.TryWriteString(key, out RedisValue old, out int entry))
+        if (!context.TryWriteString(key, out RedisValue old, out int keyIndex))
             return;
         int length = suffix.Length;
 
-        // The entry is the key's position in the key table, and negative if the key does not exist.
-        if (entry < 0)
+        // The index is negative if the key does not exist.
+        if (keyIndex < 0)
         {
             context.Keyspace.Set(key, RedisValue.FromString(suffix));
         }
@@ -43,7 +43,7 @@ internal static class SubstringCommands
             RedisValue value = context.Budget.Resize(old, length);
             // BufferForWrite saves the given range for a running snapshot, and returns the whole buffer.
             suffix.CopyTo(context.Keyspace.BufferForWrite(value, oldLength, suffix.Length)[oldLength..]);
-            context.Keyspace.Store(entry, value);
+            context.Keyspace.Store(keyIndex, value);
         }
 
         context.Keyspace.SignalModified(key, EventClass.String, "append"u8);
@@ -85,7 +85,7 @@ internal static class SubstringCommands
             return;
         }
 
-        if (!context.TryWriteString(key, out RedisValue value, out int entry))
+        if (!context.TryWriteString(key, out RedisValue value, out int keyIndex))
             return;
         int oldLength = value.IsNone ? 0 : value.Length;
         if (replacement.IsEmpty)
@@ -99,10 +99,10 @@ internal static class SubstringCommands
         int length = Math.Max(oldLength, (int)offset + replacement.Length);
         value = context.Budget.Resize(value, length);
         replacement.CopyTo(context.Keyspace.BufferForWrite(value, (int)offset, replacement.Length)[(int)offset..]);
-        if (entry < 0)
+        if (keyIndex < 0)
             context.Keyspace.Set(key, value);
         else
-            context.Keyspace.Store(entry, value);
+            context.Keyspace.Store(keyIndex, value);
         context.Keyspace.SignalModified(key, EventClass.String, "setrange"u8);
         context.Reply.Integer(length);
     }
