@@ -291,7 +291,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public bool IsFragmented => _records.IsFragmented || _records.IsEvacuating;
 
     /// <summary>Like IsFragmented, with a lower threshold for a node that is short of memory.</summary>
-    public bool IsLoose => _records.IsLoose;
+    public bool IsSlightlyFragmented => _records.IsSlightlyFragmented;
 
     /// <summary>
     /// Evacuates about <paramref name="bytes"/> of records out of old blocks, which are released once empty.

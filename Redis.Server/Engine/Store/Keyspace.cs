@@ -624,7 +624,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public bool IsFragmented => _keys.IsFragmented;
 
     /// <summary>Like IsFragmented, with a lower threshold for a node that is short of memory.</summary>
-    public bool IsLoose => _keys.IsLoose;
+    public bool IsSlightlyFragmented => _keys.IsSlightlyFragmented;
 
     /// <summary>The free space between records. May be read from any thread.</summary>
     public long SpareBytes => _keys.SpareBytes;
@@ -698,11 +698,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         _keys.Permute(indexes);
         for (int i = 0; i < _keys.Count; i++)
-        {
-            int slot = _keys.EntryAt(i).ExpirySlot;
-            if (slot != NoExpirySlot)
-                _expiries.UpdateKeyIndex(slot, i);
-        }
+            OnKeyMovedTo(i);
 
         RebuildSlotIndex();
     }
@@ -798,7 +794,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         if (expiry < _databases.ExpiryCutoff)
             return true;
-        _databases.SawExpiredKey |= expiry < _databases.RerunCutoff;
+        RepeatReadIfPastOnLeader(expiry);
         return false;
     }
 
@@ -807,11 +803,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
         if (_keys.OutOfLineValueAt(index).Object is not { } value)
             return false;
 
-        // As for a key, repeat the read if the first field has expired by the leader's clock, but not by cluster time.
-        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.RerunCutoff
-            && value.EarliestExpiry >= _databases.Now;
+        long firstFieldExpiry = value.EarliestExpiry;
+        if (firstFieldExpiry >= _databases.Now)
+            RepeatReadIfPastOnLeader(firstFieldExpiry);
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }
+
+    private void RepeatReadIfPastOnLeader(long expiry) => _databases.SawExpiredKey |= expiry < _databases.RerunCutoff;
 
     /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
     private int ExpireFields(ReadOnlySpan<byte> key, int budget)
@@ -872,7 +870,14 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(index), _keys.OutOfLineValueAt(index));
         Slots?.OnKeyRemoving(index);
         _keys.RemoveAt(index);
-        if (index != last && _keys.EntryAt(index).ExpirySlot is > 0 and int slot)
+        if (index != last)
+            OnKeyMovedTo(index);
+    }
+
+    private void OnKeyMovedTo(int index)
+    {
+        int slot = _keys.EntryAt(index).ExpirySlot;
+        if (slot != NoExpirySlot)
             _expiries.UpdateKeyIndex(slot, index);
     }
 

@@ -8,9 +8,8 @@ namespace Redis.Server.Engine.Store;
 /// Each slot has a doubly linked list of keys. That costs 8 bytes per key, so the lists exist only while needed.
 /// </summary>
 /// <remarks>
-/// A key is identified by its index in the <see cref="KeyTable"/>, which the parameters call <c>entry</c>. The lists
-/// are built in steps, and hold only the first <see cref="_indexed"/> keys of the table. Results are therefore partial
-/// until IsComplete.
+/// A key is identified by its index in the <see cref="KeyTable"/>. The lists are built in steps, and hold only the
+/// first <see cref="_indexedCount"/> keys of the table. Results are therefore partial until IsComplete.
 /// </remarks>
 internal sealed class SlotIndex(KeyTable keys)
 {
@@ -23,7 +22,7 @@ internal sealed class SlotIndex(KeyTable keys)
     private readonly int[] _heads = new int[KeySlot.Count];
     private readonly int[] _counts = new int[KeySlot.Count];
     private readonly List<Links[]> _chunks = [];
-    private int _indexed;
+    private int _indexedCount;
 
     private struct Links
     {
@@ -32,7 +31,7 @@ internal sealed class SlotIndex(KeyTable keys)
     }
 
     /// <summary>Whether all keys are indexed.</summary>
-    public bool IsComplete => _indexed == keys.Count;
+    public bool IsComplete => _indexedCount == keys.Count;
 
     /// <summary>
     /// The number of keys in a slot once <see cref="IsComplete"/>, including expired ones not yet removed.
@@ -42,11 +41,11 @@ internal sealed class SlotIndex(KeyTable keys)
     /// <summary>Indexes some more of the existing keys.</summary>
     public void Step(int maxKeys = StepSize)
     {
-        for (; maxKeys > 0 && _indexed < keys.Count; maxKeys--)
+        for (; maxKeys > 0 && _indexedCount < keys.Count; maxKeys--)
         {
-            if (Prefetch.IsSupported && _indexed + PrefetchDistance < keys.Count)
-                keys.PrefetchValue(_indexed + PrefetchDistance);
-            Link(_indexed++);
+            if (Prefetch.IsSupported && _indexedCount + PrefetchDistance < keys.Count)
+                keys.PrefetchValue(_indexedCount + PrefetchDistance);
+            Link(_indexedCount++);
         }
     }
 
@@ -55,32 +54,32 @@ internal sealed class SlotIndex(KeyTable keys)
     /// <summary>
     /// Indexes a key that was appended to the table, unless the incremental build will reach it later.
     /// </summary>
-    /// <param name="entry">The key's index.</param>
+    /// <param name="keyIndex">The key's index.</param>
     /// <param name="key">The key's name.</param>
-    public void OnKeyAdded(int entry, ReadOnlySpan<byte> key)
+    public void OnKeyAdded(int keyIndex, ReadOnlySpan<byte> key)
     {
-        if (entry == _indexed)
-            Link(_indexed++, KeySlot.Of(key));
+        if (keyIndex == _indexedCount)
+            Link(_indexedCount++, KeySlot.Of(key));
     }
 
     /// <summary>Updates the index before a key is removed and the last key takes its place.</summary>
-    public void OnKeyRemoving(int entry)
+    public void OnKeyRemoving(int keyIndex)
     {
         int last = keys.Count - 1;
-        bool wasIndexed = entry < _indexed;
+        bool wasIndexed = keyIndex < _indexedCount;
         if (wasIndexed)
-            Unlink(entry);
+            Unlink(keyIndex);
         // The last key moves to the removed key's position. If the last key is already linked, its links move with it.
         // If not, it is linked now, provided that the incremental build has already passed that position.
-        if (last < _indexed)
+        if (last < _indexedCount)
         {
-            if (entry != last)
-                Renumber(last, entry);
-            _indexed = last;
+            if (keyIndex != last)
+                Renumber(last, keyIndex);
+            _indexedCount = last;
         }
         else if (wasIndexed)
         {
-            Link(entry, KeySlot.Of(keys.KeyAt(last)));
+            Link(keyIndex, KeySlot.Of(keys.KeyAt(last)));
         }
     }
 
@@ -101,24 +100,24 @@ internal sealed class SlotIndex(KeyTable keys)
     /// <summary>All keys of a slot.</summary>
     public IEnumerable<int> KeysOf(int slot) => EnumerateOldest(slot, _counts[slot]);
 
-    private void Link(int entry) => Link(entry, KeySlot.Of(keys.KeyAt(entry)));
+    private void Link(int keyIndex) => Link(keyIndex, KeySlot.Of(keys.KeyAt(keyIndex)));
 
-    private void Link(int entry, int slot)
+    private void Link(int keyIndex, int slot)
     {
-        if (entry >> ChunkBits == _chunks.Count)
+        if (keyIndex >> ChunkBits == _chunks.Count)
             _chunks.Add(new Links[ChunkSize]);
         int head = _heads[slot];
-        At(entry) = new Links { Next = head };
+        At(keyIndex) = new Links { Next = head };
         if (head != 0)
-            At(head - 1).Previous = entry + 1;
-        _heads[slot] = entry + 1;
+            At(head - 1).Previous = keyIndex + 1;
+        _heads[slot] = keyIndex + 1;
         _counts[slot]++;
     }
 
-    private void Unlink(int entry)
+    private void Unlink(int keyIndex)
     {
-        Links links = At(entry);
-        int slot = KeySlot.Of(keys.KeyAt(entry));
+        Links links = At(keyIndex);
+        int slot = KeySlot.Of(keys.KeyAt(keyIndex));
         IncomingLink(slot, links) = links.Next;
         if (links.Next != 0)
             At(links.Next - 1).Previous = links.Previous;
@@ -141,5 +140,5 @@ internal sealed class SlotIndex(KeyTable keys)
     private ref int IncomingLink(int slot, in Links links) =>
         ref links.Previous == 0 ? ref _heads[slot] : ref At(links.Previous - 1).Next;
 
-    private ref Links At(int entry) => ref _chunks[entry >> ChunkBits][entry & (ChunkSize - 1)];
+    private ref Links At(int keyIndex) => ref _chunks[keyIndex >> ChunkBits][keyIndex & (ChunkSize - 1)];
 }

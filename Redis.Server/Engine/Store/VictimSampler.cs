@@ -46,11 +46,12 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         while (true)
         {
             int count = (int)Math.Min(candidates, Math.Clamp(wanted * samplesPerVictim, MinSamples, MaxSamples));
-            Sample(count, candidates, scope, order);
+            DrawSamples(count, candidates, scope);
+            SortSamplesByWorth(count, order);
             bool hasSeenAll = count == candidates;
             // If all keys were sampled, their order is exact. Otherwise only the lowest samples are good victims.
             long victimLimit = hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim);
-            long freed = Take(count, victimLimit, bytes);
+            long freed = TakeVictims(count, victimLimit, bytes);
             if (freed >= bytes / 2 || hasSeenAll || wanted == MaxVictims)
                 return _victims;
 
@@ -58,11 +59,8 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         }
     }
 
-    /// <summary>
-    /// Divides the candidates into <paramref name="count"/> equal ranges, draws one key from each, and sorts these
-    /// samples by rising worth.
-    /// </summary>
-    private void Sample(int count, long candidates, EvictionScope scope, EvictionOrder order)
+    /// <summary>Divides the candidates into <paramref name="count"/> equal ranges, and draws a key from each.</summary>
+    private void DrawSamples(int count, long candidates, EvictionScope scope)
     {
         if (_samples.Length < count)
         {
@@ -89,7 +87,10 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
             int keyIndex = scope == EvictionScope.Volatile ? keyspace.IndexOfExpiring(index) : index;
             _samples[i] = new Victim(keyspace, keyIndex);
         }
+    }
 
+    private void SortSamplesByWorth(int count, EvictionOrder order)
+    {
         for (int i = 0; i < count; i++)
         {
             if (Prefetch.IsSupported && i + PrefetchDistance < count)
@@ -103,7 +104,7 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     /// <summary>
     /// Refills _victims from the start of the sorted samples, and returns the bytes that their eviction would free.
     /// </summary>
-    private long Take(int samples, long victimLimit, long bytes)
+    private long TakeVictims(int samples, long victimLimit, long bytes)
     {
         _victims.Clear();
         long freed = 0, nameBytes = 0;

@@ -60,17 +60,15 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// The client whose command is executing. Invalidations for its own changes are deferred, so that they are not
     /// written into the middle of its reply.
     /// </summary>
-    public ISubscriber? RunningClient
-    {
-        get => WokenClient ?? field;
-        set;
-    }
+    public ISubscriber? RunningClient { get; set; }
 
     /// <summary>
     /// The blocked client whose command is being rerun because another client's write woke it; otherwise null. While
     /// set, it takes the place of <see cref="RunningClient"/>.
     /// </summary>
     public ISubscriber? WokenClient { get; set; }
+
+    private ISubscriber? CurrentClient => WokenClient ?? RunningClient;
 
     /// <summary>The number of clients with tracking enabled.</summary>
     public int ClientCount => _sessions.Count;
@@ -141,20 +139,19 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
         KeyFinder.TryFind(command, args, _positions);
         foreach (KeyPosition position in _positions)
-        {
-            ReadOnlySpan<byte> key = args[position.Position];
-            long before = _table.Bytes;
-
-            // On a full node, a key of this size would displace all others and still not fit. Invalidate it instead.
-            if (TrackingTable.BytesOf(key.Length) > _guaranteedBytes)
-                SendOrDefer(session, key.ToArray());
-            else
-                _table.Add(key, session);
-
-            EvictExcess(downToBytes: before); // if memory is short, frees about as much as this key took
-        }
-
+            TrackKey(session, args[position.Position]);
         _positions.ClearAndTrim();
+    }
+
+    private void TrackKey(TrackingSession session, ReadOnlySpan<byte> key)
+    {
+        long bytesBefore = _table.Bytes;
+        bool isTooLargeToTrack = TrackingTable.BytesOf(key.Length) > _guaranteedBytes;
+        if (isTooLargeToTrack)
+            SendOrDefer(session, key.ToArray()); // so that the client does not cache it
+        else
+            _table.Add(key, session);
+        EvictExcess(downToBytes: bytesBefore); // if memory is short, frees about as much as this key took
     }
 
     /// <summary>
@@ -195,7 +192,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void OnModified(ReadOnlySpan<byte> key)
     {
         if (_prefixes.Count > 0)
-            _prefixes.OnKeyChanged(key, RunningClient);
+            _prefixes.OnKeyChanged(key, CurrentClient);
 
         if (_table.KeyCount > 0)
             _table.Remove(key, OnChanged);
@@ -279,14 +276,14 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     private void SendUnlessNoLoop(TrackingSession session, byte[] key)
     {
-        bool isSuppressed = session.Has(TrackingModes.NoLoop) && session.Client == RunningClient;
+        bool isSuppressed = session.Has(TrackingModes.NoLoop) && session.Client == CurrentClient;
         if (!isSuppressed)
             SendOrDefer(session, key);
     }
 
     private void SendOrDefer(TrackingSession session, byte[]? key)
     {
-        if (session.Client == RunningClient)
+        if (session.Client == CurrentClient)
             _deferred.Add((session, key));
         else
             Send(session, key is null ? null : [key]);

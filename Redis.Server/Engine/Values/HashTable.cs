@@ -71,31 +71,37 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
         uint pending = 0;
         for (int i = 0; i < hashes.Length; i++)
             pending |= PrefetchLinked(links[i]) << i;
+
         while (pending != 0)
+            pending = AdvanceLookups(pending, hashes, links);
+    }
+
+    /// <summary>Examines one entry for each pending lookup, and returns the bits of those that must go on.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private uint AdvanceLookups(uint pending, ReadOnlySpan<uint> hashes, Span<int> links)
+    {
+        uint stillPending = 0;
+        for (; pending != 0; pending &= pending - 1) // clears the lowest set bit
         {
-            // Each round advances every pending lookup by one entry.
-            uint left = pending;
-            pending = 0;
-            for (; left != 0; left &= left - 1) // clears the lowest set bit
+            int i = BitOperations.TrailingZeroCount(pending);
+            ref Entry entry = ref At(links[i] - 1);
+            if (entry.Hash != hashes[i])
             {
-                int i = BitOperations.TrailingZeroCount(left);
-                ref Entry entry = ref At(links[i] - 1);
-                if (entry.Hash != hashes[i])
-                {
-                    links[i] = entry.Next;
-                    pending |= PrefetchLinked(entry.Next) << i;
-                }
+                links[i] = entry.Next;
+                stillPending |= PrefetchLinked(entry.Next) << i;
             }
         }
 
-        // Prefetches the entry that a link points to. Returns 1 if there is such an entry, and 0 at the end of a chain.
-        uint PrefetchLinked(int link)
-        {
-            if (link == NoLink)
-                return 0;
-            Prefetch.Struct(ref At(link - 1));
-            return 1;
-        }
+        return stillPending;
+    }
+
+    /// <summary>Prefetches the entry that a link points to. Returns 1 if there is one, and otherwise 0.</summary>
+    private uint PrefetchLinked(int link)
+    {
+        if (link == NoLink)
+            return 0;
+        Prefetch.Struct(ref At(link - 1));
+        return 1;
     }
 
     /// <summary>Prefetches the buckets of the last entries, which this many removals will move.</summary>

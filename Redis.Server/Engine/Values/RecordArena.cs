@@ -48,7 +48,7 @@ internal sealed class RecordArena
     private readonly uint[] _freeLists = new uint[RecordHeader.MaxUnits + 1]; // free list heads, by size in units
 
     // Bit n is set if the free list for size n is not empty.
-    private readonly ulong[] _hasFree = new ulong[(RecordHeader.MaxUnits / 64) + 1];
+    private readonly ulong[] _nonEmptyLists = new ulong[(RecordHeader.MaxUnits / 64) + 1];
     private readonly List<uint> _pendingFrees = new(8);
     private readonly Queue<int> _blocksToEvacuate = new();
     private readonly Stack<int> _unusedBlockIndexes = new();
@@ -58,8 +58,8 @@ internal sealed class RecordArena
     private int _blockCount;
 
     // The addresses at which the unallocated rest of the current block begins and ends.
-    private uint _next;
-    private uint _end;
+    private uint _nextAddress;
+    private uint _endAddress;
     private uint _evacuationCursor; // the offset, in units, within the first block of _blocksToEvacuate
     private long _totalUnits; // the size of all blocks
     private long _freeUnits; // the size of all ranges in the free lists
@@ -85,10 +85,11 @@ internal sealed class RecordArena
     public long SpareBytes => (_totalUnits * Unit) - UsedBytes;
 
     /// <summary>Whether an evacuation should start, because over a fifth of the arena is free.</summary>
-    public bool IsFragmented => IsLoose && _freeUnits > _totalUnits / 5;
+    public bool IsFragmented => IsSlightlyFragmented && _freeUnits > _totalUnits / 5;
 
     /// <summary>Whether an evacuation should start if memory is short, because over a tenth is free.</summary>
-    public bool IsLoose => _freeUnits > DefragmentThresholdUnits && _freeUnits > _totalUnits / 10 && !IsEvacuating;
+    public bool IsSlightlyFragmented =>
+        _freeUnits > DefragmentThresholdUnits && _freeUnits > _totalUnits / 10 && !IsEvacuating;
 
     /// <summary>Whether an evacuation is in progress.</summary>
     public bool IsEvacuating => _blocksToEvacuate.Count > 0;
@@ -195,7 +196,7 @@ internal sealed class RecordArena
         }
 
         Array.Fill(_freeLists, NullAddress);
-        Array.Clear(_hasFree);
+        Array.Clear(_nonEmptyLists);
         _freeUnits = 0;
         _evacuationCursor = 0;
     }
@@ -280,10 +281,10 @@ internal sealed class RecordArena
         {
             PopFreeRange(address, units);
         }
-        else if (_next + units <= _end)
+        else if (_nextAddress + units <= _endAddress)
         {
-            address = _next;
-            _next += (uint)units;
+            address = _nextAddress;
+            _nextAddress += (uint)units;
         }
         else
         {
@@ -311,8 +312,8 @@ internal sealed class RecordArena
 
         CloseBlock(reusesRest: true);
         OpenBlock(units);
-        uint address = _next;
-        _next += (uint)units;
+        uint address = _nextAddress;
+        _nextAddress += (uint)units;
         return address;
     }
 
@@ -338,22 +339,22 @@ internal sealed class RecordArena
         else
             _blocks[block] = GC.AllocateUninitializedArray<byte>(size * Unit);
         _totalUnits += size;
-        _next = (uint)block << BlockBits;
-        _end = _next + (uint)size;
+        _nextAddress = (uint)block << BlockBits;
+        _endAddress = _nextAddress + (uint)size;
     }
 
     /// <summary>Marks the unused rest of the current block as a free range, which an evacuation can skip.</summary>
     private void CloseBlock(bool reusesRest)
     {
-        int rest = (int)(_end - _next);
+        int rest = (int)(_endAddress - _nextAddress);
         if (rest > 0)
         {
-            SetHeader(_next, RecordHeader.ForFreeRange(rest));
+            SetHeader(_nextAddress, RecordHeader.ForFreeRange(rest));
             if (reusesRest)
-                PushFreeRange(_next, rest);
+                PushFreeRange(_nextAddress, rest);
         }
 
-        _next = _end = 0;
+        _nextAddress = _endAddress = 0;
     }
 
     /// <summary>Allocates from the smallest free range that is larger than the request.</summary>
@@ -377,9 +378,9 @@ internal sealed class RecordArena
     private bool TryFindFreeSize(int minUnits, out int units)
     {
         int word = minUnits / 64;
-        ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (minUnits & 63)) : 0;
-        while (bits == 0 && ++word < _hasFree.Length)
-            bits = _hasFree[word];
+        ulong bits = word < _nonEmptyLists.Length ? _nonEmptyLists[word] & (ulong.MaxValue << (minUnits & 63)) : 0;
+        while (bits == 0 && ++word < _nonEmptyLists.Length)
+            bits = _nonEmptyLists[word];
         units = (word * 64) + BitOperations.TrailingZeroCount(bits);
         return bits != 0;
     }
@@ -390,7 +391,7 @@ internal sealed class RecordArena
         byte[] block = Locate(address, out int offset);
         MemoryMarshal.Write(block.AsSpan(offset + RecordHeader.Size), _freeLists[units]);
         _freeLists[units] = address;
-        _hasFree[units / 64] |= 1UL << (units & 63);
+        _nonEmptyLists[units / 64] |= 1UL << (units & 63);
         _freeUnits += units;
     }
 
@@ -399,7 +400,7 @@ internal sealed class RecordArena
         byte[] block = Locate(address, out int offset);
         _freeLists[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));
         if (_freeLists[units] == NullAddress)
-            _hasFree[units / 64] &= ~(1UL << (units & 63));
+            _nonEmptyLists[units / 64] &= ~(1UL << (units & 63));
         else if (Prefetch.IsSupported)
             PrefetchAt(_freeLists[units]); // free ranges lie anywhere, and the next record of this size goes there
         _freeUnits -= units;

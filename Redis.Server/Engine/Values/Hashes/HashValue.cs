@@ -8,10 +8,10 @@ namespace Redis.Server.Engine.Values;
 /// A hash has one of three forms, and moves down this list as it grows. It never returns to the first. In _pack,
 /// fields and values alternate.
 /// <code>
-/// form       stored in           OBJECT ENCODING   used
-/// listpack   _pack               listpack(ex)      within the hash-max-listpack limits, as in Redis
-/// flat       _pack, and _shape   hashtable         beyond them, up to 64 fields and 8 KB, without expiries
-/// table      _table              hashtable         otherwise
+/// form       stored in   OBJECT ENCODING   used
+/// listpack   _pack       listpack(ex)      within the hash-max-listpack limits, as in Redis
+/// flat       _pack       hashtable         beyond them, up to 64 fields and 8 KB, without expiries
+/// table      _table      hashtable         otherwise
 /// </code>
 /// The flat form saves memory when, for example, three fields have values of 100 bytes. It is still a listpack, so it
 /// fits in the key's "record", the slice of a shared array that holds a key and its small value. But commands must not
@@ -33,11 +33,11 @@ internal sealed class HashValue : RedisObject
     private ExpiryTable? _expiry;
 
     // The size that MEMORY USAGE reports for the elements of a flat hash or a table: an array for each field and value.
-    private long _elementBytes;
+    private long _reportedBytes;
 
     // For a flat hash, the numbers of entry slots and buckets that a real table would have after the same changes.
     // MEMORY USAGE counts them. In the other forms, all are 0.
-    private TableShape _shape;
+    private TableShape _imitatedTable;
 
     public HashValue()
         : this(ListPack.Create())
@@ -50,10 +50,9 @@ internal sealed class HashValue : RedisObject
 
     public override ValueSerializer Serializer => HashSerializer.Instance;
 
-    public override string Encoding =>
-        !IsListPack ? "hashtable"
-        : _expiry == null ? "listpack"
-        : "listpackex";
+    public override string Encoding => IsListPack ? ListPackEncodingName : "hashtable";
+
+    private string ListPackEncodingName => _expiry == null ? "listpack" : "listpackex";
 
     public override int Count => _table?.Count ?? _pack.Count / ElementsPerField;
 
@@ -64,7 +63,7 @@ internal sealed class HashValue : RedisObject
             long overhead = ObjectBytes + (_expiry?.MemoryBytes ?? 0);
             if (IsListPack)
                 return overhead + HeapSize.Array(_pack.Capacity);
-            return overhead + (_table?.NominalBytes ?? _shape.NominalBytes) + _elementBytes;
+            return overhead + (_table?.NominalBytes ?? _imitatedTable.NominalBytes) + _reportedBytes;
         }
     }
 
@@ -95,25 +94,27 @@ internal sealed class HashValue : RedisObject
 
     private bool IsListPack => _table == null && !IsFlat;
 
-    private bool IsFlat => _shape.Buckets != 0;
+    private bool IsFlat => _imitatedTable.Buckets != 0;
 
     // Whether CountedBytes uses the formula for a flat hash. Unlike IsFlat, this depends only on the contents.
     private bool CountsAsFlat =>
         _expiry == null && Count <= MaxFlatFields && PaddedTextBytes <= MaxFlatBytes;
 
-    // _elementBytes without the arrays' headers: the lengths of the fields and values, each rounded up to 8 bytes.
-    private long PaddedTextBytes => _elementBytes - (ElementsPerField * Count * HeapSize.Array(0));
+    // _reportedBytes without the arrays' headers: the lengths of the fields and values, each rounded up to 8 bytes.
+    private long PaddedTextBytes => _reportedBytes - (ElementsPerField * Count * HeapSize.Array(0));
 
-    // A hash in a record has no object, so a flat one stores this number before its listpack: _elementBytes in the high
-    // half, and _shape in the low half.
-    private long FlatPrefix => _elementBytes << 32 | Unsafe.BitCast<TableShape, uint>(_shape);
+    // A hash in a record has no object, so a flat one stores these two fields as one number before its listpack.
+    private long FlatPrefix => _reportedBytes << 32 | Unsafe.BitCast<TableShape, uint>(_imitatedTable);
 
     /// <summary>Creates a hash from a validated listpack.</summary>
     public static HashValue FromPack(ListPack pack) => new(pack);
 
     /// <summary>Opens a flat hash from the bytes and the prefix that <see cref="Pack"/> returned.</summary>
-    public static HashValue FromFlat(ListPack pack, long prefix) =>
-        new(pack) { _shape = Unsafe.BitCast<uint, TableShape>((uint)prefix), _elementBytes = prefix >> 32 };
+    public static HashValue FromFlat(ListPack pack, long prefix) => new(pack)
+    {
+        _reportedBytes = prefix >> 32,
+        _imitatedTable = Unsafe.BitCast<uint, TableShape>((uint)prefix),
+    };
 
     /// <summary>Counts the fields that have not expired at <paramref name="now"/>.</summary>
     public int CountAt(long now) => _expiry == null ? Count : Count - _expiry.CountExpired(now);
@@ -265,7 +266,7 @@ internal sealed class HashValue : RedisObject
         ElementTable<byte> table = new();
         for (HashCursor cursor = new(_pack, expiry: null, now: 0); cursor.MoveNext();)
             table.GetOrAddIndex(cursor.Field.Text, out _, cursor.Value.Text);
-        table.Reshape(_shape);
+        table.Reshape(_imitatedTable);
         return table;
     }
 
@@ -276,7 +277,7 @@ internal sealed class HashValue : RedisObject
         {
             _table = ToTable();
             _pack = default;
-            _shape = default;
+            _imitatedTable = default;
         }
     }
 
@@ -415,18 +416,21 @@ internal sealed class HashValue : RedisObject
     {
         if ((long)field.Length + value.Length > MaxFlatBytes)
             Unflatten();
-        if (_table == null)
-            return SetFlat(field, value);
-        int index = _table.GetOrAddIndex(field, out bool existed, value);
+        return _table == null ? SetFlat(field, value) : SetInTable(_table, field, value);
+    }
+
+    private bool SetInTable(ElementTable<byte> table, ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
+    {
+        int index = table.GetOrAddIndex(field, out bool existed, value);
         if (!existed)
         {
-            _elementBytes += HeapSize.Array(value.Length) + HeapSize.Array(field.Length);
+            _reportedBytes += HeapSize.Array(value.Length) + HeapSize.Array(field.Length);
             return true;
         }
 
-        _elementBytes += HeapSize.Array(value.Length) - HeapSize.Array(_table.TextAt(index).Length);
-        _table.SetText(index, value);
-        _table.Compact();
+        _reportedBytes += HeapSize.Array(value.Length) - HeapSize.Array(table.TextAt(index).Length);
+        table.SetText(index, value);
+        table.Compact();
         return false;
     }
 
@@ -435,15 +439,15 @@ internal sealed class HashValue : RedisObject
         int position = Find(field);
         if (position == ListPack.None)
         {
-            _elementBytes += HeapSize.Array(field.Length) + HeapSize.Array(value.Length);
+            _reportedBytes += HeapSize.Array(field.Length) + HeapSize.Array(value.Length);
             AppendFlat(field);
             AppendFlat(value);
-            _shape = _shape.AfterAdd(Count);
+            _imitatedTable = _imitatedTable.AfterAdd(Count);
         }
         else
         {
             int stored = _pack.Next(position);
-            _elementBytes += HeapSize.Array(value.Length) - HeapSize.Array(_pack[stored].Text.Length);
+            _reportedBytes += HeapSize.Array(value.Length) - HeapSize.Array(_pack[stored].Text.Length);
             _pack.Replace(stored, PackedElement.FromBytes(value));
         }
 
@@ -474,7 +478,7 @@ internal sealed class HashValue : RedisObject
         int index = table.IndexOf(field);
         if (index < 0)
             return false;
-        _elementBytes -= HeapSize.Array(table.KeyAt(index).Length) + HeapSize.Array(table.TextAt(index).Length);
+        _reportedBytes -= HeapSize.Array(table.KeyAt(index).Length) + HeapSize.Array(table.TextAt(index).Length);
         table.RemoveAt(index);
         table.Compact();
         return true;
@@ -485,12 +489,15 @@ internal sealed class HashValue : RedisObject
         int position = Find(field);
         if (position == ListPack.None)
             return false;
-        _elementBytes -= HeapSize.Array(field.Length) + HeapSize.Array(_pack[_pack.Next(position)].Text.Length);
+        _reportedBytes -= HeapSize.Array(field.Length) + HeapSize.Array(_pack[_pack.Next(position)].Text.Length);
         // As in a table, the last field fills the gap.
         int following = _pack.RemoveRange(position, ElementsPerField);
         if (following != ListPack.None)
-            _pack.MoveTail(_pack.Previous(_pack.Last), position);
-        _shape = _shape.AfterRemove(Count);
+        {
+            int lastField = _pack.Previous(_pack.Last);
+            _pack.MoveTail(lastField, position);
+        }
+        _imitatedTable = _imitatedTable.AfterRemove(Count);
         return true;
     }
 
@@ -503,15 +510,18 @@ internal sealed class HashValue : RedisObject
         const int spareBytes = 32; // integers become strings
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
-        HashCursor cursor = new(_pack, expiry: null, now: 0);
-        // The cursor keeps the old listpack, while this object becomes an empty flat hash and is filled again. Even an
-        // empty table has buckets, so TableShape.Empty makes IsFlat true.
-        long size = (long)_pack.Size + addedBytes + spareBytes;
-        _pack = ListPack.Create((int)Math.Min(size, MaxFlatBytes));
-        _shape = TableShape.Empty;
+        ListPack old = _pack;
+
+        BecomeEmptyFlat(capacity: (long)old.Size + addedBytes + spareBytes);
         if (_expiry != null)
             Unflatten();
-        while (cursor.MoveNext())
+        for (HashCursor cursor = new(old, expiry: null, now: 0); cursor.MoveNext();)
             SetInFlatOrTable(cursor.Field.AsText(field), cursor.Value.AsText(value));
+    }
+
+    private void BecomeEmptyFlat(long capacity)
+    {
+        _pack = ListPack.Create((int)Math.Min(capacity, MaxFlatBytes));
+        _imitatedTable = TableShape.Empty; // even an empty table has buckets, so IsFlat is now true
     }
 }

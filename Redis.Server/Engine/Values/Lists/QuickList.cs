@@ -23,6 +23,10 @@ internal sealed class QuickList : RedisObject
     // A node's object and the header of its array.
     private const int CountedBytesPerNode = 96;
 
+    // The sizes that MEMORY USAGE reports for the objects.
+    private const long ListObjectBytes = 72;
+    private const long NodeObjectBytes = 56;
+
     private int _fill;
     private QuickListNode? _head;
     private QuickListNode? _tail;
@@ -52,8 +56,7 @@ internal sealed class QuickList : RedisObject
 
     public override int Count => _count;
 
-    // For MEMORY USAGE: 72 bytes for this object and 56 for each node object, plus the listpacks.
-    public override long MemoryBytes => 72 + 56L * NodeCount + _totalCapacity;
+    public override long MemoryBytes => ListObjectBytes + (NodeObjectBytes * NodeCount) + _totalCapacity;
 
     // For maxmemory: the elements as if they were one listpack, plus the overhead of each further node.
     public override long CountedBytes =>
@@ -87,7 +90,7 @@ internal sealed class QuickList : RedisObject
             if (node.AccountedCapacity - node.AccountedSize > node.AccountedSize / 8)
             {
                 node.Pack.Trim();
-                OnNodeResized(node, added: 0);
+                UpdateByteTotals(node);
             }
         }
     }
@@ -138,9 +141,10 @@ internal sealed class QuickList : RedisObject
     public override PackedValue Pack()
     {
         int tag = _fill - MinFill;
-        return NodeCount == 1 && !_head!.IsPlain && tag is >= 0 and <= byte.MaxValue
-            ? new PackedValue(RecordKind.List, _head.Pack.Bytes, (byte)tag)
-            : default;
+        bool isOneListPack = NodeCount == 1 && !_head!.IsPlain;
+        if (!isOneListPack || tag is < 0 or > byte.MaxValue)
+            return default;
+        return new PackedValue(RecordKind.List, _head!.Pack.Bytes, (byte)tag);
     }
 
     public override void DetachFromRecord()
@@ -151,7 +155,7 @@ internal sealed class QuickList : RedisObject
         for (QuickListNode? node = _head; node != null; node = node.Next)
         {
             node.Pack.Detach();
-            OnNodeResized(node, added: 0);
+            UpdateByteTotals(node);
         }
 
         _isInRecord = false;
@@ -215,19 +219,17 @@ internal sealed class QuickList : RedisObject
         QuickListNode node = at.Node;
         bool isPlain = IsPlain(text, options);
         int index = at.Index + (isAfter ? 1 : 0);
-        if (!isPlain && QuickListNode.AllowsInsert(node, _fill, text.Length))
-        {
-            AddToNode(node, index, text);
-            return;
-        }
-
         bool isAtEdge = index <= 0 || index >= node.Count;
-        if (isAtEdge)
-        {
+        if (!isPlain && QuickListNode.AllowsInsert(node, _fill, text.Length))
+            AddToNode(node, index, text);
+        else if (isAtEdge)
             AddBeside(node, isAfter, text, isPlain);
-            return;
-        }
+        else
+            CutAndAdd(node, index, isAfter, text, isPlain);
+    }
 
+    private void CutAndAdd(QuickListNode node, int index, bool isAfter, ReadOnlySpan<byte> text, bool isPlain)
+    {
         // 'node' keeps the part with the cursor's element, so the new element belongs between 'node' and 'beyond'.
         QuickListNode beyond = Cut(node, index, keepsFront: isAfter);
         if (isPlain)
@@ -247,7 +249,7 @@ internal sealed class QuickList : RedisObject
         if (node.IsPlain == IsPlain(text, options))
         {
             node.Pack.Replace(at.Position, PackedElement.FromText(text));
-            OnNodeResized(node, added: 0);
+            UpdateByteTotals(node);
             return;
         }
 
@@ -395,7 +397,7 @@ internal sealed class QuickList : RedisObject
             node.Next.Previous = node;
         NodeCount++;
         node.AccountedCapacity = node.AccountedSize = 0;
-        OnNodeResized(node, added: 0);
+        UpdateByteTotals(node);
     }
 
     private void Unlink(QuickListNode node)
@@ -417,6 +419,11 @@ internal sealed class QuickList : RedisObject
     private void OnNodeResized(QuickListNode node, int added)
     {
         node.Count += added;
+        UpdateByteTotals(node);
+    }
+
+    private void UpdateByteTotals(QuickListNode node)
+    {
         _totalCapacity += node.Pack.Capacity - node.AccountedCapacity;
         node.AccountedCapacity = node.Pack.Capacity;
         _totalSize += node.Pack.Size - node.AccountedSize;

@@ -81,10 +81,15 @@ internal sealed class SetValue : RedisObject
     public bool IsListPack { get; private set; }
 
     /// <summary>The member at an index. Indexes change when a member is added or removed.</summary>
-    public PackedElement this[int index] =>
-        _table != null ? PackedElement.FromBytes(_table.KeyAt(index))
-        : IsListPack ? _listPack[index]
-        : new PackedElement(_integers[index]);
+    public PackedElement this[int index]
+    {
+        get
+        {
+            if (_table != null)
+                return PackedElement.FromBytes(_table.KeyAt(index));
+            return IsListPack ? _listPack[index] : new PackedElement(_integers[index]);
+        }
+    }
 
     public bool Contains(ReadOnlySpan<byte> member)
     {
@@ -133,12 +138,14 @@ internal sealed class SetValue : RedisObject
     /// </summary>
     public void ToggleEncoding()
     {
-        if (_table is not { } table)
-        {
+        if (_table == null)
             ConvertToTable();
-            return;
-        }
+        else
+            ConvertToListPack(_table);
+    }
 
+    private void ConvertToListPack(ElementTable<byte> table)
+    {
         _table = null;
         _memberBytes = 0;
         IsListPack = true;
@@ -247,10 +254,12 @@ internal sealed class SetValue : RedisObject
     /// Returns the bytes to store inline in the key's record (the slice of a shared array that holds a key and its
     /// small value). A hash table is never stored inline, and returns the default.
     /// </summary>
-    public override PackedValue Pack() =>
-        _table != null ? default
-        : IsListPack ? new PackedValue(RecordKind.Set, _listPack.Pack.Bytes)
-        : new PackedValue(RecordKind.Integers, _integers.Bytes);
+    public override PackedValue Pack()
+    {
+        if (IsIntSet)
+            return new PackedValue(RecordKind.Integers, _integers.Bytes);
+        return IsListPack ? new PackedValue(RecordKind.Set, _listPack.Pack.Bytes) : default;
+    }
 
     public override void DetachFromRecord()
     {

@@ -42,16 +42,7 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         ScoreTreeLeaf right = new(members) { Previous = this, Next = Next };
         if (Next != null)
             Next.Previous = right;
-        // "kept" is the number of entries that stay in this leaf, normally half. But sets are often filled in order,
-        // which would leave every leaf half empty. So an insert at either end of the tree keeps all old entries
-        // together in one full leaf, and the new entry gets a leaf of its own.
-        int kept;
-        if (at == MaxEntries && Next == null)
-            kept = MaxEntries;
-        else if (at == 0 && Previous == null)
-            kept = 0;
-        else
-            kept = MaxEntries / 2;
+        int kept = EntriesKeptAtSplit(at);
 
         Next = right;
         MoveToRight(right, MaxEntries - kept);
@@ -60,6 +51,19 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         else
             Insert(at, entry);
         return right;
+    }
+
+    /// <summary>
+    /// Normally half of the entries stay in a leaf that splits. But sets are often filled in order, which would leave
+    /// every leaf half empty. So at either end of the tree, the old entries stay together, and the new one is alone.
+    /// </summary>
+    private int EntriesKeptAtSplit(int insertAt)
+    {
+        if (insertAt == MaxEntries && Next == null)
+            return MaxEntries;
+        if (insertAt == 0 && Previous == null)
+            return 0;
+        return MaxEntries / 2;
     }
 
     /// <summary>
