@@ -36,6 +36,11 @@ internal sealed class AccessComparison(
     // node requires a password too, or if no peer does.
     private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
+    private bool AreDifferencesConfirmed => _lastDifferences.Count == _confirmedDifferences.Count;
+
+    // Whether nothing calls for an early next poll.
+    private bool IsSettled => AreDifferencesConfirmed && _stricterPeers is null && _missedLastPoll.Length == 0;
+
     /// <summary>What this node requires of clients.</summary>
     public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, group.Self.ClusterId);
 
@@ -43,11 +48,6 @@ internal sealed class AccessComparison(
     /// Returns the error for a client's reads and writes, or null if they are allowed. They are refused if the leader
     /// requires a password, this node requires none, and the client has not given the leader's password. Thread-safe.
     /// </summary>
-    /// <remarks>
-    /// This node does not know the leader's password. To verify a client's password, it hashes its own user
-    /// configuration as if that password were its requirepass, and compares the result with the hash that the leader
-    /// reported.
-    /// </remarks>
     public Refusal? RefusalOf(ClientLogin login)
     {
         if (_stricterPeers is not { } peers || !peers.TryGetValue(group.State.Leader, out AuthConfigSummary? leader))
@@ -58,9 +58,15 @@ internal sealed class AccessComparison(
             return null;
 
         bool isUserSameOnAllNodes = !users.UsesFile && users.Replicated.TryFind(login.User.Name, out _);
-        if (isUserSameOnAllNodes)
-            return null;
+        return isUserSameOnAllNodes ? null : CheckPassword(login, leader);
+    }
 
+    /// <summary>
+    /// Returns null if the client gave the leader's password. This node does not know that password, so it hashes its
+    /// own users as if the client's password were its requirepass, and compares the result with the leader's hash.
+    /// </summary>
+    private Refusal? CheckPassword(ClientLogin login, AuthConfigSummary leader)
+    {
         if (login.Password.Length == 0 || login.User != users.Default)
             return Refusal.Final(RemoteLogin.NoPassword(UserDirectory.DefaultName));
 
@@ -79,9 +85,7 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                bool areDifferencesConfirmed = _lastDifferences.Count == _confirmedDifferences.Count;
-                bool isSettled = areDifferencesConfirmed && _stricterPeers is null && _missedLastPoll.Length == 0;
-                await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
+                await Platform.Delay(IsSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupMembers members = group.Members;
                 if (nodeStatus.State == NodeState.Up && members.Leader is not null)
                 {

@@ -86,16 +86,17 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     public Task<bool> StopAsync(Func<bool> mayWait)
     {
         clients.IsStopping = true;
-        return PollAsync(mayWait, () =>
-        {
-            // These steps are repeated, because a CLIENT UNPAUSE or other requests may have been in flight.
-            PauseClients(PauseKind.All, milliseconds: int.MaxValue);
-            EndUsedConnections();
-            WithdrawBlockedCommands();
+        return RepeatOnApplyLoopAsync(mayWait, TryDrainForStop);
+    }
 
-            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || LocalAndRelayedQueues.Any(MayHavePopInFlight);
-            return LocalAndRelayedQueues.All(IsSettled) && clients.InAnyOrder.All(HasSentReplies);
-        });
+    // All these steps are repeated, because a CLIENT UNPAUSE or other requests may have been in flight.
+    private bool TryDrainForStop()
+    {
+        PauseClients(PauseKind.All, milliseconds: int.MaxValue);
+        EndUsedConnections();
+        WithdrawBlockedCommands();
+        MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || LocalAndRelayedQueues.Any(MayHavePopInFlight);
+        return LocalAndRelayedQueues.All(IsDrained) && clients.InAnyOrder.All(HasSentReplies);
     }
 
     /// <summary>
@@ -108,12 +109,14 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         long until = Platform.TickCount + (long)duration.TotalMilliseconds;
         clients.DrainsUntil = until;
         PauseClients(PauseKind.Write, (long)duration.TotalMilliseconds);
-        return PollAsync(() => Platform.TickCount < until, () =>
-        {
-            applyLoop.Blocked.ClaimsResumeAt = until;
-            return applyLoop.Blocked.Reconciler is { IsClaiming: false }
-                && !LocalAndRelayedQueues.Any(static queue => queue.IsSubmitting || queue.HasProposal);
-        });
+        return RepeatOnApplyLoopAsync(mayWait: () => Platform.TickCount < until, () => TryDrainWrites(until));
+    }
+
+    private bool TryDrainWrites(long pausedUntil)
+    {
+        applyLoop.Blocked.ClaimsResumeAt = pausedUntil;
+        return applyLoop.Blocked.Reconciler is { IsClaiming: false }
+            && !LocalAndRelayedQueues.Any(static queue => queue.IsSubmitting || queue.HasProposal);
     }
 
     /// <summary>Ends the connections without a request in flight, so that their clients turn to another node.</summary>
@@ -169,7 +172,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private static bool MayHavePopInFlight(RequestQueue queue) => OutageRules.AnyWaits(OutageEvent.Dismissal, queue);
 
     /// <summary>Whether a stop would cut off none of the queue's requests.</summary>
-    private static bool IsSettled(RequestQueue queue)
+    private static bool IsDrained(RequestQueue queue)
     {
         if (queue.Output.IsClosed)
             return true;
@@ -201,7 +204,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// Repeats a check on the apply thread until it returns true, or mayWait returns false. Each attempt is polled
     /// instead of awaited, because the apply thread may be stuck in a script.
     /// </summary>
-    private async Task<bool> PollAsync(Func<bool> mayWait, Func<bool> check)
+    private async Task<bool> RepeatOnApplyLoopAsync(Func<bool> mayWait, Func<bool> check)
     {
         Task<bool> attempt = Post(check);
         while (true)
@@ -237,12 +240,21 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         foreach (ClientConnection client in clients.All.Where(
             client => client.Session.User == user && client.ApplySide.ReceivesPushes))
         {
-            bool hasForbiddenChannel = Enum.GetValues<SubscriptionKind>().Any(kind =>
-                client.ApplySide.Subscriptions.NamesOf(kind)
-                    .Any(name => !user.Rights.AllowsChannel(name, isPattern: kind == SubscriptionKind.Pattern)));
-            if (hasForbiddenChannel || users.Replicated.LocksOut(client.Session.AdmittedAt))
+            if (HasForbiddenSubscription(client, user) || users.Replicated.LocksOut(client.Session.AdmittedAt))
                 client.End(ConnectionState.Killed);
         }
+    }
+
+    private static bool HasForbiddenSubscription(ClientConnection client, AclUser user)
+    {
+        foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
+        {
+            bool isPattern = kind == SubscriptionKind.Pattern;
+            if (client.ApplySide.Subscriptions.NamesOf(kind).Any(name => !user.Rights.AllowsChannel(name, isPattern)))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>

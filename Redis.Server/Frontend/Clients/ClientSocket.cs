@@ -102,7 +102,7 @@ internal sealed class ClientSocket : ISendTarget
         _reads++;
         _hasInputEnded |= received == 0;
         bool hasMore = _input.Accept(received);
-        if (!TryGrow(received, ref _hasInputGrown))
+        if (!TryReserveTlsMemory(received, ref _hasInputGrown))
             throw NoMemory();
         return hasMore;
     }
@@ -173,7 +173,7 @@ internal sealed class ClientSocket : ISendTarget
 
     ValueTask ISendTarget.SendAsync(ReadOnlyMemory<byte> bytes)
     {
-        if (!TryGrow(bytes.Length, ref _hasOutputGrown))
+        if (!TryReserveTlsMemory(bytes.Length, ref _hasOutputGrown))
             return ValueTask.FromException(NoMemory());
 
         OnSendProgress();
@@ -184,7 +184,7 @@ internal sealed class ClientSocket : ISendTarget
     private static IOException NoMemory() => new("there is no memory left for the connection");
 
     /// <summary>Calls MayGrow at the first long message in one direction. Returns false if it refuses.</summary>
-    private bool TryGrow(int length, ref bool hasGrown)
+    private bool TryReserveTlsMemory(int length, ref bool hasGrown)
     {
         if (length <= ShortMessageBytes || hasGrown || MayGrow is null)
             return true;

@@ -52,16 +52,23 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     /// The function <c>run</c> picks the handler from the node's instance of T, which is called the command's family.
     /// </summary>
     public static LocalCommand Row<T>(
-        string name, int arity, CommandFlags flags, Func<T, GroupClientHandler> run, LocalRole role = LocalRole.None) =>
-        new LocalCommand<T>(name, arity, flags, AclCategories.Connection,
-            family => (client, args, reply) => run(family)(client, args, reply, ClientCall.Direct))
+        string name, int arity, CommandFlags flags, Func<T, GroupClientHandler> run, LocalRole role = LocalRole.None)
+    {
+        return new LocalCommand<T>(name, arity, flags, AclCategories.Connection, DirectHandler)
         {
-            InTransaction = family => (client, args, reply) =>
-                run(family)(client, args, reply, ClientCall.InTransaction),
+            InTransaction = TransactionHandler,
             Role = role,
+
             // UNBLOCK waits until the earlier requests of the client that it names have taken effect.
             AwaitedClientAt = role == LocalRole.Unblock ? static _ => UnblockedIdPosition : null,
         };
+
+        LocalHandler DirectHandler(T family) =>
+            (client, args, reply) => run(family)(client, args, reply, ClientCall.Direct);
+
+        LocalReplyHandler TransactionHandler(T family) =>
+            (client, args, reply) => run(family)(client, args, reply, ClientCall.InTransaction);
+    }
 
     /// <summary>Refuses a command that names another member's client, because EXEC cannot wait.</summary>
     public static LocalResult RefuseInTransaction(RespWriter reply) =>
@@ -153,14 +160,20 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     /// member's answer is needed but missing, the client gets a TIMEOUT error instead.
     /// </summary>
     public LocalResult AskForCount(
-        ClientConnection client, List<byte[]> words, bool namesOneClient, Action<long, RespWriter> write) =>
-        Ask(client, words, reply => namesOneClient && CountIn(reply) > 0, (replies, writer) =>
+        ClientConnection client, List<byte[]> words, bool namesOneClient, Action<long, RespWriter> write)
+    {
+        return Ask(client, words, HasFoundTheClient, WriteSum);
+
+        bool HasFoundTheClient(RespReply reply) => namesOneClient && CountIn(reply) > 0;
+
+        void WriteSum(List<MemberReply> replies, RespWriter writer)
         {
             if (replies.Exists(static one => one.Reply is null))
                 writer.Error(NoAnswer);
             else
                 write(replies.Sum(static one => CountIn(one.Reply!)), writer);
-        });
+        }
+    }
 
     private static long CountIn(RespReply reply) =>
         long.TryParse(reply.Text, CultureInfo.InvariantCulture, out long count) ? count : 0;
@@ -182,11 +195,12 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
         }
         finally
         {
-            // "No such user" means that the member has no matching clients. Any other error counts as no answer.
-            if (reply is { IsError: true } && !reply.Text.StartsWith("ERR No such user", StringComparison.Ordinal))
-                reply = null;
-
-            applyLoop.Post(() => done(new MemberReply(member, reply)));
+            RespReply? answer = reply is not null && IsAnswer(reply) ? reply : null;
+            applyLoop.Post(() => done(new MemberReply(member, answer)));
         }
     }
+
+    // The error "No such user" is an answer: the member has no matching clients.
+    private static bool IsAnswer(RespReply reply) =>
+        !reply.IsError || reply.Text.StartsWith("ERR No such user", StringComparison.Ordinal);
 }
