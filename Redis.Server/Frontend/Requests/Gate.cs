@@ -3,7 +3,6 @@ using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Loading;
 using Redis.Server.Frontend.Peers;
-using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
 
@@ -69,10 +68,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     // Makes CLIENT UNBLOCK wait for the earlier requests of the client that it names.
     public UnblockBarrier UnblockBarrier { get; } = new(node.Options, Scripts.Of(node.Engine));
 
-    private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
+    private WaitRules Waits => new(node, client, pipeline, this);
 
-    // Whether the client is a subscriber or a monitor (ReceivesPushes), or uses CLIENT TRACKING.
-    private bool ObservesWrites => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
+    private BarrierRules BarrierRules => new(node, client, Barrier, this);
+
+    private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
 
     // This node's memory does not matter for a request that goes to another shard group.
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
@@ -99,7 +99,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         && !MayRefuseDataCommands && !_classifier.ChangesPlainCommands;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
-    private bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
+    public bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
 
     /// <summary>The position of the command after any number of RAFT prefixes.</summary>
     public static int SkipRaftPrefixes(ClientConnection client, CommandArgs args, int first)
@@ -162,40 +162,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         CheckAndStage(command, args, frame, token: default);
     }
 
-    /// <summary>
-    /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
-    /// in Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
-    /// </summary>
-    public bool MustWaitForPause(CommandArgs args)
-    {
-        // Skip RedisRaft's optional prefix, as in "RAFT SET key value".
-        args = args.From(SkipRaftPrefixes(client, args, first: 0));
-        Command? command = client.Commands.Lookup(args);
+    /// <summary>Whether CLIENT PAUSE or an election holds the request back.</summary>
+    public bool MustWaitForPause(CommandArgs args) => Waits.MustWaitForPause(args);
 
-        // Unknown, malformed and unauthenticated requests are refused at once. Commands that the network thread answers
-        // itself (InlineReply) never wait. A peer's handshake never waits either, because electing a leader may need
-        // that connection.
-        if (command is null || !command.Accepts(args.Count))
-            return false;
-        if (command == PeerHandshake.Row || node.Handlers.Find(command)?.InlineReply is not null || NeedsAuth(command))
-            return false;
-
-        if (command is LocalCommand { IgnoresPauseIf: { } ignoresPause } && ignoresPause(args))
-            return false;
-
-        // There are two pauses: the node's own while it waits for a leader, and CLIENT PAUSE.
-        if (node.Submitter.ElectionPause.IsActive && NeedsLeader(command, args))
-            return true;
-
-        return node.Clients.Pause.Kind switch
-        {
-            PauseKind.All => true,
-            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.MayWrite,
-            PauseKind.Write => command.MayWrite
-                && !(command is ScriptCommand script && script.RunsDuringWritePause(Scripts.Of(node.Engine), args)),
-            _ => false,
-        };
-    }
+    /// <summary>How the command that Unwrap returns is ordered among the requests of other connections.</summary>
+    public Ordering OrderingOf(Command? command) => Waits.OrderingOf(command);
 
     /// <summary>Skips the prefixes RAFT and RAFT.ONCE, and returns the command inside.</summary>
     public static Command? Unwrap(ClientConnection client, Command? command, ref CommandArgs args)
@@ -207,62 +178,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
 
         return command;
-    }
-
-    /// <summary>
-    /// How a request is ordered among those of other connections: as a write, as a change of what its client observes
-    /// (Observer, such as SUBSCRIBE), or not at all. Pass the command that Unwrap returns.
-    /// </summary>
-    public Ordering OrderingOf(Command? command)
-    {
-        if (command is null || client.Session.ModulePort is not null || NeedsAuth(command))
-            return Ordering.None;
-
-        // RESET runs at once even inside MULTI, and ends subscriptions, tracking and MONITOR.
-        if (command is LocalCommand { Role: LocalRole.Reset })
-            return ObservesWrites ? Ordering.Observer : Ordering.None;
-
-        if (client.Transaction is { IsOpen: true } queue)
-        {
-            if (!TransactionControl.IsExec(command))
-                return Ordering.None;
-            Ordering ordering = queue.MayWrite ? Ordering.Write : Ordering.None;
-            if (queue.ChangesObserver)
-                ordering |= Ordering.Observer;
-            return ordering;
-        }
-
-        if (command is LocalCommand local)
-            return local.ChangesObserver ? Ordering.Observer : Ordering.None;
-        if (command.MayWrite)
-            return Ordering.Write;
-        return Ordering.None;
-    }
-
-    private bool NeedsLeader(Command command, CommandArgs args)
-    {
-        if (node.Status.State is not (NodeState.Up or NodeState.Loading) || pipeline.IsRoutedToOtherGroup)
-            return false;
-
-        // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
-        if (client.Transaction.IsOpen)
-        {
-            return TransactionControl.IsExec(command)
-                && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1);
-        }
-
-        // A subscription has a position in the log, and must not overtake the writes that wait.
-        if (command is LocalCommand { Subscription: not null }
-            || (command is LocalCommand { Role: LocalRole.Reset } && client.ApplySide.Subscriptions.Total > 0))
-        {
-            return client.Session.ModulePort is null;
-        }
-
-        // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
-        // forward requests. A data command needs a leader unless it is a read after READONLY.
-        if (command is LocalCommand local)
-            return local.Role == LocalRole.Wait && !node.Group.ForwardsRequests;
-        return command.EntersLog || !client.Requests.AllowsFollowerReads;
     }
 
     private void CheckAndStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
@@ -298,19 +213,16 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // same password.
         node.Logins.UpgradePeerToAclUser(client.Session);
 
-        // A module's own port, such as Sentinel's, may offer some commands without a login.
-        bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
-        bool needsAuth = !isPublic && NeedsAuth(command);
-        AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
-
-        if (MustWaitForBarrier(command, args, needsAuth, denial.IsDenied))
+        AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
+        if (BarrierRules.MustWait(command, args, access))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;
         }
 
-        if (needsAuth || denial.IsDenied)
+        if (access != AccessVerdict.Allowed)
         {
+            bool needsAuth = access == AccessVerdict.NeedsAuth;
             if (command == PeerHandshake.Row)
                 LogRefusedPeer(needsAuth);
 
@@ -330,6 +242,19 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         Refuse(command, refusal);
         return false;
+    }
+
+    private AccessVerdict CheckAccess(Command command, CommandArgs args, out AclDenial denial)
+    {
+        denial = default;
+        if (client.Session.ModulePort?.IsPublic(command.FullName) == true)
+            return AccessVerdict.Allowed;
+
+        if (NeedsAuth(command))
+            return AccessVerdict.NeedsAuth;
+
+        denial = _access.Check(command, args);
+        return denial.IsDenied ? AccessVerdict.Denied : AccessVerdict.Allowed;
     }
 
     /// <summary>Stages an error reply. Inside MULTI, it also makes the transaction fail.</summary>
@@ -358,98 +283,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return id == client.Session.Id ? null : node.Clients.Find(id);
     }
 
-    private bool MustWaitForBarrier(Command command, CommandArgs args, bool needsAuth, bool isDenied)
-    {
-        bool needsCurrentState = NeedsCurrentState(command, args, needsAuth, isDenied);
-
-        // A barrier is due unless an earlier one covers this request, or none can complete now, as without a leader. If
-        // CLIENT TRACKING redirects to this client, its PING may also fetch invalidations from other nodes. That PING
-        // waits even if this node knows no leader, because those nodes may know one.
-        bool fetchesInvalidations =
-            command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
-        return needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
-    }
-
-    /// <summary>Whether a change that this node has not applied yet could alter the answer that it gives.</summary>
-    private bool NeedsCurrentState(Command command, CommandArgs args, bool needsAuth, bool isDenied)
-    {
-        bool needsUsers =
-            NeedsCurrentUsers(command, args, needsAuth, isDenied) && node.Users.AreReplicated(node.Status);
-        if (needsAuth)
-            return needsUsers;
-
-        bool dependsOnState = needsUsers || MayLackMemory(command) || ShowsReplicatedState(command, args);
-        bool mayMissChange = MayMissAcknowledgedWrite(command, args) || WouldGetReadOnly(command);
-        return dependsOnState || mayMissChange;
-    }
-
-    /// <summary>
-    /// Whether the request must be checked against up-to-date ACL users. This node may not have applied the latest ACL
-    /// change, which matters for the requests that it decides alone. Those are requests that would get NOPERM, and
-    /// accepted local commands such as AUTH. If the default user is replicated, requests that would get NOAUTH are
-    /// included too. The handshake of another node never waits.
-    /// </summary>
-    private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied)
-    {
-        if (!needsAuth && !isDenied)
-            return command is LocalCommand local && Barrier.NeedsCurrentUsers(local, args, client.Session);
-        if (command == PeerHandshake.Row)
-            return false;
-        return isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _);
-    }
-
-    /// <summary>
-    /// Whether a local command must see all acknowledged writes, and this node may lack one. Even a leader may, because
-    /// a follower can commit and acknowledge a write first.
-    /// </summary>
-    private bool MayMissAcknowledgedWrite(Command command, CommandArgs args)
-    {
-        if (command is not LocalCommand local || !local.NeedsAllWrites(args))
-            return false;
-
-        // At a follower, commands that save or show the data wait. The others stay prompt, for diagnosing its lag.
-        return node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower);
-    }
-
-    /// <summary>
-    /// Whether a local command shows what another node may just have changed, such as an option of the whole group. One
-    /// barrier serves a whole pipeline, so clients that connect with a login and several CONFIG GETs wait once.
-    /// </summary>
-    private bool ShowsReplicatedState(Command command, CommandArgs args)
-    {
-        bool isConfigGet = command is LocalCommand { Role: LocalRole.GetOptions };
-        if (isConfigGet && node.Group.IsFollower && !client.Transaction.IsOpen && AsksForGroupOption(args))
-            return true;
-
-        // A client that gets push messages takes the reply to PING as proof that it has received the messages of all
-        // acknowledged writes.
-        if (command is LocalCommand { Role: LocalRole.Ping } && client.Session.ModulePort is null
-            && !client.Transaction.IsOpen)
-        {
-            return client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0
-                || client.FetchInvalidationsAsync is not null;
-        }
-
-        return command is LocalCommand { ReadsReplicatedState: true };
-    }
-
-    private bool AsksForGroupOption(CommandArgs configGet)
-    {
-        // The patterns follow the two words CONFIG GET.
-        for (int i = 2; i < configGet.Count; i++)
-        {
-            if (node.Options.Table.MatchesGroupOption([ByteText.Decode(configGet[i])]))
-                return true;
-        }
-
-        return false;
-    }
-
     /// <summary>
     /// Whether the request could fail because this node exceeds maxmemory. This node may refuse such a request on
     /// arrival. A script is instead added to the Raft log with an out-of-memory flag, and may fail when it is applied.
     /// </summary>
-    private bool MayLackMemory(Command command) =>
+    public bool MayLackMemory(Command command) =>
         (MayAddData(command) || MayWriteInScript(command)) && IsOutOfMemoryHere;
 
     private bool MayWriteInScript(Command command) =>
@@ -504,7 +342,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return command.Has(CommandFlags.AllowBusy) ? null : BusyError;
     }
 
-    private bool WouldGetReadOnly(Command command) =>
+    public bool WouldGetReadOnly(Command command) =>
         DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && MayReplyReadOnly;
 
     /// <summary>
@@ -555,18 +393,23 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
-            // This is MULTI, EXEC, DISCARD, WATCH or UNWATCH. If the user's rights have changed since MULTI, the queued
-            // commands that are now denied are first replaced by their errors.
-            _access.RecheckQueued();
-
-            // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
-            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
-            pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
+            StageTransactionControl(command, args, frame);
         }
         else
         {
             _classifier.Stage(command, args, frame, token);
         }
+    }
+
+    private void StageTransactionControl(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        // This is MULTI, EXEC, DISCARD, WATCH or UNWATCH. If the user's rights have changed since MULTI, the queued
+        // commands that are now denied are first replaced by their errors.
+        _access.RecheckQueued();
+
+        // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
+        client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
+        pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
     }
 
     /// <summary>
