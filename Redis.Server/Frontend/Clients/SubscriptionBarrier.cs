@@ -237,25 +237,31 @@ internal sealed class SubscriptionBarrier
         if (batch.Count == 0)
             return false;
 
-        // If reports have become supported by the time the barrier passes, the subscriptions are retried with a report.
-        return _readBarrier.TryBegin(isCaughtUp => FinishOrRetry(batch, isCaughtUp && !Reporter.IsSupported));
+        return _readBarrier.TryBegin(isCaughtUp => OnReadBarrierEnded(batch, isCaughtUp));
     }
+
+    // If reports have become supported meanwhile, the subscriptions are retried with a report.
+    private void OnReadBarrierEnded(List<SubscriptionChange> batch, bool isCaughtUp) =>
+        FinishOrRetry(batch, hasPassed: isCaughtUp && !Reporter.IsSupported);
 
     private void OnReported(List<SubscriptionChange> batch, ProposalFate fate)
     {
         // The report's entry was replaced by a snapshot, which may also cover messages published after it. These
         // clients would miss those messages unnoticed, so they are disconnected, like the other subscribers.
         if (fate == ProposalFate.Unknown)
-        {
-            foreach (SubscriptionChange change in batch)
-            {
-                if (change.Subscribes && _unanswered.Contains(change))
-                    AbandonAndClose(change);
-            }
-        }
+            DisconnectWaitingSubscribers(batch);
 
         batch.RemoveAll(change => !_unanswered.Contains(change));
         FinishOrRetry(batch, hasPassed: fate == ProposalFate.Committed);
+    }
+
+    private void DisconnectWaitingSubscribers(List<SubscriptionChange> batch)
+    {
+        foreach (SubscriptionChange change in batch)
+        {
+            if (change.Subscribes && _unanswered.Contains(change))
+                AbandonAndClose(change);
+        }
     }
 
     private void FinishOrRetry(List<SubscriptionChange> batch, bool hasPassed)

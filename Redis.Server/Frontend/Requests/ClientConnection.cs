@@ -136,15 +136,15 @@ internal sealed class ClientConnection
 
     public bool IsPaused => WaitsFor == WaitReason.Pause;
 
-    /// <summary>
-    /// Whether the timeout option may disconnect the client for being idle. A client that waits for the server is
-    /// exempt. The exemption does not cover a client whose requests are held back because it is not reading its
-    /// replies.
-    /// </summary>
+    /// <summary>Whether the timeout option may disconnect the client for being idle.</summary>
     private bool MayTimeOut =>
-        (Requests.InFlight == 0 || Requests.IsBackedUp) && !ApplySide.ReceivesPushes && !IsReplica
-            && WaitsFor is not (WaitReason.Barrier or WaitReason.Pause or WaitReason.Turn or WaitReason.Capacity)
-            && !Requests.IsFlushPending;
+        !AwaitsReply && !ApplySide.ReceivesPushes && !IsReplica && !IsHeldBackByServer && !Requests.IsFlushPending;
+
+    // A client that is backed up with unread replies causes its own wait.
+    private bool AwaitsReply => Requests.InFlight != 0 && !Requests.IsBackedUp;
+
+    private bool IsHeldBackByServer =>
+        WaitsFor is WaitReason.Barrier or WaitReason.Pause or WaitReason.Turn or WaitReason.Capacity;
 
     /// <summary>
     /// A RESP2 client with subscriptions may call only a few commands, because messages would be taken for replies.
@@ -223,7 +223,8 @@ internal sealed class ClientConnection
     public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
-        if (Place.BlocksWrites && Place.LastObserverRequest <= Requests.LastAnswered)
+        bool isWriteBlockerAnswered = Place.BlocksWrites && Place.LastObserverRequest <= Requests.LastAnswered;
+        if (isWriteBlockerAnswered)
             UnblockWritesSoon(Requests.LastAnswered);
 
         EndTimingIfAnswered();
@@ -234,12 +235,17 @@ internal sealed class ClientConnection
         if (Requests.InFlight > 0)
             return;
 
-        // Transaction.InFlight counts the commands and bytes of an unanswered EXEC. (-1, 0) stands for none.
-        if (Transaction.InFlight.Count >= 0)
-            Transaction.InFlight = (-1, 0); // the client's next request waits for the reply to EXEC
+        ForgetAnsweredExec();
 
         if (drained is not null)
             EndDrain(drained);
+    }
+
+    // CLIENT LIST shows the size of an EXEC until it is answered, and a count of -1 otherwise.
+    private void ForgetAnsweredExec()
+    {
+        if (Transaction.InFlight.Count >= 0)
+            Transaction.InFlight = (Count: -1, Bytes: 0);
     }
 
     private void EndTimingIfAnswered()
@@ -347,17 +353,19 @@ internal sealed class ClientConnection
         if (sparesWaitingClients && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
-        // Keep further requests from beginning, and give the client a limited time to read its replies. A stopping node
-        // skips this, as it has already paused new requests.
-        if (state != ConnectionState.Stopping)
-        {
-            if (!TryQuiesce(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
-                return;
+        // A stopping node has already paused new requests.
+        if (state == ConnectionState.Stopping || TryBeginLingering(state))
+            Lifecycle.EndStream(state); // shuts the output down after the queued replies
+    }
 
-            _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
-        }
+    /// <summary>Stops further requests, and gives the client a limited time to read its replies.</summary>
+    private bool TryBeginLingering(ConnectionState state)
+    {
+        if (!TryQuiesce(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
+            return false;
 
-        Lifecycle.EndStream(state); // shuts the output down after the queued replies; the state does not change
+        _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
+        return true;
     }
 
     /// <summary>Lets no further request begin. Returns false if one may have begun just before.</summary>

@@ -35,7 +35,22 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     private readonly ClientSocket _socket = client.Socket;
     private readonly RequestPipeline _pipeline = new(node, client);
 
+    private enum Ending
+    {
+        /// <summary>The last request has its reply, which may still have to be sent.</summary>
+        AllAnswered,
+
+        /// <summary>The connection became the link of another node or of a Redis replica, which has ended.</summary>
+        LinkEnded,
+    }
+
     private ConnectionLifecycle Lifecycle => client.Lifecycle;
+
+    // A closing connection parses no more input, and only its requests in flight remain.
+    private bool IsClosing => Lifecycle.State >= ConnectionState.Closing;
+
+    // Whether the node is trying to end the connection, which it cannot do during a batch.
+    private bool EndsOnceIdle => Lifecycle.State is ConnectionState.Quiescing or ConnectionState.Dismissed;
 
     /// <summary>Serves the client until either side ends the connection.</summary>
     /// <param name="isOverLimit">Whether it exceeds maxclients, and is closed unless it comes from a node.</param>
@@ -44,7 +59,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         bool endsWithFlush = false;
         try
         {
-            endsWithFlush = await ServeAsync(isOverLimit).ConfigureAwait(false);
+            endsWithFlush = await ServeAsync(isOverLimit).ConfigureAwait(false) == Ending.AllAnswered;
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
@@ -64,7 +79,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             if (!endsWithFlush)
                 client.End(ConnectionState.Muted); // its remaining replies are dropped
 
-            node.Clients.Order.Leave(client.Place);
+            LeaveArrivalOrder();
             client.OnInputEnded();
             _ = ReleaseAsync();
 
@@ -78,11 +93,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         }
     }
 
-    /// <summary>
-    /// Returns true once the last request is answered. Returns false if the connection turned into the link of another
-    /// node or of a Redis replica, and that link has ended.
-    /// </summary>
-    private async Task<bool> ServeAsync(bool isOverLimit)
+    private async Task<Ending> ServeAsync(bool isOverLimit)
     {
         while (true)
         {
@@ -92,18 +103,17 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             if (needsInput && isOverLimit)
                 client.End(ConnectionState.Closing); // its first input was not another node's handshake
 
-            if (_pipeline.MustWait && Lifecycle.State < ConnectionState.Closing && _pipeline.Peer is null)
+            if (_pipeline.MustWait && !IsClosing && _pipeline.Peer is null)
             {
                 await WaitBeforeNextBatchAsync().ConfigureAwait(false);
                 needsInput = false; // the wait may have buffered a request; parse it before reading again
             }
 
-            // From Closing on, no more input is parsed, and only the requests in flight remain.
-            if (Lifecycle.State >= ConnectionState.Closing)
+            if (IsClosing)
             {
-                node.Clients.Order.Leave(client.Place);
+                LeaveArrivalOrder();
                 await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
-                return true;
+                return Ending.AllAnswered;
             }
 
             if (_pipeline.Peer is { } peer)
@@ -111,19 +121,18 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
                 node.Clients.Remove(client);
                 await node.Peers.RunAsync(peer, _socket.Transport).ConfigureAwait(false);
-                return false;
+                return Ending.LinkEnded;
             }
 
             if (client.Replica is { } replica)
             {
                 await replica(_socket.Transport).ConfigureAwait(false);
-                return false;
+                return Ending.LinkEnded;
             }
 
             if (client.Output.QueuedBytes > Responder.MaxUnsentBytes)
             {
-                node.Clients.Order.Leave(client.Place);
-                client.WaitsFor = WaitReason.Output;
+                BeginBackpressure(WaitReason.Output);
                 await ReceiveUntilAsync(client.Output.WaitUntilEmptyAsync()).ConfigureAwait(false);
                 client.WaitsFor = WaitReason.None;
                 needsInput = false;
@@ -132,8 +141,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             // All clients resume together, so each checks again: those before it may have used up the capacity.
             while (_pipeline.AddsToBacklog && WaitForCapacityAsync() is { IsCompleted: false } capacity)
             {
-                node.Clients.Order.Leave(client.Place);
-                client.WaitsFor = WaitReason.Capacity;
+                BeginBackpressure(WaitReason.Capacity);
                 await capacity.ConfigureAwait(false); // without reading
                 client.WaitsFor = WaitReason.None;
             }
@@ -158,12 +166,19 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         bool needsInput = _pipeline.SubmitBatch();
         client.Requests.IsSubmitting = false;
 
-        // In these states the node is trying to end the connection, which it could not do while IsSubmitting was set.
-        if (Lifecycle.State is ConnectionState.Quiescing or ConnectionState.Dismissed)
+        if (EndsOnceIdle)
             node.ApplyLoop.Post(client.EndIfIdle);
 
         return needsInput;
     }
+
+    private void BeginBackpressure(WaitReason reason)
+    {
+        LeaveArrivalOrder();
+        client.WaitsFor = reason;
+    }
+
+    private void LeaveArrivalOrder() => node.Clients.Order.Leave(client.Place);
 
     private async ValueTask WaitBeforeNextBatchAsync()
     {
@@ -232,11 +247,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             if (_pipeline.IsAuthenticated)
                 limit = Math.Min(node.Options.ClientQueryBufferLimit, MaxReadAheadWhileBackedUp);
 
-            if (_socket.Length >= limit && _socket.OutputStalledFor >= DeadlockMilliseconds)
-            {
-                client.KillAtLimit(isOutput: false, "it reads no replies, and its waiting requests have reached "
-                    + "client-query-buffer-limit. Send shorter pipelines");
-            }
+            KillIfDeadlocked(limit);
 
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
         }
@@ -245,10 +256,20 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             throw new IOException("the client was killed");
 
         int unread = _socket.Length;
-        if (!await _socket.ReadAheadUntilAsync(ended, _pipeline.NeededBytes, limit).ConfigureAwait(false))
+        bool isOpen = await _socket.ReadAheadUntilAsync(ended, _pipeline.NeededBytes, limit).ConfigureAwait(false);
+        if (!isOpen)
             client.OnInputEnded();
         else if (_socket.Length > unread)
             _pipeline.OnReadAhead();
+    }
+
+    private void KillIfDeadlocked(long limit)
+    {
+        if (_socket.Length >= limit && _socket.OutputStalledFor >= DeadlockMilliseconds)
+        {
+            client.KillAtLimit(isOutput: false, "it reads no replies, and its waiting requests have reached "
+                + "client-query-buffer-limit. Send shorter pipelines");
+        }
     }
 
     /// <summary>Backpressure: waits until Raft, or else the shard router, has capacity for more writes.</summary>

@@ -26,8 +26,8 @@ internal sealed class Lookahead(ClientConnection client)
         if (command.IsForAllGroups)
             return false;
         if (command is not LocalCommand local)
-            return !command.Accepts(args.Count) || !command.MayWait(args); // a wrong arity fails at once
-        // Subscriptions, MONITOR, RESET and CLIENT TRACKING are prompt, except for tracking with REDIRECT.
+            return !MayBlock(command, args);
+        // Subscriptions, MONITOR, RESET and CLIENT TRACKING change which writes the client observes.
         if (local.ChangesObserver)
             return local.Subscription is not null || !Redirects(args);
 
@@ -55,16 +55,7 @@ internal sealed class Lookahead(ClientConnection client)
             if (Gate.Unwrap(client, client.Commands.Lookup(args), ref args) is not { } command)
                 continue;
 
-            // ChangesObserver marks commands such as SUBSCRIBE. They take effect only at EXEC if they are in a
-            // transaction, so EXEC keeps its place if this scan has found a request, or MULTI has already queued one.
-            bool isOrderedExec =
-                TransactionControl.IsExec(command) && (foundEnd > 0 || client.Transaction.ChangesObserver);
-            bool keepsPlace;
-            if (command is LocalCommand local)
-                keepsPlace = local.ChangesObserver;
-            else
-                keepsPlace = isOrderedExec || (includesWrites && command.MayWrite);
-            if (keepsPlace)
+            if (KeepsPlace(command, includesWrites, followsKeptRequest: foundEnd > 0))
                 foundEnd = end;
 
             if (!IsPrompt(command, args))
@@ -73,6 +64,21 @@ internal sealed class Lookahead(ClientConnection client)
 
         return foundEnd;
     }
+
+    private bool KeepsPlace(Command command, bool includesWrites, bool followsKeptRequest)
+    {
+        if (command is LocalCommand local)
+            return local.ChangesObserver;
+
+        // Inside MULTI, a request takes effect only at EXEC. It may be earlier in this scan, or already queued.
+        if (TransactionControl.IsExec(command) && (followsKeptRequest || client.Transaction.ChangesObserver))
+            return true;
+
+        return includesWrites && command.MayWrite;
+    }
+
+    private static bool MayBlock(Command command, CommandArgs args) =>
+        command.Accepts(args.Count) && command.MayWait(args);
 
     /// <summary>Whether CLIENT TRACKING has a REDIRECT target, whose node it may have to wait for.</summary>
     private static bool Redirects(CommandArgs args)

@@ -29,9 +29,9 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
 {
-    private readonly Dictionary<EntryPosition, RequestQueue> _queues = [];
+    private readonly Dictionary<EntryPosition, RequestQueue> _clients = [];
 
-    // The replies that wait until this node has claimed their reserved elements. Their clients stay in _queues.
+    // The replies that wait until this node has claimed their reserved elements. Their clients stay in _clients.
     private readonly Dictionary<EntryPosition, byte[]> _heldReplies = [];
     private readonly ServerApplyLoop _loop;
     private readonly CommandContext _context;
@@ -67,7 +67,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>INFO blocked_clients. A client whose reply is held counts as served.</summary>
-    public int Count => _queues.Count - _heldReplies.Count;
+    public int Count => _clients.Count - _heldReplies.Count;
 
     /// <summary>
     /// While this node expects its removal from the cluster, it claims no reservation before this Platform.TickCount.
@@ -75,7 +75,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public long ClaimsResumeAt { get; set; }
 
     /// <summary>The blocked clients, by the entries of their commands.</summary>
-    public IReadOnlyCollection<KeyValuePair<EntryPosition, RequestQueue>> Clients => _queues;
+    public IReadOnlyCollection<KeyValuePair<EntryPosition, RequestQueue>> Clients => _clients;
 
     public WaiterReconciler Reconciler { get; }
 
@@ -86,7 +86,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
         // With sharding, keep the request, so that it can be redirected if its key moves to another shard group.
         request.MarkBlocked(_context.State.Slots is null ? default : payload.ToArray());
-        _queues[entry] = queue;
+        _clients[entry] = queue;
         queue.Blocking.Entry = entry;
         if (DecideRemoval(entry) is { } reason)
             Reconciler.Remove(entry, reason); // the client left, or was unblocked, before its entry was applied
@@ -100,7 +100,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </summary>
     public UnblockReason? DecideRemoval(EntryPosition waiter)
     {
-        if (!_queues.TryGetValue(waiter, out RequestQueue? queue))
+        if (!_clients.TryGetValue(waiter, out RequestQueue? queue))
             return UnblockReason.Disconnected;
 
         // See Withdraw. The waiter ends as if it had timed out, and Responder keeps that reply from the client.
@@ -175,7 +175,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public ClientPresence ProbeClient(EntryPosition waiter)
     {
         // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
-        if (!_queues.TryGetValue(waiter, out RequestQueue? queue) || !_heldReplies.ContainsKey(waiter))
+        if (!_clients.TryGetValue(waiter, out RequestQueue? queue) || !_heldReplies.ContainsKey(waiter))
             return ClientPresence.Gone;
         if (queue.Lifecycle.IsGone || queue.Blocking.IsWithdrawn)
             return ClientPresence.Gone;
@@ -229,7 +229,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void Abandon(EntryPosition waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_queues.TryGetValue(waiter, out RequestQueue? queue))
+        if (_clients.TryGetValue(waiter, out RequestQueue? queue))
         {
             queue.Lifecycle.CloseIfGone();
             queue.Head!.Refusal = Refusal.InDoubt;
@@ -242,7 +242,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public RespWriter Begin(EntryPosition waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        RequestQueue? queue = _queues.GetValueOrDefault(waiter);
+        RequestQueue? queue = _clients.GetValueOrDefault(waiter);
         _servedClient = queue;
 
         // For CLIENT TRACKING, the following changes are the woken client's own. Its invalidations for them are
@@ -258,7 +258,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void End(EntryPosition waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_queues.Remove(waiter, out RequestQueue? queue))
+        if (_clients.Remove(waiter, out RequestQueue? queue))
         {
             _heldReplies.Remove(waiter);
             queue.Blocking.Entry = null;
@@ -283,7 +283,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnRefused(BlockedClient waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_queues.TryGetValue(waiter.Id, out RequestQueue? queue))
+        if (_clients.TryGetValue(waiter.Id, out RequestQueue? queue))
             _rights.LogDenial(queue, waiter);
     }
 
@@ -294,24 +294,29 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnInterrupted(BlockedClient waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (!_queues.TryGetValue(waiter.Id, out RequestQueue? queue))
+        if (!_clients.TryGetValue(waiter.Id, out RequestQueue? queue))
             return;
 
-        if (DecideRemoval(waiter.Id) is not { } reason)
+        if (DecideRemoval(waiter.Id) is { } reason)
         {
-            _queues.Remove(waiter.Id);
-            _heldReplies.Remove(waiter.Id);
-            queue.Blocking.Entry = null;
-            ProposeAgain(queue, queue.Head!, waiter);
+            SendUnblockedReply(waiter.Id, reason);
             return;
         }
 
-        if (reason == UnblockReason.Error)
-            Begin(waiter.Id).Error(Errors.Unblocked);
-        else
-            Begin(waiter.Id).NullArray();
+        _clients.Remove(waiter.Id);
+        _heldReplies.Remove(waiter.Id);
+        queue.Blocking.Entry = null;
+        ProposeAgain(queue, queue.Head!, waiter);
+    }
 
-        End(waiter.Id);
+    private void SendUnblockedReply(EntryPosition waiter, UnblockReason reason)
+    {
+        if (reason == UnblockReason.Error)
+            Begin(waiter).Error(Errors.Unblocked);
+        else
+            Begin(waiter).NullArray();
+
+        End(waiter);
     }
 
     /// <summary>
@@ -321,7 +326,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnStateReplaced()
     {
         BlockedClients waiters = _context.Databases.Blocked;
-        foreach (EntryPosition waiter in _queues.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
+        foreach (EntryPosition waiter in _clients.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
         {
             if (PopReplies.Of(_context).WasClaimed(waiter) && TrySendHeldReply(waiter))
                 continue;
@@ -356,14 +361,15 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </summary>
     private void WithdrawAllOf(SendQueue connection)
     {
-        foreach (RequestQueue queue in _queues.Values.Where(queue => queue.Output == connection))
+        foreach (RequestQueue queue in _clients.Values.Where(queue => queue.Output == connection))
             Withdraw(queue);
     }
 
     private void Answer(RequestQueue queue, ClientRequest request)
     {
         request.Assert(request.State == RequestState.Blocked, "a waiter answers the request that has blocked");
-        if (!request.Payload.IsEmpty && _loop.Router?.TryRedirect(queue, _reply.Head, request.Payload) == true)
+        bool isKeptForRedirect = !request.Payload.IsEmpty;
+        if (isKeptForRedirect && _loop.Router?.TryRedirect(queue, _reply.Head, request.Payload) == true)
             return; // its key has moved to another group
 
         _responder.Finish(queue, request, _reply);
@@ -371,11 +377,6 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>Proposes a blocking command again, after its waiter was interrupted.</summary>
-    /// <remarks>
-    /// This process may have been suspended, and the client may have disconnected meanwhile. This method therefore
-    /// waits for a read barrier before it proposes the command. The wait gives the network thread time to notice the
-    /// disconnect. Otherwise the command could pop an element that no client receives.
-    /// </remarks>
     private void ProposeAgain(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
         // Other nodes may have to keep the reply to a pop for this node, so its header names the RESP version.
@@ -384,6 +385,16 @@ internal sealed class BlockedRequests : IWaiterReplies
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetEntry(request.Number);
+        ProposeAfterBarrier(queue, request, payload);
+    }
+
+    /// <summary>
+    /// This process may have been suspended, and the client may have disconnected meanwhile. This method therefore
+    /// waits for a read barrier before it proposes the command. The wait gives the network thread time to notice the
+    /// disconnect. Otherwise the command could pop an element that no client receives.
+    /// </summary>
+    private void ProposeAfterBarrier(RequestQueue queue, ClientRequest request, byte[] payload)
+    {
         _readBarrier.BeginAcrossElections(OnBarrierEnded);
 
         void OnBarrierEnded(bool isCaughtUp)

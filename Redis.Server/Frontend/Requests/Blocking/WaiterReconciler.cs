@@ -25,6 +25,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     // The time between two checks, in milliseconds.
     private const int CheckInterval = 500;
 
+    private const long NoSession = 0;
+
     private readonly HashSet<EntryPosition> _removalsInFlight = [];
     private readonly HashSet<EntryPosition> _claimsInFlight = [];
     private bool _isConfirming;
@@ -114,7 +116,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     {
         Volatile.Write(ref _isReconcilePosted, 0);
         long session = proposer.Session;
-        if (session == 0)
+        if (session == NoSession)
             return; // Raft has not started yet
 
         RemoveOrphans(session, out bool needsConfirmation);
@@ -128,15 +130,12 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
     private void RemoveOrphans(long session, out bool needsConfirmation)
     {
-        // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
-        // belongs to the node that was leader when the waiter's entry was appended.
-        long ownTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+        long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         needsConfirmation = HasReservationOfEarlierSession(session);
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
-            bool isOwn = waiter.IncarnationId == session || (waiter.IncarnationId == 0 && waiter.Id.Term == ownTerm);
-            if (!isOwn)
+            if (!IsOfThisSession(waiter, session, ledTerm))
             {
                 bool isOfEarlierSession = waiter.Node == group.Self.NodeId;
                 needsConfirmation |= isOfEarlierSession;
@@ -153,6 +152,11 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         }
     }
 
+    // IncarnationId is the session that proposed the waiter. If that is unknown, the waiter belongs to the leader of
+    // its entry's term.
+    private static bool IsOfThisSession(BlockedClient waiter, long session, long ledTerm) =>
+        waiter.IncarnationId == session || (waiter.IncarnationId == NoSession && waiter.Id.Term == ledTerm);
+
     private bool HasReservationOfEarlierSession(long session) => Blocked.Reservations.NewestFirst()
         .Any(one => one.Waiter.Node == group.Self.NodeId && one.Waiter.IncarnationId != session);
 
@@ -160,14 +164,14 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     private void ClaimOrRelease()
     {
         _isClaimPosted = false;
-        List<(EntryPosition Waiter, bool IsClaimed)> items = DecideClaims();
+        List<(EntryPosition Waiter, bool IsClaimed)> decisions = DecideClaims();
         long term = applyLoop.LastApplied.Term;
-        if (items.Count > 0 && proposer.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
-            items.ForEach(item => _claimsInFlight.Add(item.Waiter));
+        if (decisions.Count > 0 && proposer.ProposeQueued(ClaimPayload.Build(term, decisions), OnCompleted))
+            decisions.ForEach(one => _claimsInFlight.Add(one.Waiter));
 
         void OnCompleted(ProposalFate fate)
         {
-            items.ForEach(item => _claimsInFlight.Remove(item.Waiter));
+            decisions.ForEach(one => _claimsInFlight.Remove(one.Waiter));
             if (applyLoop.LastApplied.Term != term)
                 ClaimSoon(); // claims count only in their own term
         }
@@ -175,7 +179,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
     private List<(EntryPosition Waiter, bool IsClaimed)> DecideClaims()
     {
-        List<(EntryPosition Waiter, bool IsClaimed)> items = [];
+        List<(EntryPosition Waiter, bool IsClaimed)> decisions = [];
         foreach (Reservation reservation in Blocked.Reservations.NewestFirst())
         {
             EntryPosition id = reservation.Waiter.Id;
@@ -185,15 +189,15 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
             // Pending leaves the decision to a later call, as when a node that relays the client has yet to answer.
             ClientPresence presence = Requests.ProbeClient(id);
             if (presence != ClientPresence.Pending)
-                items.Add((id, presence == ClientPresence.Present));
+                decisions.Add((id, presence == ClientPresence.Present));
         }
 
         // Claims go oldest first, so that clients are answered in the order in which they were served. Releases stay
         // newest first, which puts a list's elements back in their order.
-        if (items.Count > 1)
-            items = [.. items.Where(item => item.IsClaimed).Reverse(), .. items.Where(item => !item.IsClaimed)];
+        if (decisions.Count > 1)
+            decisions = [.. decisions.Where(one => one.IsClaimed).Reverse(), .. decisions.Where(one => !one.IsClaimed)];
 
-        return items;
+        return decisions;
     }
 
     private void OnConfirmed(ProposalFate fate)
@@ -231,7 +235,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
         HashSet<int> nodes = [.. Blocked.InArrivalOrder
             .Concat(Blocked.Reservations.NewestFirst().Select(static reservation => reservation.Waiter))
-            .Where(waiter => waiter.IncarnationId != 0 && waiter.Node != group.Self.NodeId)
+            .Where(waiter => waiter.IncarnationId != NoSession && waiter.Node != group.Self.NodeId)
             .Select(static waiter => waiter.Node)];
         if (nodes.Count == 0 || group.Status is not { } status)
             return;
@@ -240,6 +244,6 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
         // With no current session, all waiters of the node are removed.
         foreach (int node in nodes)
-            proposer.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: 0), static _ => { });
+            proposer.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: NoSession), static _ => { });
     }
 }

@@ -92,17 +92,17 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
-            if (ProposeIfDue(entry, number, reply, lastAttempt) is { } attempt)
+            long now = Platform.TickCount;
+            long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+            if (lastAttempt.IsRetryDue(now, ledTerm))
             {
-                lastAttempt = attempt;
+                // A follower tries too, because it may just have become the leader.
+                bool isProposed = TryProposeAnswer(entry, number, reply);
+                lastAttempt = new ProposalAttempt(now, ledTerm, WasRefused: ledTerm > 0 && !isProposed);
                 continue;
             }
 
-            lock (_lock)
-                Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
-
-            if (Find(entry, number) is null)
-                LiftLimit();
+            WaitBriefly(entry, number);
 
             // A StallTimer tells waits apart by an id. This one sees a single wait, so the id is always 1. It starts
             // again after each timeout.
@@ -180,21 +180,16 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         }
     }
 
-    /// <summary>Tries to propose this node's answer. Returns null if it is too early for another attempt.</summary>
-    private ProposalAttempt? ProposeIfDue(long entry, int number, byte[] reply, ProposalAttempt last)
-    {
-        long now = Platform.TickCount;
-        long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-        bool isNewLeader = ledTerm > last.LedTerm;
-        int retryInterval = last.WasRefused ? WaitInterval : RepeatInterval;
-        if (now - last.Time < retryInterval && !isNewLeader)
-            return null;
+    private bool TryProposeAnswer(long entry, int number, byte[] reply) => proposer.ProposeAsLeader(
+        ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
 
-        // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
-        bool isProposed = proposer.ProposeAsLeader(
-            ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
-        bool wasRefused = ledTerm > 0 && !isProposed; // for example, because too many bytes wait to be committed
-        return new ProposalAttempt(now, ledTerm, wasRefused);
+    private void WaitBriefly(long entry, int number)
+    {
+        lock (_lock)
+            Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
+
+        if (Find(entry, number) is null)
+            LiftLimit();
     }
 
     /// <summary>
@@ -227,6 +222,16 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
     internal readonly record struct Answer(ScriptVerdict Verdict, byte[]? Reply);
 
-    /// <summary>An attempt to propose an answer. LedTerm is the term in which this node led, or 0.</summary>
-    private readonly record struct ProposalAttempt(long Time, long LedTerm, bool WasRefused);
+    /// <summary>
+    /// An attempt to propose an answer. LedTerm is the term in which this node led, or 0. WasRefused means that it led
+    /// but could not propose, for example because too many bytes waited to be committed.
+    /// </summary>
+    private readonly record struct ProposalAttempt(long Time, long LedTerm, bool WasRefused)
+    {
+        public bool IsRetryDue(long now, long ledTerm)
+        {
+            bool isNewLeader = ledTerm > LedTerm;
+            return isNewLeader || now - Time >= (WasRefused ? WaitInterval : RepeatInterval);
+        }
+    }
 }

@@ -13,7 +13,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     CommandMeter meter, IGroupView group, DataSection options) : IScriptHost
 {
     // The request queues (one per connection) of the clients that have work waiting for the apply thread.
-    private readonly HashSet<RequestQueue> _queues = [];
+    private readonly HashSet<RequestQueue> _waitingClients = [];
 
     // A separate writer for the replies to other clients, because the engine's writer holds the script's reply.
     private readonly RespWriter _reply = responder.CreateWriter(canBeDropped: false);
@@ -37,7 +37,15 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     {
         Affinity.Require(ThreadRole.Apply);
         responder.Flush(); // replies from before the script
-        if (isFirst)
+        FindWaitingClients(isFirst);
+        AnswerWaitingClients();
+        FailScriptIfSkipped();
+        responder.Flush();
+    }
+
+    private void FindWaitingClients(bool isFirstCallOfScript)
+    {
+        if (isFirstCallOfScript)
         {
             _visitedCount = 0;
             foreach (ref readonly Work work in loop.RestOfBatch)
@@ -45,14 +53,21 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         }
 
         loop.VisitQueued(ref _visitedCount, Visit);
-        foreach (RequestQueue queue in _queues)
+    }
+
+    private void AnswerWaitingClients()
+    {
+        foreach (RequestQueue queue in _waitingClients)
         {
             while (queue.Head is { } request && TryWriteReply(queue, request))
                 responder.Finish(queue, request, _reply);
         }
 
-        _queues.Clear();
+        _waitingClients.Clear();
+    }
 
+    private void FailScriptIfSkipped()
+    {
         // An operator has skipped the running script. The node is about to restart, so the script's client gets an
         // error now instead of the result.
         if (loop.IsRunningRequestSkipped && responder.Running is { Head: { } skipped } sender)
@@ -60,8 +75,6 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
             BeginReply(sender).Error(Errors.Skipped);
             responder.Finish(sender, skipped, _reply);
         }
-
-        responder.Flush();
     }
 
     /// <summary>Notes the client of a waiting work item, unless it is the client that runs the script.</summary>
@@ -70,7 +83,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         if (work.Queue is not { } queue || queue == responder.Running)
             return;
 
-        _queues.Add(queue);
+        _waitingClients.Add(queue);
 
         // Deliver a finished reply early. Its item runs again after the script, and then has no effect. A relayed
         // request is left alone: if it were redirected in between, the second run would give it the old reply.
