@@ -32,7 +32,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
     private readonly Lock _gate = new();
     // The limit of the process: the container, less what the kernel and the program's code need.
-    private readonly long _ceiling = HeapBudget.ResidentFor(container);
+    private readonly long _limit = HeapBudget.ResidentFor(container);
 
     // No memory is released again below this resident size.
     private long _nextReleaseAt;
@@ -40,7 +40,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
     // The resident size at the last check, and the least one since the last release.
     private long _resident;
-    private long _floor;
+    private long _leastSinceRelease;
 
     /// <summary>
     /// The limit of this process; null without a heap limit, or outside Linux. A heap that the operator has chosen is
@@ -51,20 +51,20 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     public long Container => container;
 
     /// <summary>The bytes left below the limit at the last check, with garbage counted as used.</summary>
-    public long UnusedBytes => _ceiling - Volatile.Read(ref _resident);
+    public long FreeNow => _limit - Volatile.Read(ref _resident);
 
     /// <summary>
     /// The bytes left below the limit with garbage counted as free, as of the last release. Releases are frequent near
     /// the limit, so a small value is up to date, whereas a large one may be stale.
     /// </summary>
-    public long FreeBytes => _ceiling - Volatile.Read(ref _floor);
+    public long FreeAfterRelease => _limit - Volatile.Read(ref _leastSinceRelease);
 
     /// <summary>
     /// Whether the process exceeds its assumed container and is still alive, so the real limit must be higher.
     /// </summary>
-    public bool IsOutgrown => Volatile.Read(ref _floor) > container;
+    public bool IsOutgrown => Volatile.Read(ref _leastSinceRelease) > container;
 
-    private long ReleaseThreshold => _ceiling - MarginBytes;
+    private long ReleaseThreshold => _limit - MarginBytes;
 
     /// <summary>Releases memory if that is due. Returns false if the bytes then still do not fit.</summary>
     /// <param name="bytes">The coming allocation; 0 to check only what has been allocated.</param>
@@ -72,22 +72,17 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     {
         lock (_gate)
         {
-            if (bytes is > 0 and < CheckIntervalBytes)
+            bool isSmall = bytes is > 0 and < CheckIntervalBytes;
+            if (isSmall)
             {
                 _uncheckedBytes += bytes;
                 if (_uncheckedBytes < CheckIntervalBytes)
                     return true;
             }
 
-            long resident = measure();
-            _uncheckedBytes = 0;
-            // If the process has shrunk, the size for the next release falls with it.
-            _nextReleaseAt = Math.Min(_nextReleaseAt, NextReleaseAfter(resident));
-            _resident = resident;
-            _floor = Math.Min(_floor, resident);
-            if (bytes <= Math.Max(_nextReleaseAt, ReleaseThreshold) - resident)
-                return true;
-            return ReleaseFor(bytes);
+            MeasureResident();
+            long bytesUntilRelease = Math.Max(_nextReleaseAt, ReleaseThreshold) - _resident;
+            return bytes <= bytesUntilRelease || ReleaseFor(bytes);
         }
     }
 
@@ -96,12 +91,20 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     {
         lock (_gate)
         {
+            ReleaseNow();
+            return bytes <= FreeNow || IsOutgrown;
+        }
+    }
+
+    public void ReleaseNow()
+    {
+        lock (_gate)
+        {
             release();
             long resident = measure();
             _nextReleaseAt = NextReleaseAfter(resident);
             _resident = resident;
-            _floor = resident;
-            return bytes <= _ceiling - resident || resident > container; // see IsOutgrown
+            _leastSinceRelease = resident;
         }
     }
 
@@ -115,6 +118,17 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
             zeros[(int)at] = 0;
     }
 
+    private void MeasureResident()
+    {
+        long resident = measure();
+        _uncheckedBytes = 0;
+
+        // If the process has shrunk, the size for the next release falls with it.
+        _nextReleaseAt = Math.Min(_nextReleaseAt, NextReleaseAfter(resident));
+        _resident = resident;
+        _leastSinceRelease = Math.Min(_leastSinceRelease, resident);
+    }
+
     private long NextReleaseAfter(long resident) =>
         resident + (container / (resident > container ? OutgrownDivisor : GrowthDivisor));
 
@@ -126,7 +140,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
         // It stays open, because a node may run out of descriptors.
         SafeFileHandle status = File.OpenHandle(path);
-        ResidentLimit limit = new(HeapBudget.ContainerFor(NodeHeap.OfProcess.Bytes), () => Measure(status), Release);
+        ResidentLimit limit = new(HeapBudget.ContainerFor(NodeHeap.OfProcess.Bytes), () => Measure(status), Compact);
 
         // Space is made for twice the length, because a long request or entry is copied at least once more before the
         // apply loop makes space for it.
@@ -152,7 +166,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         }
     }
 
-    private static unsafe void Release()
+    private static unsafe void Compact()
     {
         // glibc keeps the small blocks that Lua and OpenSSL have freed. Other C libraries lack the function.
         if (NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out nint trim))

@@ -40,17 +40,17 @@ internal sealed class TlsMemory(
     private const int GuaranteeDivisor = 16;
 
     // Measuring stops the process for a collection, so this many checks normally pass between two measurements.
-    private const int MinChecks = 5;
+    private const int MinChecksPerMeasurement = 5;
 
     // While a limit applies, the memory is measured again after this many checks.
-    private const int MaxChecks = 300;
+    private const int MaxChecksPerMeasurement = 300;
 
     // Replicas and clients with CLIENT NO-EVICT are exempt from closing. If no others were left, the next attempt waits
     // for this many checks.
-    private const int ExemptChecks = 100;
+    private const int ClosingBackoffChecks = 100;
 
     // Memory is worth measuring again when the number of clients has changed by 1/8 of the guaranteed ones.
-    private const int StepDivisor = 8;
+    private const int SignificantChangeDivisor = 8;
 
     private readonly int _guaranteedClients = (int)(resident.Container / GuaranteeDivisor / ConnectionBytes);
 
@@ -60,7 +60,7 @@ internal sealed class TlsMemory(
     private readonly long _evictBelow = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 
     private long _dataLimit = MemoryBudget.Unlimited;
-    private int _checksSinceMeasuring = MinChecks;
+    private int _checksSinceMeasuring = MinChecksPerMeasurement;
     private bool _hasWarned;
     private bool _areOnlyExemptClientsLeft; // the last attempt closed fewer clients than it asked for
 
@@ -76,9 +76,9 @@ internal sealed class TlsMemory(
 
     // A "release" collects all garbage and returns the memory to the kernel. FreeNow counts garbage as used, whereas
     // FreeAfterRelease is based on the smallest size of the process since the last release.
-    private long FreeNow => resident.UnusedBytes;
+    private long FreeNow => resident.FreeNow;
 
-    private long FreeAfterRelease => resident.FreeBytes;
+    private long FreeAfterRelease => resident.FreeAfterRelease;
 
     // The container's size is inferred from the heap limit. If the process has survived above that size, the real limit
     // must be higher, so nothing is enforced.
@@ -115,7 +115,7 @@ internal sealed class TlsMemory(
     {
         int clients = countClients();
         int excess = clients - _guaranteedClients;
-        _checksSinceMeasuring = Math.Min(_checksSinceMeasuring + 1, MaxChecks);
+        _checksSinceMeasuring = Math.Min(_checksSinceMeasuring + 1, MaxChecksPerMeasurement);
         if (excess < 0 || IsLimitUnknown)
         {
             LiftDataLimit(clients);
@@ -123,10 +123,8 @@ internal sealed class TlsMemory(
         }
 
         long minDataLimit = MinDataLimitFor(maxData, excess);
-        bool wasLimited = IsExhausted || (maxData is { } maxMemory && DataLimit < maxMemory);
-        bool mayClose = !_areOnlyExemptClientsLeft || _checksSinceMeasuring >= ExemptChecks;
-        bool expectsToClose = mayClose && MustClose(clients);
-        if (expectsToClose || IsWorthMeasuring(clients, wasLimited, data, minDataLimit))
+        bool wasLimited = IsExhausted || IsDataLimitBelow(maxData);
+        if (IsClosingDue(clients) || IsWorthMeasuring(clients, wasLimited, data, minDataLimit))
             MeasureAndCloseIfNeeded(clients, excess, data);
 
         // A DataLimit below maxmemory counts as a limit, but it evicts keys only while the data exceeds it.
@@ -142,6 +140,12 @@ internal sealed class TlsMemory(
         Volatile.Write(ref _dataLimit, MemoryBudget.Unlimited);
     }
 
+    private bool IsClosingDue(int clients)
+    {
+        bool isBackingOff = _areOnlyExemptClientsLeft && _checksSinceMeasuring < ClosingBackoffChecks;
+        return !isBackingOff && MustClose(clients);
+    }
+
     private void MeasureAndCloseIfNeeded(int clients, int excess, long data)
     {
         long free = ReleaseAndMeasure(clients, data);
@@ -152,7 +156,7 @@ internal sealed class TlsMemory(
 
     private long ReleaseAndMeasure(int clients, long data)
     {
-        resident.ReleaseFor(bytes: 0); // releases all garbage, whatever the argument
+        resident.ReleaseNow();
         long free = FreeAfterRelease;
         _checksSinceMeasuring = 0;
         _measuredClients = clients;
@@ -191,31 +195,37 @@ internal sealed class TlsMemory(
 
     private bool HasLessFreeThan(long bytes) => FreeAfterRelease < bytes && !IsLimitUnknown;
 
+    private bool IsDataLimitBelow(long? maxData) => maxData is { } maxMemory && DataLimit < maxMemory;
+
     /// <summary>
     /// There are three reasons to measure: more clients have arrived while memory is short, eviction has reached its
     /// goal without freeing enough, or a limit applies that may no longer be needed.
     /// </summary>
     private bool IsWorthMeasuring(int clients, bool isLimited, long data, long minDataLimit)
     {
-        if (_checksSinceMeasuring < MinChecks)
+        if (_checksSinceMeasuring < MinChecksPerMeasurement)
             return false;
 
-        int step = Math.Max(_guaranteedClients / StepDivisor, 1);
-        bool haveClientsArrived = clients - _measuredClients >= step;
+        int significantClients = Math.Max(_guaranteedClients / SignificantChangeDivisor, 1);
+        bool haveClientsArrived = clients - _measuredClients >= significantClients;
         if (haveClientsArrived && FreeNow < _evictBelow)
             return true;
 
-        // Lowering DataLimit again is of no use until eviction has reached the previous value. It may never reach it,
-        // because keys can be exempt from eviction.
-        long stepBytes = (long)step * ConnectionBytes;
-        bool hasReachedLastLimit = data - stepBytes <= _fittingData;
-        bool mayLowerLimit = _fittingData > minDataLimit;
-        if (hasReachedLastLimit && mayLowerLimit && FreeAfterRelease < _evictBelow - stepBytes)
+        if (MustEvictMore(data, minDataLimit, toleranceBytes: (long)significantClients * ConnectionBytes))
             return true;
 
-        bool haveClientsLeft = _measuredClients - clients >= step;
-        bool mayLiftLimit = haveClientsLeft || _checksSinceMeasuring >= MaxChecks;
+        bool haveClientsLeft = _measuredClients - clients >= significantClients;
+        bool mayLiftLimit = haveClientsLeft || _checksSinceMeasuring >= MaxChecksPerMeasurement;
         return isLimited && mayLiftLimit;
+    }
+
+    // Lowering DataLimit again is of no use until eviction has reached the previous value. It may never reach it,
+    // because keys can be exempt from eviction.
+    private bool MustEvictMore(long data, long minDataLimit, long toleranceBytes)
+    {
+        bool hasReachedLastLimit = data - toleranceBytes <= _fittingData;
+        bool mayLowerLimit = _fittingData > minDataLimit;
+        return hasReachedLastLimit && mayLowerLimit && FreeAfterRelease < _evictBelow - toleranceBytes;
     }
 
     private void WarnOnce(int clients, bool refusesOrEvicts, bool wasLimited)
