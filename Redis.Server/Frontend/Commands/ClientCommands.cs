@@ -212,16 +212,18 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     /// <summary>Adds the lines of the members that have answered. If ids were given, they decide the order.</summary>
     private static IEnumerable<string> Merge(string[] own, List<MemberReply> replies, List<long> ids)
     {
-        // The members' replies were decoded as UTF-8. Convert them to Latin-1, which this node's own lines use.
-        IEnumerable<string> lines = own.Concat(replies.OrderBy(static one => one.Member.Id).SelectMany(static one =>
-            Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(one.Reply?.Text ?? ""))
-                .Split('\n', StringSplitOptions.RemoveEmptyEntries)));
+        IEnumerable<string> lines = own.Concat(replies.OrderBy(static one => one.Member.Id).SelectMany(LinesOf));
         if (ids.Count == 0)
             return lines;
 
         ILookup<string, string> byId = lines.ToLookup(static line => line.Split(' ', 2)[0]);
         return ids.SelectMany(id => byId[$"id={id}"].Take(1));
     }
+
+    // The reply was decoded as UTF-8, whereas this node's own lines use Latin-1.
+    private static string[] LinesOf(MemberReply member) =>
+        Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(member.Reply?.Text ?? ""))
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries);
 
     private static void WriteList(RespWriter reply, IEnumerable<string> lines) => reply.VerbatimString(
         "txt"u8, Encoding.Latin1.GetBytes(string.Concat(lines.Select(static line => line + "\n"))));
@@ -242,8 +244,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         foreach (ClientConnection target in targets)
             Disconnect(client, target);
 
-        // With an ID filter, the id decides whether other members are asked. Otherwise raft.client-scope decides.
-        if (call == ClientCall.Direct && (filter.Id is null ? groupClients.CoversGroup : isElsewhere))
+        if (call == ClientCall.Direct && KillsAtOtherMembers(filter, isElsewhere))
         {
             return groupClients.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: isElsewhere,
                 (count, writer) => writer.Integer(targets.Length + count));
@@ -252,6 +253,10 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         reply.Integer(targets.Length);
         return LocalResult.Replied;
     }
+
+    // With an ID filter, the id decides whether other members are asked. Otherwise raft.client-scope decides.
+    private bool KillsAtOtherMembers(ClientFilter filter, bool isIdElsewhere) =>
+        filter.Id is null ? groupClients.CoversGroup : isIdElsewhere;
 
     /// <summary>The old form: CLIENT KILL address.</summary>
     private LocalResult KillByAddress(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)

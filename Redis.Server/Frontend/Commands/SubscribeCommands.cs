@@ -34,7 +34,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
             self => (client, args, reply) => self.OnSubscribe(client, NamesIn(args), reply, kind), keys)
         {
-            Subscription = (kind, true),
+            Subscription = (kind, Subscribes: true),
             IsForbiddenInMulti = true,
             IsAllowedToSubscribers = true,
             Traits = CommandTraits.TakesChannels
@@ -47,7 +47,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             self => (client, args, reply) => self.OnUnsubscribe(client, NamesIn(args), reply, kind, mayWait: true),
             keys)
         {
-            Subscription = (kind, false),
+            Subscription = (kind, Subscribes: false),
             IsAllowedToSubscribers = true,
             InTransaction = self => (client, args, reply) =>
                 self.OnUnsubscribe(client, NamesIn(args), reply, kind, mayWait: false),
@@ -79,30 +79,36 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (client.Session.ModulePort is not null)
         {
             // Messages on a module's port do not come from the log, so there is no need to catch up.
-            WriteUnmuted(client, reply, () => SubscribeAndConfirm(client, names, reply, kind));
+            SubscribeAndConfirm(client, names, reply, kind);
             return LocalResult.Replied;
         }
 
         // The first call only queues the request at the barrier, which calls this method again once it has passed.
         SubscriptionChange? passed = barrier.PassedFor(client);
         if (passed is null)
-        {
-            if (TryDefer(client, writer => OnSubscribe(client, names, writer, kind)))
-                return LocalResult.Deferred;
+            return DeferSubscribe(client, names, reply, kind);
 
-            reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
-            return LocalResult.Replied;
-        }
+        // An abandoned subscription gets no reply, because its connection ends.
+        if (!passed.IsAbandoned)
+            SubscribeIfPermitted(client, names, reply, kind);
 
-        if (passed.IsAbandoned)
-            return LocalResult.Replied; // the connection ends in place of a reply
+        return LocalResult.Replied;
+    }
 
+    private LocalResult DeferSubscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    {
+        if (TryDefer(client, writer => OnSubscribe(client, names, writer, kind)))
+            return LocalResult.Deferred;
+
+        return reply.Fail("OOM the names of this node's subscriptions would exceed 128 MB"u8);
+    }
+
+    private void SubscribeIfPermitted(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    {
         if (RecheckPermissions(client) is { } error)
             reply.Error(error);
         else
-            WriteUnmuted(client, reply, () => SubscribeAndConfirm(client, names, reply, kind));
-
-        return LocalResult.Replied;
+            SubscribeAndConfirm(client, names, reply, kind);
     }
 
     /// <summary>
@@ -192,24 +198,21 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (mustWait && TryDefer(client, writer => OnUnsubscribe(client, names, writer, kind, mayWait: false)))
             return LocalResult.Deferred;
 
-        WriteUnmuted(client, reply, () => UnsubscribeAndConfirm(client, names, reply, kind));
+        UnsubscribeAndConfirm(client, names, reply, kind);
         return LocalResult.Replied;
     }
 
-    /// <summary>
-    /// Runs <paramref name="write"/> with replies enabled, because CLIENT REPLY OFF does not suppress confirmations.
-    /// </summary>
-    private static void WriteUnmuted(ClientConnection client, RespWriter reply, Action write)
+    /// <summary>Enables replies, because CLIENT REPLY OFF does not suppress confirmations.</summary>
+    private static void Unmute(ClientConnection client, RespWriter reply, out bool wasMuted)
     {
-        bool wasMuted = reply.IsMuted;
+        wasMuted = reply.IsMuted;
         reply.IsMuted = !client.Lifecycle.SendsReplies;
-        write();
-        reply.IsMuted = wasMuted;
     }
 
     private static void SubscribeAndConfirm(
         ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
+        Unmute(client, reply, out bool wasMuted);
         ReadOnlySpan<byte> word = kind switch
         {
             SubscriptionKind.Channel => "subscribe"u8,
@@ -223,11 +226,14 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             reply.BulkString(name);
             reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
+
+        reply.IsMuted = wasMuted;
     }
 
     private static void UnsubscribeAndConfirm(
         ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
+        Unmute(client, reply, out bool wasMuted);
         ReadOnlySpan<byte> word = kind switch
         {
             SubscriptionKind.Channel => "unsubscribe"u8,
@@ -251,6 +257,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             reply.BulkString(name);
             reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
         }
+
+        reply.IsMuted = wasMuted;
     }
 
     private static void WriteConfirmationHeader(RespWriter reply, ReadOnlySpan<byte> word)

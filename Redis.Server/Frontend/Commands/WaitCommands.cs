@@ -64,16 +64,16 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     private void WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryParse(args, reply, out WaitCondition wanted))
-            wanted.Reply(reply, Count(wanted));
+            wanted.Reply(reply, CountCopies(wanted));
     }
 
     private LocalResult Begin(ClientConnection client, WaitCondition wanted, RespWriter reply)
     {
-        (bool IsLocal, int Others) has = Count(wanted);
-        if (wanted.IsMetBy(has))
+        Copies copies = CountCopies(wanted);
+        if (wanted.IsMetBy(copies))
         {
             client.Requests.Blocking.Wait = null;
-            wanted.Reply(reply, has);
+            wanted.Reply(reply, copies);
             return LocalResult.Replied;
         }
 
@@ -86,39 +86,36 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     private async Task WaitAsync(ClientConnection client, WaitCondition wanted,
         TaskCompletionSource<UnblockReason> unblocked)
     {
-        (bool IsLocal, int Others) has;
+        Copies copies;
         do
         {
             await Platform.Delay(PollInterval).ConfigureAwait(false);
-            has = Count(wanted);
+            copies = CountCopies(wanted);
         }
-        while (!wanted.IsMetBy(has) && Platform.TickCount < wanted.Deadline && !client.Lifecycle.IsGone
-            && !unblocked.Task.IsCompleted);
+        while (!wanted.IsMetOrTimedOut(copies) && !client.Lifecycle.IsGone && !unblocked.Task.IsCompleted);
         client.Requests.Blocking.Wait = null;
         // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
         // option, the WAIT replies with an error.
         bool wasUnblocked = !unblocked.TrySetCanceled();
         bool fails = wasUnblocked && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
-        // This is false only if the loop stopped because the client has gone.
-        bool hasEnded = wanted.IsMetBy(has) || Platform.TickCount >= wanted.Deadline || wasUnblocked;
+        bool hasClientLeft = !wanted.IsMetOrTimedOut(copies) && !wasUnblocked;
         client.Complete(reply =>
         {
             // As in Redis, a client that leaves while it waits gets no reply, and its later requests do not run.
-            if (!hasEnded)
+            if (hasClientLeft)
                 client.Lifecycle.CloseIfGone();
             else if (fails)
                 reply.Error(Errors.Unblocked);
             else
-                wanted.Reply(reply, has);
+                wanted.Reply(reply, copies);
         });
     }
 
-    /// <summary>Whether this node has the awaited entry on disk, and how many replicas have it.</summary>
-    private (bool IsLocal, int Others) Count(WaitCondition wanted)
+    private Copies CountCopies(WaitCondition wanted)
     {
         (bool isLocal, int others) = group.CountCopies(wanted.Index);
         int external = hooks.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
-        return (isLocal, others + external);
+        return new Copies(isLocal, others + external);
     }
 
     private bool TryParse(CommandArgs args, RespWriter reply, out WaitCondition wanted)
@@ -142,16 +139,21 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         return true;
     }
 
+    /// <summary>Whether this node has the awaited entry on disk, and how many replicas have it.</summary>
+    private readonly record struct Copies(bool IsLocal, int Others);
+
     /// <summary>
     /// The condition to wait for. A Raft member counts once it has the log entry at Index on disk. An external replica
     /// counts once it has acknowledged the replication offset Offset.
     /// </summary>
     private readonly record struct WaitCondition(WaitArguments Arguments, long Deadline, long Index, long Offset)
     {
-        public bool IsMetBy((bool IsLocal, int Others) has) =>
-            has.Others >= Arguments.Replicas && (Arguments.Local == 0 || has.IsLocal);
+        public bool IsMetBy(Copies copies) =>
+            copies.Others >= Arguments.Replicas && (Arguments.Local == 0 || copies.IsLocal);
 
-        public void Reply(RespWriter reply, (bool IsLocal, int Others) has) =>
-            Arguments.Reply(reply, has.IsLocal, has.Others);
+        public bool IsMetOrTimedOut(Copies copies) => IsMetBy(copies) || Platform.TickCount >= Deadline;
+
+        public void Reply(RespWriter reply, Copies copies) =>
+            Arguments.Reply(reply, copies.IsLocal, copies.Others);
     }
 }

@@ -79,29 +79,28 @@ internal static class CommandLine
 
     private static IEnumerable<Directive> ParseDirectives(IReadOnlyList<string> arguments)
     {
-        int at = 0;
-        while (at < arguments.Count)
+        Queue<string> remaining = new(arguments);
+        while (remaining.TryDequeue(out string? name))
         {
-            string name = arguments[at];
             if (!IsName(name) || name.AsSpan(2).IsWhiteSpace())
                 throw new ConfigurationException(Source, 0, name, "an option starts with '--'");
             // The name and the value may be in the same argument: "--port 6380".
             List<string> words = ConfigTokenizer.Split(name[2..])
                 ?? throw new Directive(Source, 0, name[2..], []).Redacted.ToException("Unbalanced quotes");
-            at++;
-            if (words.Count == 1)
-            {
-                bool isAlone = at == arguments.Count || IsName(arguments[at]);
-                if (isAlone && name == "--save")
-                    words.Add(""); // an empty value, as in --save ""
-                else if (at < arguments.Count)
-                    words.Add(arguments[at++]); // a password may begin with "--"
-            }
-            for (; at < arguments.Count && !IsName(arguments[at]); at++)
-                words.Add(arguments[at]);
+            bool needsValue = words.Count == 1;
+            if (needsValue && name == "--save" && !StartsWithValue(remaining))
+                words.Add(""); // an empty value, as in --save ""
+            else if (needsValue && remaining.Count > 0)
+                words.Add(remaining.Dequeue()); // a password may begin with "--"
+
+            while (StartsWithValue(remaining))
+                words.Add(remaining.Dequeue());
             yield return new Directive(Source, 0, string.Join(' ', words.Select(ConfigTokenizer.Quote)), words);
         }
     }
+
+    private static bool StartsWithValue(Queue<string> arguments) =>
+        arguments.TryPeek(out string? next) && !IsName(next);
 
     private static bool IsName(string argument) => argument.StartsWith("--", StringComparison.Ordinal);
 }

@@ -33,7 +33,7 @@ internal sealed class Listener : IDisposable
         options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
     }
 
-    private IEnumerable<(string Address, int Port, bool WithTls)> Configured
+    private IEnumerable<Endpoint> Configured
     {
         get
         {
@@ -43,7 +43,7 @@ internal sealed class Listener : IDisposable
             return from listen in ports
                    where listen.Port > 0
                    from address in _options.Bind
-                   select (address, listen.Port, listen.WithTls);
+                   select new Endpoint(address, listen.Port, listen.WithTls);
         }
     }
 
@@ -51,10 +51,8 @@ internal sealed class Listener : IDisposable
     /// <exception cref="SocketException">An address cannot be bound, or none is configured.</exception>
     public void Open()
     {
-        foreach ((string address, int port, bool withTls) in Configured)
-        {
-            Bind(address, port, withTls);
-        }
+        foreach (Endpoint endpoint in Configured)
+            Bind(endpoint);
 
         if (_options.UnixSocket.Length > 0)
             BindUnixSocket(_options.ResolvePath(_options.UnixSocket));
@@ -89,20 +87,17 @@ internal sealed class Listener : IDisposable
         if (!isOpen)
             return null;
 
-        (string Address, int Port, bool WithTls)[] wanted = [.. Configured];
+        Endpoint[] wanted = [.. Configured];
         if (CheckReachableByPeers(wanted) is { } error)
             return error;
 
-        BoundAddress[] removed = [.. _bound.Where(bound => bound.IsTcp && !wanted.Any(bound.Is))];
+        BoundAddress[] removed = [.. _bound.Where(bound => bound.IsTcp && !wanted.Contains(bound.Endpoint))];
         Close(removed);
         BoundAddress[] kept = [.. _bound];
         try
         {
-            foreach ((string address, int port, bool withTls) in wanted.Where(
-                one => !kept.Any(bound => bound.Is(one))))
-            {
-                Bind(address, port, withTls);
-            }
+            foreach (Endpoint endpoint in wanted.Where(one => !kept.Any(bound => bound.Endpoint == one)))
+                Bind(endpoint);
 
             if (_control.HasPeers && _options.Raft.Address.Length == 0)
                 _control.AnnounceAddress();
@@ -114,7 +109,7 @@ internal sealed class Listener : IDisposable
             _logger.LogWarning("{Option} is unchanged: {Reason}", changed[0].Name, exception.Message);
             Close([.. _bound.Except(kept)]);
             foreach (BoundAddress bound in removed)
-                Bind(bound.Address, bound.Port, bound.WithTls);
+                Bind(bound.Endpoint);
 
             return changed[0].Name == "bind" ? "Failed to bind to specified addresses."
                 : "Unable to listen on this port. Check server logs.";
@@ -130,7 +125,7 @@ internal sealed class Listener : IDisposable
     /// Returns an error if the peers could no longer reach this node. If raft.addr is set, the node must keep listening
     /// on that address. Otherwise the node may move to any address that it can announce to its peers.
     /// </summary>
-    private string? CheckReachableByPeers(IReadOnlyList<(string Address, int Port, bool WithTls)> wanted)
+    private string? CheckReachableByPeers(IReadOnlyList<Endpoint> wanted)
     {
         if (!_control.HasPeers)
             return null;
@@ -144,17 +139,21 @@ internal sealed class Listener : IDisposable
         }
 
         string announced = HostPort.Parse(_control.AnnouncedAddress ?? fixedAddress).Host;
+        return WouldBecomeUnreachable(announced, isFixed: fixedAddress.Length > 0, wanted)
+            ? $"the other nodes reach this one at {announced}" : null;
+    }
+
+    private bool WouldBecomeUnreachable(string announced, bool isFixed, IReadOnlyList<Endpoint> wanted)
+    {
         IEnumerable<string> before = _bound.Where(bound => bound.IsTcp).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
 
-        // If raft.addr is an IP address, the node must keep listening on it. If raft.addr is a host name or is not set,
-        // a node that announces a non-loopback address must not switch to listening on loopback only.
-        bool isLost;
-        if (fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address))
-            isLost = LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after);
-        else
-            isLost = !LocalAddresses.IsLoopback(announced) && !before.All(IsLoopback) && after.All(IsLoopback);
-        return isLost ? $"the other nodes reach this one at {announced}" : null;
+        if (isFixed && IPAddress.TryParse(announced, out IPAddress? address))
+            return LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after);
+
+        // Without a fixed IP address, only a switch to loopback alone is known to cut the node off.
+        bool isReachedFromOutside = !LocalAddresses.IsLoopback(announced) && !before.All(IsLoopback);
+        return isReachedFromOutside && after.All(IsLoopback);
     }
 
     /// <summary>Whether a bind address is loopback. A leading "-" only marks the address as optional.</summary>
@@ -169,8 +168,9 @@ internal sealed class Listener : IDisposable
         }
     }
 
-    private void Bind(string address, int port, bool withTls)
+    private void Bind(Endpoint endpoint)
     {
+        (string address, int port, bool withTls) = endpoint;
         if (Platform.ListenIfSimulated(port, transport => _acceptor.Accept(transport, isTcp: true)) is { } listener)
         {
             _bound.Add(new BoundAddress(address, port, withTls, listener));
@@ -200,7 +200,7 @@ internal sealed class Listener : IDisposable
             throw new SocketException(code, $"Could not listen on the unixsocket {path}: {exception.Message}");
         }
 
-        _bound.Add(new BoundAddress(path, 0, false, socket));
+        _bound.Add(new BoundAddress(path, Port: 0, WithTls: false, socket));
     }
 
     private void StartAccepting(BoundAddress[] addresses)
@@ -224,6 +224,8 @@ internal sealed class Listener : IDisposable
         }
     }
 
+    private sealed record Endpoint(string Address, int Port, bool WithTls);
+
     /// <summary>
     /// A configured address. It has no socket if it is optional and this machine lacks it. In a simulation, Socket
     /// holds a simulated listener.
@@ -232,6 +234,6 @@ internal sealed class Listener : IDisposable
     {
         public bool IsTcp => Port > 0; // the Unix socket has port 0
 
-        public bool Is((string Address, int Port, bool WithTls) other) => (Address, Port, WithTls) == other;
+        public Endpoint Endpoint => new(Address, Port, WithTls);
     }
 }
