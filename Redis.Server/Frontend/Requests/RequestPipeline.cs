@@ -25,10 +25,8 @@ internal sealed record PipelineContext(
 /// is to wait until nothing is. A "barrier" delays a request until this node has caught up with the leader or, for
 /// CLIENT UNBLOCK, with the target's earlier requests. A "pause" is CLIENT PAUSE or an election.
 /// <para>
-/// A waiting connection may have a "place" in the node's <see cref="ArrivalOrder"/> queue, so that other connections do
-/// not overtake it. It is queued while it waits for a pause to end, or for its "turn" after their earlier requests.
-/// While it waits for its own replies or barrier, it "holds" a place only for certain requests. For example, if
-/// SUBSCRIBE waits for the reply to HELLO, another client's later PUBLISH must wait too.
+/// The node's <see cref="ArrivalOrder"/> keeps connections from overtaking each other's writes and subscriptions, so a
+/// request may also have to wait for its "turn".
 /// </para>
 /// </remarks>
 internal sealed class RequestPipeline
@@ -46,6 +44,7 @@ internal sealed class RequestPipeline
     private readonly RequestQueue _requests;
     private readonly Gate _gate;
     private readonly UserHeaders _userHeaders;
+    private readonly ArrivalPlaceKeeper _arrival;
     private readonly RequestParser _parser = new();
     private RequestWindow _window = new();
 
@@ -54,16 +53,6 @@ internal sealed class RequestPipeline
     private long _bytesParsed;
     private long _bytesParsedAtLastDrain;
     private bool _batchHasWrite;
-
-    // The input position (see Received) at which the next request ends, if it waits for a pause or its turn; else 0.
-    private long _waitingRequestEnd;
-
-    // The input position at which the last request that needs the held place ends; 0 if no place is held.
-    private long _holdsPlaceThrough;
-    private Lookahead? _lookahead;
-
-    private bool _awaitsSlowReply; // the latest request is one like BLPOP or WAIT, whose reply may take long
-    private bool _hasUsedData; // the connection has staged a read or a write
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
     private long _lastSubscription;
@@ -80,6 +69,7 @@ internal sealed class RequestPipeline
         Transactions = new TransactionControl(node, client, this);
         _gate = new Gate(node, client, this);
         _userHeaders = new UserHeaders(node.Group, node.ApplyLoop, node.Status, node.Users);
+        _arrival = new ArrivalPlaceKeeper(node.Clients.Order, client, this);
         _parser.MaxBulkLength = node.Options.ProtoMaxBulkLength;
     }
 
@@ -113,8 +103,11 @@ internal sealed class RequestPipeline
     public bool IsWindowFull =>
         _requests.InFlight > _window.Size || _bytesParsed - _bytesParsedAtLastDrain > MaxInFlightBytes;
 
-    /// <summary>The position at which the input ends. Positions count bytes from the connection's start.</summary>
-    private long Received => _bytesParsed + _socket.Length;
+    /// <summary>Where the unread input begins, in bytes from the connection's start.</summary>
+    public long BytesParsed => _bytesParsed;
+
+    /// <summary>Where the input ends, in bytes from the connection's start.</summary>
+    public long BytesReceived => _bytesParsed + _socket.Length;
 
     /// <summary>
     /// Stages and submits the next batch. Returns true if it has run out of complete requests, and false if the batch
@@ -124,29 +117,17 @@ internal sealed class RequestPipeline
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
         _batchHasWrite = false;
-        _waitingRequestEnd = 0;
+        _arrival.OnBatchStarting();
         bool needsInput = StageBatch();
         if (_requests.StagedCount > 0)
             Submit();
 
-        bool mayUsePlace = _client.Place.IsQueued || _client.WaitsFor != WaitReason.None || _holdsPlaceThrough > 0;
-        if (mayUsePlace)
-            UpdatePlace();
-
+        _arrival.OnBatchSubmitted();
         return needsInput;
     }
 
-    /// <summary>
-    /// Called when more input arrives while the connection waits. A queued connection adds that input to the
-    /// ArrivalOrder. Any other may now need a place, for example if the input has a SUBSCRIBE.
-    /// </summary>
-    public void OnReadAhead()
-    {
-        if (_client.Place.IsQueued)
-            _node.Clients.Order.OnReceived(_client.Place, Received);
-        else
-            TryHoldPlace();
-    }
+    /// <summary>Called when more input arrives while the connection waits.</summary>
+    public void OnReadAhead() => _arrival.OnReadAhead();
 
     /// <summary>Adds a request, or its error reply, to the batch after the <see cref="Gate"/> has checked it.</summary>
     public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
@@ -156,7 +137,7 @@ internal sealed class RequestPipeline
             return _requests.Stage(kind, command, bytes);
 
         _batchHasWrite |= kind == RequestKind.Write;
-        _hasUsedData = true;
+        _arrival.HasUsedData = true;
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
@@ -214,7 +195,7 @@ internal sealed class RequestPipeline
     {
         _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
         _bytesParsedAtLastDrain = _bytesParsed;
-        _awaitsSlowReply = false;
+        _arrival.AwaitsSlowReply = false;
         _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
     }
 
@@ -229,7 +210,7 @@ internal sealed class RequestPipeline
         if (getsInvalidations)
             return WaitForInvalidationsAsync();
 
-        return _gate.Barrier.WaitAsync(Received);
+        return _gate.Barrier.WaitAsync(BytesReceived);
     }
 
     /// <summary>
@@ -239,72 +220,10 @@ internal sealed class RequestPipeline
     private async Task WaitForInvalidationsAsync()
     {
         Task fetched = _client.FetchInvalidationsAsync?.Invoke() ?? Task.CompletedTask;
-        if (!await _gate.Barrier.WaitAsync(Received).ConfigureAwait(false))
+        if (!await _gate.Barrier.WaitAsync(BytesReceived).ConfigureAwait(false))
             _node.ApplyLoop.Post(() => _node.ApplyLoop.Observers.Invalidations.InvalidateAllOf(_client.ApplySide));
 
         await fetched.ConfigureAwait(false);
-    }
-
-    /// <summary>Keeps or gives up the place in the order of arrival, once a batch is submitted.</summary>
-    private void UpdatePlace()
-    {
-        ArrivalOrder order = _node.Clients.Order;
-        ArrivalOrder.Place place = _client.Place;
-
-        // A connection that waits for a pause or for its turn stays queued, unless its full window must drain first.
-        // The queue has a "ticket" for each stretch of its input, and those before the waiting request are used up.
-        if (_waitingRequestEnd > 0 && !IsWindowFull)
-        {
-            order.DropTicketsBefore(place, _waitingRequestEnd);
-            return;
-        }
-
-        // Try to keep the place until the requests that TryHoldPlace first found are parsed, but no longer. Otherwise a
-        // long pipeline could hold up other clients indefinitely.
-        bool hasParsedHeldInput = _holdsPlaceThrough > 0 && _bytesParsed >= _holdsPlaceThrough;
-        if (place.IsQueued && !hasParsedHeldInput && TryHoldPlace())
-            return;
-
-        order.Leave(place);
-        _holdsPlaceThrough = 0;
-
-        // The connection has left the queue, so its turn would never come. It waits for its replies instead.
-        if (_client.WaitsFor == WaitReason.Turn)
-            _client.WaitsFor = WaitReason.Replies;
-
-        // The rest of the input may get a new place, at the end of the queue.
-        TryHoldPlace();
-    }
-
-    /// <summary>
-    /// Holds this connection's place in the order of arrival while it waits briefly for its own replies or barrier, if
-    /// its input has a request such as SUBSCRIBE. A write in the input counts only if the connection has not read or
-    /// written data before. Otherwise each pipeline of transactions would delay all other clients.
-    /// </summary>
-    private bool TryHoldPlace()
-    {
-        if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0)
-            return false;
-
-        // Other clients wait for a held place, so the wait must be short. IsBackedUp means that the client is not
-        // reading its replies. ModulePort is set for a client of an extra port, such as Sentinel's.
-        bool waitsBriefly = !_awaitsSlowReply && !IsWindowFull && !_requests.IsBackedUp;
-        if (!waitsBriefly || _client.Session.ModulePort is not null || IsRoutedToOtherGroup)
-            return false;
-
-        _lookahead ??= new Lookahead(_client);
-        if (_holdsPlaceThrough == 0)
-        {
-            // Measure scans ahead in the unread input, and returns where the last request that needs a place ends.
-            int lengthToHold = _lookahead.Measure(includesWrites: !_hasUsedData);
-            if (lengthToHold == 0)
-                return false;
-
-            _holdsPlaceThrough = _bytesParsed + lengthToHold;
-        }
-
-        _node.Clients.Order.Hold(_client.Place, Received);
-        return true;
     }
 
     private void Submit()
@@ -320,23 +239,25 @@ internal sealed class RequestPipeline
             _node.Submitter.Submit(_requests);
     }
 
-    /// <summary>
-    /// Stages requests until the batch must end. Returns true if it has run out of complete requests.
-    /// </summary>
-    private bool StageBatch()
+    private void RefreshUserAndRoute()
     {
         SetUserHeader();
         LogOutIfAdmittedByMistake();
         _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
         _route = _node.Hooks.Router?.RouteOf(_client);
         _gate.ForgetCachedChecks();
+    }
+
+    /// <summary>
+    /// Stages requests until the batch must end. Returns true if it has run out of complete requests.
+    /// </summary>
+    private bool StageBatch()
+    {
+        RefreshUserAndRoute();
         bool mayHaveToWait = MayHaveToWait();
         while (_requests.StagedCount < _window.BatchSize)
         {
-            // The remaining requests would otherwise run with the deleted user's rights, or as the default user.
-            if (_client.Session.User.IsDeleted)
-                _client.Lifecycle.TryBecome(ConnectionState.Closing);
-
+            CloseIfUserIsDeleted();
             if (!_client.Lifecycle.MayBeginRequest)
             {
                 _socket.Clear();
@@ -385,6 +306,13 @@ internal sealed class RequestPipeline
         return false;
     }
 
+    /// <summary>Later requests would otherwise run with the deleted user's rights, or as the default user.</summary>
+    private void CloseIfUserIsDeleted()
+    {
+        if (_client.Session.User.IsDeleted)
+            _client.Lifecycle.TryBecome(ConnectionState.Closing);
+    }
+
     /// <summary>Ends the connection after a protocol error, or if its incomplete request is too long.</summary>
     private void EndIfInputIsInvalid(ParseStatus status, int inputLength)
     {
@@ -418,7 +346,6 @@ internal sealed class RequestPipeline
         Ordering ordering = _gate.OrderingOf(inner);
         WaitReason reason = Admit(command, args, ordering, endInInput);
         _client.WaitsFor = reason;
-        _waitingRequestEnd = reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0;
         if (reason != WaitReason.None)
             return false;
 
@@ -427,7 +354,7 @@ internal sealed class RequestPipeline
         if (_client.WaitsFor == WaitReason.Barrier)
             return false; // the gate has stopped the request instead of staging it
 
-        _awaitsSlowReply = _client.WaitsFor == WaitReason.Replies && inner is not null
+        _arrival.AwaitsSlowReply = _client.WaitsFor == WaitReason.Replies && inner is not null
             && !Lookahead.IsPrompt(inner, innerArgs);
 
         // Later writes of all connections wait for a request such as SUBSCRIBE, so that its client sees them.
@@ -454,11 +381,9 @@ internal sealed class RequestPipeline
         if (_route?.TryEnter(args, _requests.IsEmpty) == false)
             return WaitReason.Replies;
 
-        ArrivalOrder order = _node.Clients.Order;
-        ArrivalOrder.Place place = _client.Place;
         if (IsAnyPauseActive && _gate.MustWaitForPause(args))
         {
-            order.Park(place, Received); // queues it, but requests that the pause allows may overtake it
+            _arrival.QueueForPause(endInInput);
             return WaitReason.Pause;
         }
 
@@ -466,13 +391,7 @@ internal sealed class RequestPipeline
         if (holdsBackWrites && !RequestClassifier.IsKnownRead(_client, Scripts.Of(_node.Engine), command, args))
             return WaitReason.Replies;
 
-        // The order is busy while a connection is queued, or a request such as SUBSCRIBE is pending. Reads and most
-        // local commands (Ordering.None) ignore that, unless their own connection is queued. If TryPass fails, it has
-        // queued the connection.
-        bool mayBeOvertaking = order.IsBusy && (ordering != Ordering.None || place.IsQueued);
-        if (mayBeOvertaking && !order.TryPass(place, ordering, endInInput, Received))
-            return WaitReason.Turn;
-        return WaitReason.None;
+        return _arrival.TryTakeTurn(ordering, endInInput) ? WaitReason.None : WaitReason.Turn;
     }
 
     /// <summary>

@@ -105,11 +105,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>The blocked commands of this node's clients. Apply thread only.</summary>
     public BlockedRequests Blocked { get; }
 
-    /// <summary>
-    /// The leader's decisions for a running script, such as whether the script may continue. All nodes must follow
-    /// these decisions. If <c>IsStale</c> is set, a script was abandoned halfway, and the state is unusable until a
-    /// snapshot replaces it.
-    /// </summary>
+    /// <summary>The leader's decisions for a running script, such as whether it may continue.</summary>
     public ScriptAnswers ScriptAnswers { get; }
 
     /// <summary>Makes requests for certain keys fail on purpose; null unless raft.fail-keys is set.</summary>
@@ -146,7 +142,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// Whether reads must not run, because a snapshot is replacing the state or has yet to. DiscardsEntries means that
     /// this node has run a request that the group then skipped. Apply thread only.
     /// </summary>
-    public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || DiscardsEntries || ScriptAnswers.IsStale;
+    public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || DiscardsEntries || HasAbandonedScript;
 
     /// <summary>Whether an operator has skipped the request that is being applied. Thread-safe.</summary>
     public bool IsRunningRequestSkipped { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
@@ -159,6 +155,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     /// <summary>The number of blocked commands of all nodes. Thread-safe.</summary>
     public int WaiterCount => _context.Databases.Blocked.Count + _context.Databases.Blocked.Reservations.Count;
+
+    /// <summary>Whether a script has stopped halfway, so that only a snapshot can repair the state.</summary>
+    private bool HasAbandonedScript => ScriptAnswers.IsStale;
 
     /// <summary>Queues work, which runs after the next <see cref="ApplyLoop.Signal"/>.</summary>
     public void Add(in Work work)
@@ -261,7 +260,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// Called when a received snapshot was rejected. Throws if a script was abandoned for it, because the state is then
     /// unusable. Apply thread only.
     /// </summary>
-    public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !ScriptAnswers.IsStale);
+    public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !HasAbandonedScript);
 
     protected override void Dispose(bool disposing)
     {
@@ -364,7 +363,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private bool TryApply(in Work work, bool isInline)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (ScriptAnswers.IsStale || DiscardsEntries)
+        if (HasAbandonedScript || DiscardsEntries)
         {
             Discard(work);
             return true;
@@ -382,13 +381,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (isInline && (_requestsInBatch >= MaxInlineRequests || IsSlowed))
             return false;
 
-        // If the command blocks, its waiter records this session, which identifies the proposing node's process.
-        _context.State.Waiting.SessionId = work.Proposal.Session;
-
-        // Snapshots record each session's latest proposal, so that a resent one is not applied twice.
-        AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
+        RecordProposalId(work);
         if (work.Entry.Type == EntryType.Application)
-            return TryApplyIfKnown(work, isInline);
+            return TryApplyApplicationEntry(work, isInline);
 
         Responder.BeginReply(null); // there is no client, so any reply is discarded
         ApplyRaftEntry(work.Entry);
@@ -397,12 +392,21 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         return true;
     }
 
+    private void RecordProposalId(in Work work)
+    {
+        // If the command blocks, its waiter records this session, which identifies the proposing node's process.
+        _context.State.Waiting.SessionId = work.Proposal.Session;
+
+        // Snapshots record each session's latest proposal, so that a resent one is not applied twice.
+        AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
+    }
+
     /// <summary>
     /// Applies an application entry, and returns false as TryApply does. An entry that needs a newer release stops the
     /// node. CancelCommand keeps that from counting as a crash, because after repeated crashes in one entry, a node
     /// waits for an operator.
     /// </summary>
-    private bool TryApplyIfKnown(in Work work, bool isInline)
+    private bool TryApplyApplicationEntry(in Work work, bool isInline)
     {
         NewerEntries.Check(work.Entry.Index, work.Entry.Payload.Span); // even if it is skipped
         try
@@ -447,7 +451,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _nextRequest = isLastRequest ? default : (ordinal + 1, offset);
             RecordProgress(entry, isLastRequest);
             if (request is not null && outcome == RequestOutcome.Applied)
-                EndReply(queue!, request, entry);
+                AnswerWrite(queue!, request, entry);
         }
         while (IsWithinEntry);
 
@@ -483,7 +487,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             return RequestOutcome.NeedsDedicatedThread;
         }
 
-        BeginApply(work, entry, prepared, ordinal);
+        RunCommand(work, entry, prepared, ordinal);
         if (injectsFault)
             Faults!.Raise(entry.Payload.Span);
 
@@ -496,7 +500,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
         _runner.EndApply();
         ScriptAnswers.OnApplied(entry);
-        if (ScriptAnswers.IsStale)
+        if (HasAbandonedScript)
         {
             CancelCommand();
             return RequestOutcome.Abandoned;
@@ -507,13 +511,13 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>Runs the command. The reply to another node's pop is captured, in case that node misses it.</summary>
-    private void BeginApply(in Work work, in LogEntry entry, in PreparedRequest prepared, int ordinal)
+    private void RunCommand(in Work work, in LogEntry entry, in PreparedRequest prepared, int ordinal)
     {
         bool capturesReply = work.Queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
         _runner.BeginApply(prepared, entry.Id.Position, entry.Time, work.Queue, ordinal);
 
         // MayBeMissed is evaluated again, because answers may have arrived while a script ran. An undecided EXEC has
-        // not run (see this class's EndReply), so it has no reply to keep.
+        // not run (see TryProposeExecAgain), so it has no reply to keep.
         if (capturesReply)
             _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, MayBeMissed(work) && !_runner.IsUndecided);
     }
@@ -577,28 +581,17 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// Sends the reply to the write that was just applied, unless the write is proposed again or is redirected,
     /// or its reply must be delayed.
     /// </summary>
-    private void EndReply(RequestQueue queue, ClientRequest write, in LogEntry entry)
+    private void AnswerWrite(RequestQueue queue, ClientRequest write, in LogEntry entry)
     {
         if (_runner.IsUndecided)
         {
-            // This EXEC did not run, because the replicas could not tell whether its watched keys had changed. Up to
-            // this entry, only this node (the client's node) has tracked the keys, but all nodes track them from now
-            // on. If this node has seen no change, it proposes the EXEC again, and every replica can then check the
-            // keys itself. If this node has seen a change, the EXEC is aborted.
-            write.Assert(write.Watches is not null, "only a transaction with watched keys is undecided");
-            if (!write.Watches!.AbortsExec)
-            {
-                queue.Blocking.ForgetEntry(write.Number); // this entry no longer stands for the request
-                _submitter.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
+            if (TryProposeExecAgain(queue, write, entry))
                 return;
-            }
 
-            _context.Reply.NullArray();
+            _context.Reply.NullArray(); // the reply of an aborted EXEC
         }
-        else if (_context.State.Slots is not null && (Responder.TryRedirect(queue, entry.Payload)
-            || Router?.TryHoldReply(queue, _context.Reply) == true))
+        else if (TryLeaveToSharding(queue, entry))
         {
-            // With sharding: the request belongs to another group, or the reply waits until all groups have the change.
             return;
         }
 
@@ -608,12 +601,40 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             Responder.EndReply(queue, write);
     }
 
+    /// <summary>
+    /// Handles an "undecided" EXEC, which did not run because only this node had tracked its watched keys. All nodes
+    /// track them from this entry on, and so can decide a second attempt. Returns false if a key has already changed.
+    /// </summary>
+    private bool TryProposeExecAgain(RequestQueue queue, ClientRequest exec, in LogEntry entry)
+    {
+        exec.Assert(exec.Watches is not null, "only a transaction with watched keys is undecided");
+        if (exec.Watches!.AbortsExec)
+            return false;
+
+        queue.Blocking.ForgetEntry(exec.Number); // this entry no longer stands for the request
+        _submitter.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
+        return true;
+    }
+
+    /// <summary>
+    /// Redirects a write that belongs to another shard group, or holds its reply until all groups have its change.
+    /// </summary>
+    private bool TryLeaveToSharding(RequestQueue queue, in LogEntry entry) => _context.State.Slots is not null
+        && (Responder.TryRedirect(queue, entry.Payload) || Router?.TryHoldReply(queue, _context.Reply) == true);
+
     /// <summary>Drops an entry, because a snapshot that includes the entry is about to replace the state.</summary>
     private void Discard(in Work work)
     {
-        // If the client is on this node, settle those of the entry's requests that have not been applied.
-        int first = _nextRequest.Ordinal;
-        for (int ordinal = first; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
+        if (work.Queue is { } queue)
+            GiveUpUnappliedWrites(work, queue);
+
+        _nextRequest = default;
+        PayloadBlock.Release(work.Entry.Payload);
+    }
+
+    private void GiveUpUnappliedWrites(in Work work, RequestQueue queue)
+    {
+        for (int ordinal = _nextRequest.Ordinal; ordinal < RequestCountOf(work); ordinal++)
         {
             long number = work.Number + ordinal;
             if (queue.Find(number) is not { } write)
@@ -629,9 +650,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             else
                 queue.ResolveLostWrite(number);
         }
-
-        _nextRequest = default;
-        PayloadBlock.Release(work.Entry.Payload);
     }
 
     private static int RequestCountOf(in Work work) =>

@@ -1,0 +1,145 @@
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Manages one connection's place in the node's <see cref="ArrivalOrder"/>, the queue that keeps other connections from
+/// overtaking it while it waits. Network thread only.
+/// </summary>
+/// <remarks>
+/// A connection is always queued while it waits for a pause (CLIENT PAUSE or an election) to end, or for its turn after
+/// the earlier requests of others. While it waits for its own replies or for a read barrier, it "holds" a place only
+/// for certain requests. For example, if SUBSCRIBE waits for the reply to HELLO, another client's later PUBLISH must
+/// wait too. Positions in the input count bytes from the connection's start.
+/// </remarks>
+internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection client, RequestPipeline pipeline)
+{
+    private const long NoPosition = 0;
+
+    // The end of the request that waits for a pause or for its turn.
+    private long _waitingRequestEnd = NoPosition;
+
+    // The end of the last request for which a place is held.
+    private long _heldInputEnd = NoPosition;
+    private Lookahead? _lookahead;
+
+    /// <summary>Whether the latest request is one like BLPOP or WAIT, whose reply may take long.</summary>
+    public bool AwaitsSlowReply { get; set; }
+
+    /// <summary>Whether the connection has ever sent a read or a write.</summary>
+    public bool HasUsedData { get; set; }
+
+    private bool IsHolding => _heldInputEnd != NoPosition;
+
+    public void OnBatchStarting() => _waitingRequestEnd = NoPosition;
+
+    /// <summary>Queues the connection until a pause ends. Requests that the pause allows may overtake it.</summary>
+    public void QueueForPause(long requestEnd)
+    {
+        order.Park(client.Place, pipeline.BytesReceived);
+        _waitingRequestEnd = requestEnd;
+    }
+
+    /// <summary>Returns true if a request may proceed. Otherwise the connection is queued for its turn.</summary>
+    public bool TryTakeTurn(Ordering ordering, long requestEnd)
+    {
+        // The order is busy while a connection is queued, or a request such as SUBSCRIBE is pending. Reads and most
+        // local commands (Ordering.None) ignore that, unless their own connection is queued.
+        bool needsTurn = order.IsBusy && (ordering != Ordering.None || client.Place.IsQueued);
+        if (!needsTurn || order.TryPass(client.Place, ordering, requestEnd, pipeline.BytesReceived))
+            return true;
+
+        _waitingRequestEnd = requestEnd;
+        return false;
+    }
+
+    /// <summary>Keeps or gives up the place, depending on what the connection waits for next.</summary>
+    public void OnBatchSubmitted()
+    {
+        bool mayUsePlace = client.Place.IsQueued || client.WaitsFor != WaitReason.None || IsHolding;
+        if (!mayUsePlace)
+            return;
+
+        // With too many requests in flight (a full window), it must wait for their replies instead.
+        bool staysQueued = _waitingRequestEnd != NoPosition && !pipeline.IsWindowFull;
+        if (staysQueued)
+        {
+            // The queue has a ticket for each stretch of input. Those of the submitted requests are used up.
+            order.DropTicketsBefore(client.Place, _waitingRequestEnd);
+        }
+        else if (!TryKeepPlace())
+        {
+            LeaveQueue();
+            TryHoldPlace(); // the rest of the input may get a new place, at the end of the queue
+        }
+    }
+
+    /// <summary>Called when more input, perhaps with a SUBSCRIBE, arrives while the connection waits.</summary>
+    public void OnReadAhead()
+    {
+        if (client.Place.IsQueued)
+            order.OnReceived(client.Place, pipeline.BytesReceived);
+        else
+            TryHoldPlace();
+    }
+
+    /// <summary>
+    /// A place ends with the requests for which it was first held. Otherwise a long pipeline could delay other clients
+    /// indefinitely.
+    /// </summary>
+    private bool TryKeepPlace()
+    {
+        bool hasParsedHeldInput = IsHolding && pipeline.BytesParsed >= _heldInputEnd;
+        return client.Place.IsQueued && !hasParsedHeldInput && TryHoldPlace();
+    }
+
+    private void LeaveQueue()
+    {
+        order.Leave(client.Place);
+        _heldInputEnd = NoPosition;
+
+        // Outside the queue, its turn would never come.
+        if (client.WaitsFor == WaitReason.Turn)
+            client.WaitsFor = WaitReason.Replies;
+    }
+
+    private bool TryHoldPlace()
+    {
+        if (!MayHoldPlace())
+            return false;
+
+        if (!IsHolding)
+        {
+            int length = MeasureInputToHold();
+            if (length == 0)
+                return false;
+
+            _heldInputEnd = pipeline.BytesParsed + length;
+        }
+
+        order.Hold(client.Place, pipeline.BytesReceived);
+        return true;
+    }
+
+    private bool MayHoldPlace()
+    {
+        if (client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || client.Socket.Length == 0)
+            return false;
+
+        // Other clients wait for a held place. IsBackedUp means that this client is not reading its replies.
+        bool mayWaitLong = AwaitsSlowReply || pipeline.IsWindowFull || client.Requests.IsBackedUp;
+        if (mayWaitLong)
+            return false;
+
+        // ModulePort is set for a client of an extra port, such as Sentinel's.
+        return client.Session.ModulePort is null && !pipeline.IsRoutedToOtherGroup;
+    }
+
+    /// <summary>
+    /// The length of the unread input through its last request such as SUBSCRIBE; 0 if it has none. Writes count only
+    /// until the connection has used data, because each pipeline of transactions would otherwise delay all clients.
+    /// </summary>
+    private int MeasureInputToHold()
+    {
+        _lookahead ??= new Lookahead(client);
+        return _lookahead.Measure(includesWrites: !HasUsedData);
+    }
+}
