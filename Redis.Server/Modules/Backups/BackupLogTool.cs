@@ -59,9 +59,9 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
 
     private void Run(ToolContext context, CancellationToken stop)
     {
-        long first = _since.Value is [.., var earliest] ? earliest : 0;
-        long last = _until.Value is [.., var latest] ? latest : long.MaxValue;
-        if (first > last)
+        long since = _since.Value is [.., var earliest] ? earliest : 0;
+        long until = _until.Value is [.., var latest] ? latest : long.MaxValue;
+        if (since > until)
             throw syntax.Invalid("--since is later than --until");
 
         if (_newestFirst.Value && _oldestFirst.Value)
@@ -73,30 +73,40 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
             new([store]) { MaxDownloads = DownloadOptions.ConcurrentFor(NodeHeap.OfProcess.DefaultBytes) };
         List<string> problems = [];
         context.Report($"{"group",-8} {"index",12}  {"time",-24}  commands");
-        IEnumerable<LogRange> files = history.Ranges.Where(range =>
-            BackupName.Matches(range.Group, _cluster.Value ?? "") && range.To >= first && range.From <= last);
-        List<string> groups =
-            [.. files.DistinctBy(file => file.Group).OrderBy(file => file.First).Select(file => file.Group)];
-
-        bool isNewestFirst = _newestFirst.Value || (context.IsTerminal && !_oldestFirst.Value);
-
-        // --limit selects the newest entries, so it reads backward even if the oldest are printed first.
-        bool readsBackward = isNewestFirst || _limit.Value is not null;
-        IEnumerable<(string Group, LogEntry Entry)> entries = readsBackward
-            ? NewestFirst(groups, id => history.ReadBackward(id, first, last, problems))
-            : groups.SelectMany(id => history.ReadForward(id, first, last, problems), (id, entry) => (id, entry));
-        IEnumerable<(string Group, string Text)> lines = FindLines(entries, files, readsBackward, context.Error, stop);
-        // OrderBy is stable, so the lines of each group stay oldest first.
-        if (readsBackward && !isNewestFirst)
-            lines = lines.Reverse().OrderBy(line => groups.IndexOf(line.Group));
-
-        foreach ((_, string text) in lines)
+        foreach ((_, string text) in Search(history, since, until, problems, context, stop))
             context.Report(text);
 
         if (problems.Count > 0)
             throw new IOException(string.Join("; ", problems.Distinct()));
         if (_filter.Value.Matches == 0)
             throw new IOException("no entry matches");
+    }
+
+    /// <summary>The lines to print, in order. Each file that cannot be read adds to the problems.</summary>
+    private IEnumerable<(string Group, string Text)> Search(
+        History history, long since, long until, List<string> problems, ToolContext context, CancellationToken stop)
+    {
+        IEnumerable<LogRange> files = history.Ranges.Where(range =>
+            BackupName.Matches(range.Group, _cluster.Value ?? "") && range.To >= since && range.From <= until);
+        List<string> groups =
+            [.. files.DistinctBy(file => file.Group).OrderBy(file => file.First).Select(file => file.Group)];
+
+        bool isNewestFirst = _newestFirst.Value || (context.IsTerminal && !_oldestFirst.Value);
+        if (!isNewestFirst && _limit.Value is null)
+        {
+            IEnumerable<(string, LogEntry)> forward =
+                groups.SelectMany(id => history.ReadForward(id, since, until, problems), (id, entry) => (id, entry));
+            return FindLines(forward, files, isBackward: false, context.Error, stop);
+        }
+
+        // --limit selects the newest entries, so it reads backward even if the oldest are printed first.
+        IEnumerable<(string, LogEntry)> backward =
+            NewestFirst(groups, id => history.ReadBackward(id, since, until, problems));
+        IEnumerable<(string Group, string Text)> lines =
+            FindLines(backward, files, isBackward: true, context.Error, stop);
+
+        // OrderBy is stable, so the lines of each group stay oldest first.
+        return isNewestFirst ? lines : lines.Reverse().OrderBy(line => groups.IndexOf(line.Group));
     }
 
     /// <summary>The lines of the matching entries, up to the limit.</summary>

@@ -60,11 +60,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         foreach (ArchiveName gone in _isIntact.Keys.Where(file => !IsListed(file)))
             _isIntact.Remove(gone);
 
-        // Keep what is known of backups that have not failed, or are damaged for good. The others are read again,
-        // because their failure may be transient or their upload unfinished.
-        Dictionary<string, StoredBackup> known = _backups
-            .Where(backup => backup.Failure is null || (backup.IsDamaged && !backup.HasUnfinishedMarker))
-            .ToDictionary(backup => backup.Name);
+        Dictionary<string, StoredBackup> known = _backups.Where(StaysCached).ToDictionary(backup => backup.Name);
         _backups = [.. listing.Backups.Select(name => known.GetValueOrDefault(name)
             ?? new StoredBackup(store, name, Names.Contains(name + BackupName.Unfinished)))];
     }
@@ -189,6 +185,10 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         return (index, start?.Time ?? 0);
     }
 
+    /// <summary>A backup is read again if its failure may be transient, or its upload may be unfinished.</summary>
+    private static bool StaysCached(StoredBackup backup) =>
+        backup.Failure is null || (backup.IsDamaged && !backup.HasUnfinishedMarker);
+
     private bool IsListed(ArchiveName file) => Files.Containing(group, file.First).Contains(file);
 
     private bool SurelyHasBackupAfter(long time) => _backups.Exists(
@@ -208,14 +208,16 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         ArchiveStart? next = StartsOf(_backups.Where(backup => backup.Time >= oldest.To - ClockTolerance))
             .Concat(Bases()).OrderBy(start => start.Index)
             .FirstOrDefault(start => start.Supersedes(oldest) && start.Verify());
-        foreach (ArchiveName file in Files.OldestFirst(group).Where(IsObsolete))
+        DeleteWhere(file => next is not null && next.Supersedes(file) && file.Last < lastIndex);
+        return next;
+    }
+
+    private void DeleteWhere(Func<ArchiveName, bool> isObsolete)
+    {
+        foreach (ArchiveName file in Files.OldestFirst(group).Where(isObsolete))
             store.Delete($"{file}");
 
-        Files = ArchiveListing.FromSorted(Files.WithSizes.Where(file => !IsObsolete(file.Name)));
-        return next;
-
-        // If no start was found, no file is obsolete.
-        bool IsObsolete(ArchiveName file) => next?.Supersedes(file) == true && file.Last < lastIndex;
+        Files = ArchiveListing.FromSorted(Files.WithSizes.Where(file => !isObsolete(file.Name)));
     }
 
     /// <summary>Carries the sizes over to a new listing. Both listings are sorted, so one pass finds them.</summary>

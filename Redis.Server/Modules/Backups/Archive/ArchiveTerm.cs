@@ -1,4 +1,3 @@
-using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
@@ -36,11 +35,6 @@ internal sealed class ArchiveTerm : IDisposable
 
     private const int IntervalsBetweenInspections = 10;
 
-    private const int ChecksPerBudget = 8;
-
-    private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan SnapshotPollInterval = TimeSpan.FromMilliseconds(50);
-
     private readonly ModuleContext _node;
     private readonly ILogger _logger;
     private readonly IBackupStore _store;
@@ -48,21 +42,18 @@ internal sealed class ArchiveTerm : IDisposable
     private readonly ArchiveWriter _writer; // buffers entries, and stores them as one file at each Flush
     private readonly ArchiveInventory _inventory; // the store's contents as of its last Refresh
     private readonly ArchivedSkips _skips; // stores which entries operators have skipped, for a replay to skip too
+    private readonly ArchiveBudget _budget;
+    private readonly CheckpointProposer _checkpoints;
     private long _retainAfter;
     private long? _uploadedAt; // when the last successful Upload began; null before this term's first
     private long? _gapBridgedAt;
     private bool _isStoreFull;
     private ImportCheck _importCheck;
-    private long _loggedGapEnd;
     private long _lackedFilesAt; // when an inspection last found archived entries missing
     private volatile bool _lacksBackup;
 
     // When the store was last inspected, and the time of the newest backup then.
     private (long At, long BackupTime)? _inspection;
-
-    // The budget is checked after each inspection, and once this much more is stored.
-    private long _bytesUntilBudgetCheck = long.MaxValue;
-    private bool _isBudgetCheckRequested;
 
     /// <param name="node">The node.</param>
     /// <param name="logger">Receives gaps and deletions.</param>
@@ -81,10 +72,12 @@ internal sealed class ArchiveTerm : IDisposable
         _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
         _skips = new ArchivedSkips(store, BackupName.ShortId(groupId), term);
         _writer = new ArchiveWriter(store, groupId, term, Checkpoint.Last, stop);
+        _budget = new ArchiveBudget(node, logger, store, _inventory, isCurrent, index => WriteBase(after: index));
+        _checkpoints = new CheckpointProposer(node, logger, isCurrent);
         _writer.Stored += (file, size) =>
         {
             _inventory.OnStored(file, size);
-            _bytesUntilBudgetCheck -= size;
+            _budget.OnStored(size);
         };
         _retainAfter = Position.Index;
     }
@@ -131,6 +124,8 @@ internal sealed class ArchiveTerm : IDisposable
 
     private TimeSpan Interval => _node.Options.Backups.ArchiveEvery;
 
+    private bool IsFirstUpload => _uploadedAt is null;
+
     private bool HasSnapshot => _node.Control.Snapshots.Latest.Last.Index != 0;
 
     private bool IsBackupRunning => Backups.IsRunningAt(_node.Group.Time);
@@ -152,7 +147,7 @@ internal sealed class ArchiveTerm : IDisposable
         // This checkpoint's own entry is archived below. Its timestamp proves that the archive is complete up to now,
         // even if the group is idle.
         if (HasElapsed(_uploadedAt, intervals: 1))
-            CommitCheckpoint("ARCHIVED");
+            _checkpoints.Advance(Position);
 
         long through = _node.Group.Status?.Cursors.Committed ?? 0;
         while (Position.Index < through && _isCurrent())
@@ -175,40 +170,7 @@ internal sealed class ArchiveTerm : IDisposable
 
     /// <summary>Keeps the archived log within backup-archive-max-size and the store's space.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
-    public void EnforceBudget()
-    {
-        bool isCheckDue = _isBudgetCheckRequested || _bytesUntilBudgetCheck < 0;
-        if (!isCheckDue || !_isCurrent())
-            return;
-
-        long maxSize = _node.Options.Backups.ArchiveMaxSize;
-        long budget = maxSize > 0 ? maxSize : long.MaxValue;
-
-        // There is no limit if none is configured and the store does not report its free space.
-        if (budget == long.MaxValue && _store.FreeBytes is null)
-            return;
-
-        // Set the next check first, so that a failure of the store is not retried after every upload.
-        _isBudgetCheckRequested = false;
-        _bytesUntilBudgetCheck = budget / ChecksPerBudget;
-        _inventory.Refresh();
-
-        // If measuring the files takes too long, continue after the next upload.
-        if (!_inventory.TryFetchSizes(Interval / 2))
-        {
-            _isBudgetCheckRequested = true;
-            return;
-        }
-
-        if (_store.FreeBytes is { } free)
-            budget = Math.Min(budget, SpaceForLog(free));
-
-        _bytesUntilBudgetCheck = budget / ChecksPerBudget;
-
-        // Shrink deletes nothing below the budget, but from half of it on may store the base that a deletion needs.
-        if (TotalLogBytes() > budget / 2)
-            Shrink(budget);
-    }
+    public void EnforceBudget() => _budget.Enforce();
 
     /// <summary>
     /// Repairs an archive that an earlier release began without a base. Keys that were imported at bootstrap are in no
@@ -236,54 +198,11 @@ internal sealed class ArchiveTerm : IDisposable
         _skips.Store(_node.Control.Holds.Skipped);
         bool isInLog = TryCopyFromLog(through);
         if (_writer.Flush()) // false if no entries were buffered
-            CommitCheckpoint("ARCHIVED");
+            _checkpoints.Advance(Position);
 
         if (!isInLog)
             BridgeGapWithBase();
     }
-
-    /// <summary>
-    /// Deletes the oldest files that exceed the budget. Entries can only be deleted up to a backup or base, so this
-    /// also stores a new base once the entries after the newest one exceed both half the budget and the size of a
-    /// snapshot.
-    /// </summary>
-    private void Shrink(long budget)
-    {
-        DeleteOldestBeyond(budget);
-        long start = _inventory.NewestStart()?.Index ?? 0;
-        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _node.Control.Snapshots.Latest.Size))
-        {
-            TakeSnapshot();
-            WriteBase(after: start);
-            _inventory.Refresh();
-            DeleteOldestBeyond(budget);
-        }
-    }
-
-    private void DeleteOldestBeyond(long budget)
-    {
-        while (TotalLogBytes() > budget && _isCurrent())
-        {
-            if (_inventory.DeleteOldest() is not { } newStart)
-                return;
-
-            _logger.LogInformation("The log archive exceeded {Budget}, and now begins at {Time}",
-                InfoText.HumanBytes(budget), LogPoint.Format(newStart.Time));
-        }
-    }
-
-    /// <summary>
-    /// How much of the store the archived log may take. It leaves space for the next backup, and for a snapshot of the
-    /// node in case this is its own disk.
-    /// </summary>
-    private long SpaceForLog(long freeBytes)
-    {
-        long space = freeBytes + TotalLogBytes();
-        long reserve = Math.Clamp(2 * _node.Control.Snapshots.Latest.Size, min: space / 5, max: space / 2);
-        return space - reserve;
-    }
-
-    private long TotalLogBytes() => _inventory.LogBytesAfter(0);
 
     private bool AgreesWithAllVoters()
     {
@@ -303,7 +222,7 @@ internal sealed class ArchiveTerm : IDisposable
     private void Inspect()
     {
         _inspection = (Platform.Timestamp, Backups.LastAt);
-        long scheduledAt = Backups.ScheduledAt; // start of the last scheduled backup that this node saw complete, or 0
+        long lastScheduledBackupAt = Backups.ScheduledAt; // 0 if this node has seen none complete
         (long Index, long Time) replayEnd;
         try
         {
@@ -316,18 +235,18 @@ internal sealed class ArchiveTerm : IDisposable
             return; // a store need not permit listing, and the upload reports an outage
         }
 
-        _isBudgetCheckRequested = true;
+        _budget.RequestCheck();
         if (_importCheck == ImportCheck.AwaitsInspection)
             _importCheck = ImportCheck.Due;
 
-        _lacksBackup = scheduledAt > 0 && !_inventory.HasBackupSince(scheduledAt);
+        _lacksBackup = lastScheduledBackupAt > 0 && !_inventory.HasBackupSince(lastScheduledBackupAt);
         if (replayEnd.Index >= Position.Index)
         {
             // The latest moment can be restored, but there may be a gap before the newest backup or base.
             if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
-                ReportGap(gap.From, gap.To);
+                _checkpoints.ReportGap(gap.From, gap.To);
         }
-        else if (_uploadedAt is null || !IsBackupRunning)
+        else if (IsFirstUpload || !IsBackupRunning)
         {
             // The store lacks archived entries, so store them again. After this term's first upload, that is deferred
             // during a backup, which may have deleted them to make space.
@@ -356,7 +275,7 @@ internal sealed class ArchiveTerm : IDisposable
         // Skip the entries that do not fit, since a backup has their result.
         LogPoint before = Position;
         MoveTo(start.Index, start.Time);
-        CommitJump(before);
+        _checkpoints.Jump(before, Position);
         return true;
     }
 
@@ -409,7 +328,7 @@ internal sealed class ArchiveTerm : IDisposable
         Volatile.Write(ref _retainAfter, _node.Control.Snapshots.Latest.Last.Index);
         _writer.MoveTo(WriteBase(after: before.Index));
         _gapBridgedAt = Platform.Timestamp;
-        CommitJump(before);
+        _checkpoints.Jump(before, Position);
     }
 
     /// <summary>
@@ -425,87 +344,5 @@ internal sealed class ArchiveTerm : IDisposable
             _writer.WriteBase(snapshot, last);
 
         return last;
-    }
-
-    /// <summary>Waits for a new snapshot, but not so long that uploads are delayed. An older one serves too.</summary>
-    private void TakeSnapshot()
-    {
-        long startedAt = Platform.Timestamp;
-        Task<string?> taken = _node.Control.Snapshots.TakeAsync(keepsTail: true); // keeps entries for lagging followers
-        while (!taken.IsCompleted && _isCurrent() && !HasElapsed(startedAt, intervals: 1))
-            Platform.Sleep(SnapshotPollInterval);
-    }
-
-    /// <summary>Records that the archive jumps from an entry to <see cref="Position"/>.</summary>
-    private void CommitJump(LogPoint before)
-    {
-        if (before.Index <= 0)
-        {
-            CommitCheckpoint("ARCHIVED"); // this is no gap, because the archive only begins
-            return;
-        }
-
-        // GAP works with older members too, but only for a gap that begins at the checkpoint. ReportGap records any
-        // other gap with MISSING, which needs GroupVersion.ArchiveInspection.
-        WarnOfGapOnce(before.Time, Position.Time);
-        CommitCheckpoint(before == Checkpoint.Last ? "GAP" : "ARCHIVED");
-        ReportGap(before.Time, Position.Time);
-    }
-
-    /// <summary>Warns of a gap between two times and replicates it, unless the checkpoint has it already.</summary>
-    private void ReportGap(long from, long to)
-    {
-        if (to <= Checkpoint.GapTo)
-            return;
-
-        WarnOfGapOnce(from, to);
-        if (_node.Group.AppliedVersion >= GroupVersion.ArchiveInspection)
-            Commit("MISSING", from, to);
-    }
-
-    private void WarnOfGapOnce(long from, long to)
-    {
-        if (to <= _loggedGapEnd)
-            return;
-
-        _loggedGapEnd = to;
-        _logger.LogWarning("The log archive has a gap between {From} and {To}: backup-to was too slow, unavailable or "
-            + "full, or has lost files. No moment in between can be restored",
-            LogPoint.Format(from), LogPoint.Format(to));
-    }
-
-    private void CommitCheckpoint(string kind) => Commit(kind, Position.Id.Term, Position.Index, Position.Time);
-
-    /// <summary>
-    /// Proposes RAFT.BACKUP and waits for it. A failure is ignored: it only makes the next leader archive some entries
-    /// twice, or find the gap again.
-    /// </summary>
-    /// <remarks>
-    /// <code>
-    /// ARCHIVED term index time   advances the checkpoint to this entry
-    /// GAP term index time        does the same, and records a gap from the old checkpoint to the new one
-    /// MISSING from to            only records a gap between two times
-    /// </code>
-    /// </remarks>
-    private void Commit(string kind, params long[] numbers)
-    {
-        string[] words = Array.ConvertAll(numbers, number => number.ToString(CultureInfo.InvariantCulture));
-        byte[] payload = RespClient.Request(["RAFT.BACKUP", kind, .. words]).ToArray();
-        object gate = new();
-        bool isDone = false;
-        if (_isCurrent() && _node.Proposer.ProposeAsLeader(payload, _ => OnResolved()))
-        {
-            lock (gate)
-                Platform.Wait(gate, () => isDone, (int)CommitTimeout.TotalMilliseconds);
-        }
-
-        void OnResolved()
-        {
-            lock (gate)
-            {
-                isDone = true;
-                Monitor.Pulse(gate);
-            }
-        }
     }
 }

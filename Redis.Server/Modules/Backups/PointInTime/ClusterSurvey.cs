@@ -1,0 +1,108 @@
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>
+/// Replays archived Raft groups to learn what their file names do not show: which of them form a cluster, whether that
+/// has keys, and its "origins", the groups from whose backups it was once restored. A point-in-time restore needs these
+/// facts to choose among the clusters in a backup store.
+/// </summary>
+/// <param name="history">The store's logs and backups.</param>
+/// <param name="target">The moment to restore.</param>
+/// <param name="tryReplay">Replays a group, given by its short id. Returns null on failure.</param>
+internal sealed class ClusterSurvey(
+    History history, RecoveryTarget target, Func<string, RecoveryTarget, ReplayedGroup?> tryReplay)
+{
+    /// <summary>Returns one item for each cluster.</summary>
+    /// <param name="groups">Each group, described as a cluster of its own. The one that wrote last comes first.</param>
+    /// <param name="destinations">The ids of the live groups whose data the restore will replace.</param>
+    public List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> destinations)
+    {
+        List<ClusterFacts> withSlots = [];
+        List<ClusterFacts> others = [];
+        foreach (ClusterFacts group in groups)
+        {
+            // A cluster succeeds a group if it was restored from that group, which has not written since.
+            bool wasReplaced = !destinations.Contains(group.Id) && withSlots.Exists(known => known.Succeeds(group));
+            if (wasReplaced)
+            {
+                others.Add(group); // it need not be replayed
+                continue;
+            }
+
+            bool isInKnownCluster = withSlots.Exists(known => known.Groups.Contains(group.Id));
+            if (isInKnownCluster)
+                continue;
+
+            if (TryReplayTowardsTarget(group.Id, groups) is not { } state)
+                others.Add(DescribeByBackups(group));
+            else if (HasSlots(state))
+                withSlots.Add(DescribeByReplay(group, state, groups));
+            else
+                others.Add(DescribeByReplay(group, state, groups));
+        }
+
+        // A group without slots may have left its cluster, so the description by a group with slots is preferred.
+        List<ClusterFacts> clusters = WithoutOverlaps(withSlots.Concat(others));
+        return clusters.ConvertAll(cluster => WithKeysOfBackups(cluster, clusters));
+    }
+
+    private static List<ClusterFacts> WithoutOverlaps(IEnumerable<ClusterFacts> preferredFirst)
+    {
+        List<ClusterFacts> clusters = [];
+        foreach (ClusterFacts facts in preferredFirst)
+        {
+            if (!clusters.Exists(known => known.Groups.Overlaps(facts.Groups)))
+                clusters.Add(facts);
+        }
+
+        return clusters;
+    }
+
+    /// <summary>A cluster without keys may have been flushed, so it counts as having keys if its backups do.</summary>
+    private ClusterFacts WithKeysOfBackups(ClusterFacts cluster, List<ClusterFacts> clusters)
+    {
+        if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } backups)
+            return cluster;
+
+        // The backups may be those of a cluster that this group had left or not yet joined.
+        bool areOfAnother = clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(backups.Groups));
+        return areOfAnother ? cluster : cluster with { MayHaveKeys = true };
+    }
+
+    private ClusterFacts DescribeByBackups(ClusterFacts group) =>
+        BackupsOf(group.Id) is { } backups ? group with { Groups = backups.Groups, Origins = backups.Origins } : group;
+
+    /// <summary>Describes a group's cluster by its replayed state, and by those of the others with slots.</summary>
+    private ClusterFacts DescribeByReplay(ClusterFacts group, ReplayedGroup state, List<ClusterFacts> groups)
+    {
+        HashSet<string> ids = [group.Id];
+        (bool hasKeys, string[] origins) = state.ReadSummary();
+        foreach (ShardGroup member in state.Topology?.Groups ?? [])
+        {
+            string id = BackupName.ShortId(member.Id);
+            bool isNew = ids.Add(id);
+            if (isNew && member.Ranges.Count > 0)
+            {
+                // A group that cannot be replayed is presumed to have keys.
+                (bool memberHasKeys, string[] memberOrigins) =
+                    TryReplayTowardsTarget(id, groups)?.ReadSummary() ?? (true, []);
+                hasKeys |= memberHasKeys;
+                origins = [.. origins, .. memberOrigins];
+            }
+        }
+
+        // A cluster that was itself restored counts as having keys, even if it is empty.
+        bool wasRestored = HasSlots(state) && origins.Length > 0;
+        return group with { Groups = ids, MayHaveKeys = hasKeys || wasRestored, Origins = origins };
+    }
+
+    private static bool HasSlots(ReplayedGroup state) => state.ListSlots().Length > 0;
+
+    private ReplayedGroup? TryReplayTowardsTarget(string id, List<ClusterFacts> groups)
+    {
+        bool endsBeforeTarget = groups.Find(known => known.Id == id)?.Ended < target.MaxTime;
+        return tryReplay(id, endsBeforeTarget ? RecoveryTarget.Latest : target);
+    }
+
+    private ClusterFacts? BackupsOf(string group) =>
+        history.BackedUpClusters.Find(cluster => cluster.Groups.Contains(group));
+}
