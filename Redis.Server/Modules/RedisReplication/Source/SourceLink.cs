@@ -29,11 +29,6 @@ internal sealed class SourceLink : IDisposable
     private const int MarkerLength = 40;
     private const string MarkerPrefix = "$EOF:";
 
-    // A transaction longer than MaxTransactionLength is split across log entries. One entry has room for
-    // MaxTransactionLength plus MaxCommandLength bytes.
-    private const int MaxTransactionLength = 64 << 20;
-    private const int MaxCommandLength = 900 << 20;
-
     // Announced so that Valkey uses the newest RDB format that this server can read.
     private const string ValkeyVersion = "9.0.0";
 
@@ -50,15 +45,7 @@ internal sealed class SourceLink : IDisposable
     private readonly ILogger _logger;
     private readonly ReplicationInput _input;
     private readonly SendQueue _output;
-    private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly ITimer _timer;
-
-    // The input stays in _input.Unread until it is proposed. It consists of commands that are ready to be proposed,
-    // then those of an unfinished transaction, and then unparsed bytes. _parsedBytes covers the first two parts, and
-    // the other two fields are the state of the command stream at that point.
-    private int _parsedBytes;
-    private int _database;
-    private bool _isInTransaction;
 
     /// <param name="source">The source's address, replication id and offset, as of the last log entry.</param>
     /// <param name="clusterId">This cluster's id.</param>
@@ -290,123 +277,32 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Proposes commands as they arrive, and keeps each transaction in one entry.</summary>
     private async Task FollowAsync(long offset)
     {
-        _database = SourceState.Of(_context).Source?.Database ?? 0;
+        int database = SourceState.Of(_context).Source?.Database ?? 0;
+        SourceBatchParser parser = new(_input, _context, _admission, database);
         while (true)
         {
-            (int readyBytes, bool isAckRequested, string? refusal) = ParseCommands();
-
-            // If parsing stopped at a full entry, the buffer may hold further commands, so do not wait for input.
-            bool needsMoreInput = FitsAnotherCommand(readyBytes);
-            if (needsMoreInput)
-                refusal ??= CheckIncompleteInput(readyBytes);
-
             // The commands before a refused one are still proposed.
-            if (readyBytes > 0)
+            SourceBatch batch = parser.ParseBatch();
+            if (batch.Length > 0)
             {
-                // Inspect has reported the parsed writes to _admission, which now checks that they fit. If some
-                // commands stay behind (hasParsedMore), it keeps its totals for the next entry.
-                bool hasParsedMore = _parsedBytes > readyBytes;
                 string? shortage =
-                    await _admission.AdmitAsync(readyBytes, hasParsedMore, _proposer).ConfigureAwait(false);
+                    await _admission.AdmitAsync(batch.Length, batch.HoldsBackCommands, _proposer).ConfigureAwait(false);
                 if (shortage is not null)
                     await RefuseAndThrowAsync(shortage).ConfigureAwait(false);
 
-                Action? applied = isAckRequested ? Acknowledge : null;
-                await _proposer.AddAsync(SourceStep.Commands, offset, _input.Unread[..readyBytes], applied)
+                Action? onApplied = batch.IsAckRequested ? Acknowledge : null;
+                await _proposer.AddAsync(SourceStep.Commands, offset, _input.Unread[..batch.Length], onApplied)
                     .ConfigureAwait(false);
-                _input.Take(readyBytes);
-                offset += readyBytes;
-                _parsedBytes -= readyBytes;
+                parser.Consume(batch);
+                offset += batch.Length;
             }
 
-            if (refusal is not null)
+            if (batch.Refusal is { } refusal)
                 await RefuseAndThrowAsync(refusal).ConfigureAwait(false);
 
-            if (needsMoreInput)
+            if (batch.NeedsMoreInput)
                 await _input.ReceiveAsync().ConfigureAwait(false);
         }
-    }
-
-    /// <summary>Why no more of an unfinished command or transaction can be buffered, or null.</summary>
-    private string? CheckIncompleteInput(int readyBytes)
-    {
-        int unparsedBytes = _input.Unread.Length - _parsedBytes;
-        if (unparsedBytes > MaxCommandLength)
-            return $"the source ran a command of more than {MaxCommandLength >> 20} MB";
-
-        return _admission.CheckInput(_input.Unread.Length - readyBytes);
-    }
-
-    /// <summary>
-    /// Parses until the input ends, an entry is full, or a command is refused. ReadyBytes are the parsed bytes that can
-    /// be proposed. They exclude a refused command, and an unfinished transaction unless it is too long.
-    /// </summary>
-    private (int ReadyBytes, bool IsAckRequested, string? Refusal) ParseCommands()
-    {
-        int readyBytes = 0;
-        bool isAckRequested = false;
-        string? refusal = null;
-        while (refusal is null && FitsAnotherCommand(readyBytes))
-        {
-            ReadOnlySpan<byte> rest = _input.Unread.Span[_parsedBytes..];
-            ParseStatus status = _parser.Parse(rest, out int length);
-            if (status == ParseStatus.Incomplete)
-                break;
-
-            if (status == ParseStatus.Error)
-                refusal = $"the source violated the protocol: {_parser.Error}";
-            else
-                refusal = Inspect(rest, length, ref isAckRequested);
-
-            _parsedBytes += length;
-            bool awaitsExec = _isInTransaction && _parsedBytes < MaxTransactionLength;
-            if (!awaitsExec && refusal is null)
-                readyBytes = _parsedBytes;
-        }
-
-        return (readyBytes, isAckRequested, refusal);
-    }
-
-    // IsBatchFull ends an entry of short commands that allocate much, such as SETRANGE with a large offset.
-    private bool FitsAnotherCommand(int entryLength) =>
-        entryLength == 0 || (entryLength < MaxTransactionLength && !_admission.IsBatchFull);
-
-    /// <summary>
-    /// Examines one command from the source. Tracks the selected database, whether a transaction is open, and whether
-    /// the source has requested an acknowledgement. Returns null if the command can be replicated, and otherwise the
-    /// reason why not.
-    /// </summary>
-    private string? Inspect(ReadOnlySpan<byte> bytes, int length, ref bool isAckRequested)
-    {
-        CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
-        SourceCommandKind kind = SourceCommandClassifier.Classify(args);
-        switch (kind)
-        {
-            // A refusal would be final. An exception only closes the link, which is retried until the upgrade is done.
-            case SourceCommandKind.Run when _context.Table.Lookup(args) is { } known && known.Since > _context.Version:
-                throw new IOException($"it ran '{known.FullName}', which requires all nodes to run this release");
-            case SourceCommandKind.Run:
-                if (SourceCommandClassifier.Resolve(_context, args, _database, out Command? command) is { } reason)
-                    return reason;
-
-                _admission.Inspect(args, command!.Has(CommandFlags.DenyOom));
-                break;
-            case SourceCommandKind.Newer: // a command of a newer Redis, which will be rewritten
-                _admission.Inspect(args, addsData: true);
-                break;
-            case SourceCommandKind.Select:
-                if (Numbers.TryParseInteger(args[1], out long number))
-                    _database = (int)number;
-                break;
-            case SourceCommandKind.Multi or SourceCommandKind.Exec:
-                _isInTransaction = kind == SourceCommandKind.Multi; // after a reconnect, EXEC may lack its MULTI
-                break;
-            case SourceCommandKind.GetAck:
-                isAckRequested = true;
-                break;
-        }
-
-        return null;
     }
 
     /// <summary>Records in the log why replication stops, and then always throws.</summary>

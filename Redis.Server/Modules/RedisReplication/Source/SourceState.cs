@@ -116,19 +116,8 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             case SourceStep.FullSyncAborted:
                 _replacement.DropCopy();
                 break;
-
-            // A leader of an earlier release may complete a copy that does not fit here: see AwaitsWithdrawal.
-            // If it fits, the next case adopts it.
-            case SourceStep.FullSyncCompleted
-                when context.Version < GroupVersion.CheckedFullSyncs && !TryLoadRestOfCopy():
-                _unloadedCopy = _replacement.Copy;
-                break;
-            case SourceStep.FullSyncCompleted when _replacement.Copy is { } copy:
-                string? refusal = _replacement.Adopt(copy);
-                _replacement.DropCopy();
-                Source = refusal is null
-                    ? source with { ReplicationId = Encoding.ASCII.GetString(bytes), Offset = offset, Database = 0 }
-                    : source with { StopReason = refusal };
+            case SourceStep.FullSyncCompleted:
+                CompleteFullSync(source, replicationId: bytes, offset);
                 break;
 
             // Commands at any other offset do not continue the applied stream, and are ignored.
@@ -170,8 +159,25 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         Source = extras.Find(Field) is { } bytes ? Read(ByteText.Decode(bytes)) : null;
     }
 
-    /// <summary>Returns false only if there is a copy, and it does not fit in memory.</summary>
-    private bool TryLoadRestOfCopy() => _replacement.Copy?.TryFinish() ?? true;
+    private void CompleteFullSync(ReplicationSource source, ReadOnlySpan<byte> replicationId, long offset)
+    {
+        if (_replacement.Copy is not { } copy)
+            return;
+
+        // TryFinish loads the rest of the copy, and fails for lack of memory.
+        bool mayBeWithdrawn = context.Version < GroupVersion.CheckedFullSyncs;
+        if (mayBeWithdrawn && !copy.TryFinish())
+        {
+            _unloadedCopy = copy;
+            return;
+        }
+
+        string? refusal = _replacement.Adopt(copy);
+        _replacement.DropCopy();
+        Source = refusal is null
+            ? source with { ReplicationId = Encoding.ASCII.GetString(replicationId), Offset = offset, Database = 0 }
+            : source with { StopReason = refusal };
+    }
 
     private void ThrowIfCopyIsMissing()
     {
