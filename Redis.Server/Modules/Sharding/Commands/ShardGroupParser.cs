@@ -25,52 +25,70 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
     /// <summary>Returns the next group, or null and an error reply.</summary>
     public ShardGroup? Read(out string error)
     {
-        bool hasHeader = words.Count - position >= HeaderLength;
-        string id = hasHeader ? words[position] : "";
-        int ranges = 0;
-        int nodes = 0;
-        if (!hasHeader)
-            error = ShardGroupCommand.WrongArity;
-        else if (id.Length != ShardGroup.IdLength)
-            error = $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})";
-        else if (!ConfigTokenizer.IsSingleWord(id))
-            error = $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})";
-        else if (!TryParseDigits(words[position + 1], out ranges))
-            error = $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})";
-        else if (!TryParseDigits(words[position + 2], out nodes))
-            error = $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})";
-        else if (((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - HeaderLength)
-            error = ShardGroupCommand.WrongArity;
-        else
-            error = "";
+        int idAt = position;
+        List<SlotRange> ranges = [];
+        List<ShardNode> nodes = [];
+        string? firstError = ReadHeader(out int rangeCount, out int nodeCount)
+            ?? ReadRanges(rangeCount, ranges)
+            ?? ReadNodes(nodeCount, nodes);
+        error = firstError ?? "";
+        return firstError is null ? new ShardGroup(words[idAt], ranges, nodes) : null;
+    }
+
+    // Each of these three steps returns an error reply, or null.
+    private string? ReadHeader(out int rangeCount, out int nodeCount)
+    {
+        rangeCount = 0;
+        nodeCount = 0;
+        if (words.Count - position < HeaderLength)
+            return ShardGroupCommand.WrongArity;
+        if (words[position].Length != ShardGroup.IdLength)
+            return $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})";
+        if (!ConfigTokenizer.IsSingleWord(words[position]))
+            return $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})";
+        if (!TryParseDigits(words[position + 1], out rangeCount))
+            return $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})";
+        if (!TryParseDigits(words[position + 2], out nodeCount))
+            return $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})";
 
         position += HeaderLength;
-        // The first error ends both loops, and the lists are then discarded.
-        List<SlotRange> slots = [];
-        for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
+        long neededWords = ((long)rangeCount * RangeLength) + ((long)nodeCount * NodeLength);
+        return neededWords > words.Count - position ? ShardGroupCommand.WrongArity : null;
+    }
+
+    private string? ReadRanges(int count, List<SlotRange> ranges)
+    {
+        for (int i = 0; i < count; i++)
         {
-            error = TryParseRange(out SlotRange range)
-                ? ""
-                : $"ERR failed to parse slot range ({ArgumentLabel(position)}:{ArgumentLabel(position + RangeLength - 1)})";
-            slots.Add(range);
+            int lastWord = position + RangeLength - 1;
+            if (!TryParseRange(out SlotRange range))
+                return $"ERR failed to parse slot range ({ArgumentLabel(position)}:{ArgumentLabel(lastWord)})";
+
+            ranges.Add(range);
+            position += RangeLength;
         }
 
-        List<ShardNode> members = [];
-        for (; nodes > 0 && error.Length == 0; nodes--, position += NodeLength)
-        {
-            if (words[position].Length != ShardGroup.NodeIdLength)
-                error = $"ERR node id must be 40 characters ({ArgumentLabel(position)})";
-            else if (!ConfigTokenizer.IsSingleWord(words[position]))
-                error = $"ERR node id must have no spaces or control characters ({ArgumentLabel(position)})";
-            else if (!HostPort.TryParse(words[position + 1], out _, out _))
-                error = $"ERR failed to parse node address ({ArgumentLabel(position + 1)})";
-            else
-                error = "";
+        return null;
+    }
 
-            members.Add(new ShardNode(words[position], words[position + 1]));
+    private string? ReadNodes(int count, List<ShardNode> nodes)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            string id = words[position];
+            string address = words[position + 1];
+            if (id.Length != ShardGroup.NodeIdLength)
+                return $"ERR node id must be 40 characters ({ArgumentLabel(position)})";
+            if (!ConfigTokenizer.IsSingleWord(id))
+                return $"ERR node id must have no spaces or control characters ({ArgumentLabel(position)})";
+            if (!HostPort.TryParse(address, out _, out _))
+                return $"ERR failed to parse node address ({ArgumentLabel(position + 1)})";
+
+            nodes.Add(new ShardNode(id, address));
+            position += NodeLength;
         }
 
-        return error.Length == 0 ? new ShardGroup(id, slots, members) : null;
+        return null;
     }
 
     private bool TryParseRange(out SlotRange range)

@@ -72,39 +72,37 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
     /// Finds the next keys to move. An empty result ends the migration and must not be stale, so the scan runs after a
     /// read barrier.
     /// </summary>
-    private async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(List<SlotRange> ranges)
+    private async Task<FoundKeys> FindAsync(List<SlotRange> ranges)
     {
-        // Scan again until there is a result, each time after a new barrier.
+        FoundKeys noLeader = FoundKeys.Failed(Refusal.NoLeader.Text);
         while (true)
         {
-            Completion<(List<KeyBatch>, string?)?> found = new();
-            bool hasBegun =
-                readBarrier.TryBegin(isCurrent => found.SetResult(isCurrent ? Scan() : ([], Refusal.NoLeader.Text)));
-            if (!hasBegun)
-                return ([], Refusal.NoLeader.Text);
+            Completion<FoundKeys?> scanned = new();
+            if (!readBarrier.TryBegin(isCurrent => scanned.SetResult(isCurrent ? TryScan(ranges) : noLeader)))
+                return noLeader;
 
-            if (await found.Task.ConfigureAwait(false) is { } result)
-                return result;
+            if (await scanned.Task.ConfigureAwait(false) is { } found)
+                return found;
         }
+    }
 
-        // Returns null while the slot index is still being built.
-        (List<KeyBatch>, string?)? Scan()
-        {
-            ShardState state = sharding.State;
-            if (state.MigrationRefusal is { } refusal)
-                return ([], refusal);
+    /// <summary>Returns null if the scan must be repeated, because the slot index is still being built.</summary>
+    private FoundKeys? TryScan(List<SlotRange> ranges)
+    {
+        ShardState state = sharding.State;
+        if (state.MigrationRefusal is { } refusal)
+            return FoundKeys.Failed(refusal);
 
-            if (state.Table is not { } table || NextMigratingSlots(table, ranges) is not [_, ..] slots)
-                return ([], ShardState.NotMigratingError);
+        if (state.Table is not { } table || NextMigratingSlots(table, ranges) is not [_, ..] slots)
+            return FoundKeys.Failed(ShardState.NotMigratingError);
 
-            SlotScan scan = new(state, databases[0], slots, options.Sharding.ScanSize);
-            long nextCursor = scan.Next(cursor: 0);
-            bool isComplete = nextCursor == 0;
-            if (!isComplete && scan.Found.Count == 0)
-                return null;
+        SlotScan scan = new(state, databases[0], slots, options.Sharding.ScanSize);
+        long nextCursor = scan.Next(cursor: 0);
+        bool isComplete = nextCursor == 0;
+        if (!isComplete && scan.Found.Count == 0)
+            return null;
 
-            return (sharding.Migration.Batches(scan.Found), null);
-        }
+        return new FoundKeys(sharding.Migration.Batches(scan.Found), Failure: null);
     }
 
     /// <summary>
@@ -123,5 +121,10 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
             SlotRange.Add(joined, slot, SlotRole.Migrating, session: 0);
 
         return joined;
+    }
+
+    private readonly record struct FoundKeys(List<KeyBatch> Batches, string? Failure)
+    {
+        public static FoundKeys Failed(string error) => new([], error);
     }
 }

@@ -53,7 +53,6 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
 
     // This group's position, except that its Version is not kept current. Position supplies the version.
-    // Its Owner is the coordinator, or the group that is about to become it.
     private MetadataPosition _position = MetadataPosition.None;
 
     private Split _split;
@@ -97,7 +96,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public ShardGroup? Coordinator => state.Table?.Find(_position.Coordinator);
 
     /// <summary>Whether commands that change metadata run in this group, instead of being forwarded.</summary>
-    public bool AcceptsChanges => !state.HasOthers || IsGossiping || IsCoordinator;
+    public bool AcceptsChanges => IsAlone || IsGossiping || IsCoordinator;
+
+    private bool IsAlone => !state.HasOthers;
 
     /// <summary>
     /// Applies an entry of this protocol. Returns an error reply, or an empty string. An entry whose precondition no
@@ -121,14 +122,14 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                     basis: reader.Position(), next: reader.Position(), items: reader.Items(), isAwaited: reader.Flag(),
                     listsTombstones: !reader.IsAtEnd && reader.Flag());
             // Adds a joining group's items (users, libraries and scripts) to those of the coordinator.
-            case ShardAction.Merge when IsOwnerIn(state.Table!):
+            case ShardAction.Merge when IsOrBecomesCoordinator(state.Table!.Own.Id):
                 return state.SharedItems.MergeAndOrder(reader.Items());
             case ShardAction.CaughtUp:
                 MayBeStale = false;
                 return NoError;
             case ShardAction.TakeOver:
                 return ApplyTakeOver(ownId: groupId, ref reader);
-            case ShardAction.HandOver when IsOwnerIn(state.Table!):
+            case ShardAction.HandOver when IsOrBecomesCoordinator(state.Table!.Own.Id):
                 return ApplyHandOver(newCoordinator: groupId);
             default:
                 return Outdated;
@@ -150,9 +151,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         if (needsAllItems)
             basis = basis with { Version = 0 };
 
-        return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
-            .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_position) ? basis.Version : 0))
-            .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 }) // isAwaited: changes wait for that group
+        long afterVersion = basis.IsSameEpoch(_position) ? basis.Version : 0;
+        bool isAwaited = state.Table!.Find(theirs.Group) is { Ranges.Count: > 0 }; // changes wait for groups with slots
+        return new ShardWriter(ShardAction.Sync).Text(state.Table.Own.Id).Position(basis).Position(Position)
+            .Items(state.SharedItems.ChangesAfter(afterVersion)).Flag(isAwaited)
             .Flag(state.SharedItems.ListsTombstonesAfter(basis.Version)); // releases up to 0.6.0 ignore it
     }
 
@@ -166,30 +168,21 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     public void OnTableChanged(ShardTable? before, ShardTable next, bool isRemote)
     {
         _ownId = next.Own.Id;
-        if (!state.HasOthers && (!IsOrdered || next.Own.Ranges.Count == 0))
-        {
-            // The group is alone, and has no slots or never had a coordinator. It discards its history, so that the
-            // metadata of any cluster that it joins wins.
-            _position = MetadataPosition.None;
-            _split = Split.None;
-            state.SharedItems.Clear();
-        }
+        if (IsAlone && (!IsOrdered || next.Own.Ranges.Count == 0))
+            DiscardHistory();
 
         bool hadOthers = before is { Groups.Count: > 1 };
         if (hadOthers && IsOrdered)
             HandleRemovedGroups(before!, next, isRemote);
 
-        if (!state.HasOthers)
+        if (IsAlone)
         {
             IsGossiping = false;
             MayBeStale = false;
         }
         else if (!hadOthers && !IsOrdered)
         {
-            // The group is linked to others for the first time. RecordAll gives its items a timestamp, and the later
-            // one wins when items are merged. A group that serves no slots uses 0, and so loses all conflicts.
-            IsGossiping = context.Version < GroupVersion.OrderedMetadata;
-            state.SharedItems.RecordAll(next.Own.ServesSlots ? context.Now : 0);
+            OnFirstLinked(next.Own);
         }
     }
 
@@ -199,7 +192,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     public void BranchIfSplit()
     {
-        if (NeedsBranch && (!state.HasOthers || _position.Owner == _ownId))
+        if (NeedsBranch && (IsAlone || IsOrBecomesCoordinator(_ownId)))
             BeginBranch(alsoSuperseded: []);
     }
 
@@ -230,6 +223,24 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     }
 
     /// <summary>
+    /// A lone group that has no slots, or never had a coordinator, lets the metadata of any cluster that it joins win.
+    /// </summary>
+    private void DiscardHistory()
+    {
+        _position = MetadataPosition.None;
+        _split = Split.None;
+        state.SharedItems.Clear();
+    }
+
+    /// <summary>Gives this group's items a timestamp. The later one wins when the groups' items are merged.</summary>
+    private void OnFirstLinked(ShardGroup own)
+    {
+        const long losesAllConflicts = 0;
+        IsGossiping = context.Version < GroupVersion.OrderedMetadata;
+        state.SharedItems.RecordAll(own.ServesSlots ? context.Now : losesAllConflicts);
+    }
+
+    /// <summary>
     /// Records whether the new table splits the cluster, and begins a branch or an epoch if one is due.
     /// </summary>
     private void HandleRemovedGroups(ShardTable before, ShardTable next, bool isRemote)
@@ -245,12 +256,12 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // A coordinator that has all changes branches at once, because it now acknowledges those that were waiting for
         // the removed group. Any other group defers its branch, so that it can rejoin without a conflict if it makes no
         // change.
-        if (_position.Owner == _ownId)
+        if (IsOrBecomesCoordinator(_ownId))
         {
             if (splits && !mayLackChanges)
                 BranchIfSplit();
         }
-        else if (!state.HasOthers && _split != Split.WhileStale)
+        else if (IsAlone && _split != Split.WhileStale)
         {
             BeginEpoch(_ownId, highestKnownEpoch: 0); // the only remaining group becomes its own coordinator
         }
@@ -275,7 +286,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     private bool MayHaveMissedChanges(ShardTable table) => state.IsCatchingUp || !table.Own.HasStableSlots;
 
-    private bool IsOwnerIn(ShardTable table) => _position.Owner == table.Own.Id;
+    private bool IsOrBecomesCoordinator(string groupId) => _position.Owner == groupId;
 
     /// <summary>An operator has chosen this branch, which may overwrite all of the other side's history.</summary>
     private string ApplySupersede(string ownId, ref ShardReader reader)
@@ -345,7 +356,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // After RAFT.SHARDGROUP REPLACE, this group may still serve slots although it has none in the coordinator's
         // table. The coordinator then acknowledges changes without waiting for this group, so this group must not take
         // over as coordinator.
-        MayBeStale |= !isAwaited && own.Branch != next.Branch && state.Table!.Own.ServesSlots;
+        bool changesBranch = own.Branch != next.Branch;
+        if (changesBranch && !isAwaited && state.Table!.Own.ServesSlots)
+            MayBeStale = true;
+
         _position = next;
         IsGossiping = false;
         return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta, listsTombstones);
@@ -356,8 +370,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         // If this group has stable slots, a coordinator on the old branch must wait for this group, and so cannot
         // acknowledge any change. The new branch may then overwrite even the changes that the old branch makes later.
-        // A group without a table is alone, and all its slots are stable.
-        bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
+        bool mayLackChanges = _split == Split.WhileStale || MayBeStale;
+        bool hasStableSlots = state.Table is not { } table || table.Own.HasStableSlots; // no table means all slots
+        bool blocksOldBranch = hasStableSlots && !mayLackChanges;
 
         // History lists this position and those that it has superseded itself.
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];

@@ -36,6 +36,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private readonly ShardState _state = ShardState.Of(node.Engine);
     private readonly CancellationTokenSource _stop = new();
     private Completion? _wakeSignal;
+    private int _retryMilliseconds = MinRetryMilliseconds; // belongs to the loop of RunAsync
     private string _loggedFailure = "";
 
     // The number of calls of Refresh, and what it was when the latest digest was requested.
@@ -43,17 +44,17 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private long _refreshesDone;
     private long _digestReceivedAt;
 
-    // ShardState.Changes counts this group's changes of table and metadata. This is its value when TrySendMetadata last
-    // found nothing to send. A new digest clears it, so that the next step looks again.
+    // ShardState.Changes counts this group's changes of table and metadata. This is its value when a step last found
+    // nothing to send. A new digest clears it, so that the next step looks again.
     private long? _sentChanges;
 
     // The number of the last pub/sub message that the group has acknowledged.
     private long _lastDeliveredMessage;
 
-    // For Gossip: the metadata version up to which the other group has all changes; -1 while that is unknown.
+    // For gossip: the metadata version up to which the other group has all changes; -1 while that is unknown.
     private long _gossipedVersion = -1;
 
-    // For Sync: the other group's position when its metadata was last merged into this group's.
+    // The other group's position when its metadata was last merged into this group's.
     private MetadataPosition? _mergedPosition;
 
     public string Group => group;
@@ -100,43 +101,50 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private async Task RunAsync()
     {
         await Platform.Yield();
-        ServerApplyLoop apply = node.ApplyLoop;
-        for (int retryDelay = MinRetryMilliseconds; !_stop.IsCancellationRequested;
-            retryDelay = Math.Min(2 * retryDelay, MaxRetryMilliseconds))
+        while (!_stop.IsCancellationRequested)
         {
             try
             {
-                // HEARD returns how many of this group's pub/sub messages the other group has delivered.
-                (RespClient client, RespReply deliveredReply) = await finder.AskLeaderAsync(
-                    _state.Table?.Find(group)?.Nodes.Select(member => member.Address) ?? [],
-                    RespClient.Request("RAFT.SHARDGROUP", "HEARD", node.Group.Self.ClusterId), _stop.Token)
-                    .ConfigureAwait(false);
-                using RespClient connection = client;
-                using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
-
-                // Each step starts on the apply thread, which returns a task for the rest of it. Hence the two awaits.
-                Task step = await apply.RunAsync(() => OnConnected(deliveredReply)).ConfigureAwait(false);
-                await step.ConfigureAwait(false);
-                while (!_stop.IsCancellationRequested)
-                {
-                    step = await apply.RunAsync(() => Step(client)).ConfigureAwait(false);
-                    await step.ConfigureAwait(false);
-                    if (Failure.Length == 0)
-                        retryDelay = MinRetryMilliseconds;
-                }
+                await ConnectAndSendAsync().ConfigureAwait(false);
             }
             catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException
                 or OperationCanceledException)
             {
                 // Only a repeated failure is logged. The first failure is normal, because groups are introduced to each
                 // other one at a time.
-                bool isRepeated = retryDelay > MinRetryMilliseconds;
-                apply.Post(() => OnFailed(exception.Message, isRepeated));
+                bool isRepeated = _retryMilliseconds > MinRetryMilliseconds;
+                node.ApplyLoop.Post(() => OnFailed(exception.Message, isRepeated));
             }
 
-            await Platform.Delay(TimeSpan.FromMilliseconds(retryDelay), _stop.Token)
+            await Platform.Delay(TimeSpan.FromMilliseconds(_retryMilliseconds), _stop.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _retryMilliseconds = Math.Min(2 * _retryMilliseconds, MaxRetryMilliseconds);
         }
+    }
+
+    private async Task ConnectAndSendAsync()
+    {
+        // HEARD returns how many of this group's pub/sub messages the other group has delivered.
+        IEnumerable<string> addresses = _state.Table?.Find(group)?.Nodes.Select(member => member.Address) ?? [];
+        byte[] request = RespClient.Request("RAFT.SHARDGROUP", "HEARD", node.Group.Self.ClusterId);
+        (RespClient client, RespReply deliveredReply) =
+            await finder.AskLeaderAsync(addresses, request, _stop.Token).ConfigureAwait(false);
+        using RespClient connection = client;
+        using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
+        await StartOnApplyThreadAsync(() => OnConnected(deliveredReply)).ConfigureAwait(false);
+        while (!_stop.IsCancellationRequested)
+        {
+            await StartOnApplyThreadAsync(() => Step(client)).ConfigureAwait(false);
+            if (Failure.Length == 0)
+                _retryMilliseconds = MinRetryMilliseconds;
+        }
+    }
+
+    /// <summary>Starts an operation on the apply thread, and waits for its end.</summary>
+    private async Task StartOnApplyThreadAsync(Func<Task> start)
+    {
+        Task operation = await node.ApplyLoop.RunAsync(start).ConfigureAwait(false);
+        await operation.ConfigureAwait(false);
     }
 
     private Task OnConnected(RespReply deliveredReply)
@@ -179,7 +187,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (!IsFresh || untilNextDigest <= TimeSpan.Zero)
             return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
-        if (_sentChanges != _state.Changes && TrySendMetadata(client) is { } sending)
+        if (_sentChanges != _state.Changes && TrySendTableOrMetadata(client) is { } sending)
             return sending;
 
         _sentChanges = _state.Changes;
@@ -207,7 +215,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     }
 
     /// <summary>Sends the table or the other metadata; returns null if there is nothing to send.</summary>
-    private Task? TrySendMetadata(RespClient client)
+    private Task? TrySendTableOrMetadata(RespClient client)
     {
         // A messenger briefly outlives the removal of its group from the table. Send no metadata to a removed group:
         // the removal may have begun a new branch of the metadata history that excludes the group.
@@ -215,7 +223,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             return null;
         if (TrySendTable(client, table) is { } sending)
             return sending;
-        return _state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table);
+        return _state.Coordination.IsGossiping ? TrySendGossip(client) : TrySendSync(client, table);
     }
 
     private Task OnDigest(RespReply reply, long refreshNumber)
@@ -226,7 +234,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         // A group that knows no other group yet replies with an error. It keeps its last digest, or gets an empty one.
         GroupDigest digest = reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
-            return AdoptSuccessorAsync(digest);
+            return AdoptSuccessorAndThrowAsync(digest);
 
         if (!reply.IsError && digest.Position is null)
             throw new IOException("it has nodes of release 0.2.0: stop them all, and start them with this release");
@@ -252,7 +260,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// Handles a digest that has an unexpected group id. If that group was restored from the expected group, it
     /// replaces the expected group in the slot table. Always throws, to end the connection.
     /// </summary>
-    private async Task AdoptSuccessorAsync(GroupDigest found)
+    private async Task AdoptSuccessorAndThrowAsync(GroupDigest found)
     {
         string? failure = null;
 
@@ -280,9 +288,9 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
     /// <summary>
     /// Sends the changes whose timestamps are later than those in the digest; returns null if nothing is sent. Groups
-    /// that have opened data of release 0.2.0 use this instead of Sync, until they choose a coordinator.
+    /// that have opened data of release 0.2.0 use this instead of TrySendSync, until they choose a coordinator.
     /// </summary>
-    private Task? Gossip(RespClient client)
+    private Task? TrySendGossip(RespClient client)
     {
         if (!Digest!.IsGossiping)
             return null; // a coordinator will fetch this group's items
@@ -302,36 +310,15 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     }
 
     /// <summary>Sends the metadata changes that the group lacks. Returns null if nothing is sent now.</summary>
-    private Task? Sync(RespClient client, ShardTable table)
+    private Task? TrySendSync(RespClient client, ShardTable table)
     {
         MetadataPosition own = _state.Coordination.Position;
-        if (Digest!.Position is not { } theirs || !own.IsAfter(theirs))
+        if (Digest!.Position is not { } theirs || !own.IsAfter(theirs) || IsLeftToAnotherGroup(own, theirs, table))
             return null;
 
-        // Bringing a group over from another branch is left to the coordinator, because it must wait for every group on
-        // its branch. The exception is a group that was restored from a snapshot, and is catching up (IsRestored).
-        bool needsCoordinator = theirs.Branch != own.Branch && !Digest.IsRestored;
-        bool isCoordinator = own.Owner == table.Own.Id;
-        if (needsCoordinator && !isCoordinator)
-            return null;
-
-        // A group with an unrelated history (lineage) is joining. Merge its users, functions and scripts into this
-        // group's metadata before overwriting the joining group's copies. Two kinds of group are not merged, because
-        // their items are outdated: a restored group, and a former member that ran release 0.2.0. Merging the former
-        // member's items could bring back deleted users.
-        bool isJoining = theirs.Lineage != own.Lineage && !Digest.IsRestored;
-        if (isJoining)
-        {
-            // If any groups serve slots, it is left to them to merge and overwrite.
-            bool onlyOthersServeSlots = !table.Own.ServesSlots && table.AssignedSlotCount > 0;
-            if (onlyOthersServeSlots)
-                return null;
-
-            // This step fetches and merges the items. A later step finds _mergedPosition current, and sends the result.
-            bool isFormerMember = !Digest.ServesSlots && Digest.IsGossiping;
-            if (_mergedPosition != theirs && !isFormerMember)
-                return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
-        }
+        // This step only fetches and merges. A later one sends the result.
+        if (MustMergeFirst(own, theirs))
+            return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
 
         // If this entry moves the other group to the current coordinator's epoch, fetch that group's digest again. That
         // digest reveals any group that got its first slots under the previous coordinator.
@@ -340,6 +327,34 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             return SendEntryAsync(client, entry, Refresh);
 
         return SendEntryAsync(client, entry, () => Digest = Digest with { Position = own, IsGossiping = false });
+    }
+
+    private bool IsLeftToAnotherGroup(MetadataPosition own, MetadataPosition theirs, ShardTable table)
+    {
+        // Only the coordinator brings a group over from another branch, because it must wait for every group on its
+        // branch. The exception is a group that was restored from a snapshot, and is catching up.
+        bool needsCoordinator = theirs.Branch != own.Branch && !Digest!.IsRestored;
+        bool isCoordinator = own.Owner == table.Own.Id;
+        if (needsCoordinator && !isCoordinator)
+            return true;
+
+        // A joining group is left to the groups that serve slots, if there are any.
+        return IsJoining(own, theirs) && !table.Own.ServesSlots && table.AssignedSlotCount > 0;
+    }
+
+    /// <summary>Whether the other group has an unrelated history. That of a restored group is just outdated.</summary>
+    private bool IsJoining(MetadataPosition own, MetadataPosition theirs) =>
+        theirs.Lineage != own.Lineage && !Digest!.IsRestored;
+
+    /// <summary>A joining group's metadata is merged into this group's before it is overwritten.</summary>
+    private bool MustMergeFirst(MetadataPosition own, MetadataPosition theirs)
+    {
+        if (!IsJoining(own, theirs))
+            return false;
+
+        // The metadata of a former member that ran release 0.2.0 could bring back deleted users.
+        bool isFormerMember = !Digest!.ServesSlots && Digest.IsGossiping;
+        return _mergedPosition != theirs && !isFormerMember;
     }
 
     /// <summary>Commits a joining group's users, functions and scripts (its items) in this group's log.</summary>
@@ -377,13 +392,12 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         await Platform.Yield();
         using CancellationTokenSource timeout = Platform.NewTimeout(node.Options.Raft.ProxyResponseTimeout);
         RespReply reply = await client.CallAsync(request, timeout.Token).ConfigureAwait(false);
-        Task handled = await node.ApplyLoop.RunAsync(() =>
+        await StartOnApplyThreadAsync(() =>
         {
             Task next = onReply(reply);
             service.Reconcile();
             return next;
         }).ConfigureAwait(false);
-        await handled.ConfigureAwait(false);
     }
 
     private async Task WaitAsync(Task woken, TimeSpan timeout) =>
