@@ -11,20 +11,9 @@ namespace Redis.Server.Modules.Sharding;
 /// only, except where documented otherwise.
 /// </summary>
 /// <remarks>
-/// A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its connection has
-/// failed and its group has no slots, so that a change need not wait for it. A group
-/// "has" slots (Ranges) even while it imports them, but "serves" them only afterwards.
-/// <para>
-/// One group, the coordinator, orders all changes. A position is a point in their history. Its Owner is the
-/// coordinator, or the group that is about to become it. Its epoch rises at each takeover, like a Raft
-/// term, and the position is ordered once the first epoch has begun. Clusters that were formed
-/// independently have different lineages. A new branch begins when a group with slots is removed, which
-/// splits the cluster.
-/// </para>
-/// <para>
-/// A group that was restored, or is joining, is fenced: it serves no slots until it has caught up and applied a Resume
-/// entry. If an operator makes it serve earlier, it is marked MayBeStale instead, until a CaughtUp entry.
-/// </para>
+/// One group, the coordinator, orders all changes. A position is a point in their history, and is "ordered" once there
+/// has been a coordinator. A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its
+/// connection has failed and its group has no slots, so that a change need not wait for it.
 /// </remarks>
 internal sealed class MetadataService : IDisposable
 {
@@ -33,6 +22,8 @@ internal sealed class MetadataService : IDisposable
     private readonly ShardProposals _proposals;
     private readonly GroupFinder _finder;
     private readonly ILogger _logger;
+    private readonly CatchUpCheck _catchUp;
+    private readonly CoordinatorSuccession _succession;
     private readonly List<Waiter> _waiters = [];
     private volatile GroupMessenger[] _messengers = [];
     private volatile bool _isStopped;
@@ -50,6 +41,8 @@ internal sealed class MetadataService : IDisposable
         _node = node;
         _state = ShardState.Of(node.Engine);
         _logger = logger;
+        _catchUp = new CatchUpCheck(_state, node, () => _messengers);
+        _succession = new CoordinatorSuccession(_state.Coordination, () => _messengers);
         _state.Changed += () => Array.ForEach(_messengers, messenger => messenger.Wake());
     }
 
@@ -64,6 +57,9 @@ internal sealed class MetadataService : IDisposable
     public TimeSpan Timeout => _node.Options.Raft.ConnectionTimeout + _node.Options.Raft.ResponseTimeout;
 
     private Coordination Coordination => _state.Coordination;
+
+    /// <summary>Whether a group with slots was removed, and this side has not yet begun its own history.</summary>
+    private bool IsSplitPending => Coordination.NeedsBranch;
 
     private (Fence, bool MayBeStale, bool IsCoordinator) Status =>
         (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
@@ -139,18 +135,14 @@ internal sealed class MetadataService : IDisposable
 
         // Losing the leadership, or a split of the cluster, removes the messengers of groups that may still lack the
         // change. The wait must not take that for success.
-        bool wasSplitAtStart = Coordination.NeedsBranch;
+        bool wasSplitAtStart = IsSplitPending;
         return WaitAsync(Timeout, () =>
         {
-            // NeedsBranch is set from a split until the new branch begins.
-            if (!_node.Group.IsUpToDateLeader || (Coordination.NeedsBranch && !wasSplitAtStart))
+            bool hasSplitMeanwhile = IsSplitPending && !wasSplitAtStart;
+            if (!_node.Group.IsUpToDateLeader || hasSplitMeanwhile)
                 return "the others (the leader or the groups have changed)";
 
-            // A position from before the first epoch cannot be compared with later ones. If that epoch has begun during
-            // the wait and this group serves slots, the change was merged into the coordinator's history. Then wait for
-            // the current position instead.
-            bool hasFirstEpochBegun = !position.IsOrdered && Coordination.IsOrdered;
-            if (hasFirstEpochBegun && _state.Table is null or { Own.ServesSlots: true })
+            if (WasMergedByFirstCoordinator(position))
                 position = Coordination.Position;
 
             return DescribeGroups(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
@@ -191,6 +183,13 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
+    /// A position from before the first coordinator cannot be compared with later ones. But if this group serves slots,
+    /// that coordinator has merged its changes, so the current position includes them.
+    /// </summary>
+    private bool WasMergedByFirstCoordinator(MetadataPosition position) =>
+        !position.IsOrdered && Coordination.IsOrdered && _state.Table is null or { Own.ServesSlots: true };
+
+    /// <summary>
     /// The first entry that is due, or null: this group's node list, the end of its catching up, or a change of the
     /// coordinator.
     /// </summary>
@@ -201,15 +200,11 @@ internal sealed class MetadataService : IDisposable
         if (_node.Engine.Version < GroupVersion.OrderedMetadata)
             return null; // this leader is about to raise the version
 
-        if (MayLiftFence(table))
+        if (_catchUp.MayLiftFence(table))
             return new ShardWriter(ShardAction.Resume).Flag(false); // not forced by an operator
-        if (MayClearStaleMark(table))
+        if (_catchUp.MayClearStaleMark(table))
             return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
-        if (_state.IsRestored)
-            return null;
-
-        MetadataPosition position = Coordination.Position;
-        return position.Owner == table.Own.Id ? HandOverIfDue(table, position) : TakeOverIfDue(table, position);
+        return _state.IsRestored ? null : _succession.NextEntry(table);
     }
 
     /// <summary>Records this group's members in the table if they have changed, or have no version yet.</summary>
@@ -229,127 +224,6 @@ internal sealed class MetadataService : IDisposable
         return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
     }
 
-    private bool MayLiftFence(ShardTable table)
-    {
-        // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
-        // current: the operator must resume a restored group.
-        bool isExternal = _node.Options.Sharding.IsExternal;
-        return _state.Fence switch
-        {
-            Fence.Restored => !isExternal && HasCaughtUpWithAllGroups(table),
-            Fence.Joining => isExternal || HasJoined(table),
-            _ => false,
-        };
-    }
-
-    private bool MayClearStaleMark(ShardTable table)
-    {
-        if (!Coordination.MayBeStale || _state.IsCatchingUp || !HasCaughtUpWithAllGroups(table))
-            return false;
-
-        return _messengers.All(peer => peer.Digest is null || (peer.IsFresh && WaitsForThisGroup(peer.Digest, table)));
-    }
-
-    // Changes wait for the groups with slots. So if this group has slots, the other group must know that.
-    private static bool WaitsForThisGroup(GroupDigest theirs, ShardTable table) =>
-        table.Own.Ranges.Count == 0 || theirs.GroupsWithSlots.Contains(table.Own.Id);
-
-    /// <summary>
-    /// The group that began the first epoch hands the role of coordinator to itself once all groups have joined that
-    /// epoch. A coordinator without slots hands it to a group with slots.
-    /// </summary>
-    private ShardWriter? HandOverIfDue(ShardTable table, MetadataPosition own)
-    {
-        // The first epoch begins with an Owner, which is this group here, but with an empty Coordinator.
-        if (own.Coordinator.Length == 0)
-            return _messengers.All(peer => peer.HasReached(own) || peer.IsExempt) ? HandOverTo(table.Own.Id) : null;
-        if (table.Own.ServesSlots)
-            return null;
-
-        GroupMessenger? next = Array.Find(_messengers,
-            peer => !HasFailed(peer) && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
-        return next is null ? null : HandOverTo(next.Group);
-
-        static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
-    }
-
-    /// <summary>
-    /// Makes this group the coordinator if the table has none, no other group is ahead, and this group is the
-    /// candidate. Groups with stable (not moving) slots are preferred, and among them the one with the lowest slot.
-    /// </summary>
-    private ShardWriter? TakeOverIfDue(ShardTable table, MetadataPosition own)
-    {
-        bool isVacant = table.Find(own.Owner) is null;
-        bool isCandidate = isVacant && !Coordination.MayBeStale && Candidate()?.Id == table.Own.Id;
-        if (!isCandidate || !_messengers.All(AllowsTakeOver))
-            return null;
-
-        long highestEpoch = _messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0);
-        return new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own).Number(highestEpoch);
-
-        // A group on another branch is no candidate, because it lacks this group's metadata history.
-        ShardGroup? Candidate() => table.Groups
-            .Where(group => !IsOnOtherBranch(group))
-            .OrderByDescending(group => group.HasStableSlots)
-            .ThenBy(group => LowestServedSlot(group) ?? KeySlot.Count)
-            .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
-
-        bool IsOnOtherBranch(ShardGroup group) => own.IsOrdered
-            && _messengers.Any(peer => peer.Group == group.Id && peer.Digest?.Position?.Branch != own.Branch);
-
-        static int? LowestServedSlot(ShardGroup group) =>
-            group.Ranges.Where(range => range.Role != SlotRole.Importing).Min(range => (int?)range.First);
-
-        bool AllowsTakeOver(GroupMessenger peer)
-        {
-            // The position is unknown if the group has not answered, knows no other group yet, or runs release 0.2.0.
-            if (peer.Digest is not { Position: { } theirs } digest)
-                return peer.IsExempt;
-
-            bool isUnrelatedAndEmpty = theirs.Lineage != own.Lineage && !digest.ServesSlots;
-            return !theirs.IsAfter(own) || isUnrelatedAndEmpty;
-        }
-    }
-
-    /// <summary>
-    /// Whether all other groups know this one, and none has later slots or metadata. Some groups are not enough after a
-    /// restore: a slot may have moved to any group since the snapshot, and those that answer may have been restored
-    /// too.
-    /// </summary>
-    private bool HasCaughtUpWithAllGroups(ShardTable table)
-    {
-        return _messengers.All(HasCaughtUpWith);
-
-        bool HasCaughtUpWith(GroupMessenger peer)
-        {
-            // A group that has never answered is skipped only if it is exempt, and another group no longer lists it.
-            if (peer.Digest is not { } theirs)
-                return peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group));
-
-            // Nodes has a key for each group in their table.
-            bool knowsThisGroup = theirs.Nodes.ContainsKey(table.Own.Id);
-            if (!knowsThisGroup)
-                return false;
-
-            // Positions have diverged if they are on different branches, and neither may overwrite the other. IsBehind
-            // compares timestamps, for a group that still gossips (see HasJoined).
-            bool lacksChanges = theirs.Position?.IsAfter(Coordination.Position) == true
-                || Coordination.Position.HasDivergedFrom(theirs.Position)
-                || _state.SharedItems.IsBehind(theirs);
-            return !lacksChanges && !HasLaterTable(theirs, table);
-        }
-
-        bool HasRemoved(GroupDigest? digest, string group) =>
-            digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
-    }
-
-    /// <summary>
-    /// Whether another group has a later version of some slot. Always false with raft.external-sharding, where groups
-    /// do not exchange tables, so that their versions are not comparable.
-    /// </summary>
-    private bool HasLaterTable(GroupDigest theirs, ShardTable table) =>
-        !_node.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
-
     /// <summary>
     /// Lists the groups that have not reached a position and that have slots according to another group's table; null
     /// if there is none. This group's own table may not show that such a group has slots. That group may have received
@@ -360,45 +234,26 @@ internal sealed class MetadataService : IDisposable
         if (_state.Table is not { } table)
             return null;
 
-        // Another group's list counts if that group has a later table. Otherwise it counts for the groups that this
-        // table lacks, unless its source is exempt. An empty list is parsed as one empty id.
         IEnumerable<string> groups =
             from source in _messengers
             from id in source.Digest?.GroupsWithSlots ?? []
-            where id.Length > 0 && id != table.Own.Id
+            where id.Length > 0 // an empty list is parsed as one empty id
+            where id != table.Own.Id
             where !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
-            where HasLaterTable(source.Digest!, table) || (!source.IsExempt && table.Find(id) is null)
+            where IsCredible(source, id)
             select $"{id} (it has slots according to another group)";
         string list = string.Join(", ", groups.Distinct());
         return list.Length > 0 ? list : null;
+
+        bool IsCredible(GroupMessenger source, string slotOwner)
+        {
+            if (_catchUp.HasLaterTable(source.Digest!, table))
+                return true;
+
+            bool isUnknownHere = table.Find(slotOwner) is null;
+            return isUnknownHere && !source.IsExempt;
+        }
     }
-
-    /// <summary>
-    /// Whether this group, which is importing its first slots, has joined the metadata protocol. The group must have
-    /// every acknowledged change. Also, the coordinator must know to wait for this group before acknowledging further
-    /// changes.
-    /// </summary>
-    private bool HasJoined(ShardTable table)
-    {
-        // Gossip is the protocol of release 0.2.0, in which the later timestamp wins. It has no coordinator to confirm
-        // the join.
-        if (Coordination.IsGossiping)
-            return _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true });
-        return IsUndisputedCoordinator() || _messengers.Any(ConfirmsAsCoordinator);
-
-        bool ConfirmsAsCoordinator(GroupMessenger peer) =>
-            peer is { IsFresh: true, Digest.Position: { } theirs }
-            && theirs.Owner == peer.Group
-            && Coordination.Position.Includes(theirs)
-            && peer.Digest.GroupsWithSlots.Contains(table.Own.Id);
-    }
-
-    /// <summary>
-    /// Whether this group is the coordinator, and no other group reports a later position. The second check is needed
-    /// because a coordinator that was removed while it was down does not know that another group has taken over.
-    /// </summary>
-    private bool IsUndisputedCoordinator() => Coordination.IsCoordinator && _messengers.All(peer => peer.IsExempt
-        || (peer.IsFresh && peer.Digest!.Position?.IsAfter(Coordination.Position) != true));
 
     /// <summary>Runs WaitForAllAsync on this group's leader, because only the leader has messengers.</summary>
     private async Task<string?> AskLeaderToWaitAsync(MetadataPosition position)

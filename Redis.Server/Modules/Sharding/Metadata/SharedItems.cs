@@ -23,7 +23,7 @@ internal readonly record struct SharedItem(SharedItemKind Kind, string Name, lon
 /// </remarks>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
 {
-    /// <summary>The versions between two searches for old tombstones. It is part of the protocol.</summary>
+    /// <summary>The versions between two sweeps of old tombstones. It is part of the protocol.</summary>
     public const int Period = 500;
 
     /// <summary>A tombstone stays for at least this many versions. It is part of the protocol.</summary>
@@ -33,15 +33,19 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private const int KeptTombstones = 1000;
 
     private const string SnapshotField = "raft-common";
+    private const string NoError = "";
 
     // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
     private const long OrderedStamp = long.MaxValue;
+    private const long OldestStamp = 0;
+    private const long NoStamp = -1;
 
     // The version of a merged change that no coordinator has ordered.
     private const long NoVersion = 0;
 
     // The key is the kind's digit followed by the name.
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
+    private readonly SharedItemValues _values = new(context, state);
 
     /// <summary>The version of this group's metadata, which increases with every change.</summary>
     public long Latest { get; private set; }
@@ -53,13 +57,19 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// The oldest version from which a delta can be built. Earlier tombstones may have been dropped. It advances once
     /// per Period: for example, it is 1,000 while Latest is between 3,000 and 3,499.
     /// </summary>
-    public long OldestBasis => (Latest / Period * Period) - KeptVersions;
+    public long OldestBasis => LastSweepVersion - KeptVersions;
 
     private bool ForgetsTombstones => context.Version >= GroupVersion.ForgottenTombstones;
+
+    private long LastSweepVersion => Latest / Period * Period;
 
     private Scripts Scripts => Scripts.Of(context);
 
     private Coordination Coordination => state.Coordination;
+
+    // The Owner is the coordinator, or the group that is about to become it.
+    private bool HasOtherCoordinator =>
+        Coordination.IsOrdered && state.HasOthers && Coordination.Position.Owner != state.Table!.Own.Id;
 
     // The keys of all items and records. A "pinned" script, such as one from SCRIPT LOAD, is exempt from eviction.
     private IEnumerable<string> AllKeys =>
@@ -112,12 +122,11 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     {
         Coordination.BranchIfSplit();
 
-        // The table of slots is null while this group is alone and has all slots.
-        if (state.Table is not null || Coordination.IsOrdered)
+        bool isSharded = state.Table is not null;
+        if (isSharded || Coordination.IsOrdered)
             RecordAll(context.Now);
 
-        // The Owner is the coordinator, or the group that is about to become it.
-        if (Coordination.IsOrdered && state.HasOthers && Coordination.Position.Owner != state.Table!.Own.Id)
+        if (HasOtherCoordinator)
             Latest = 0;
     }
 
@@ -174,11 +183,12 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// All items, for the coordinator that this group joins. If this group gossips, the items carry their timestamps.
     /// Otherwise they lose every conflict with the coordinator's items.
     /// </summary>
-    public List<SharedItem> ExportForMerge() => Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : 0);
+    public List<SharedItem> ExportForMerge() =>
+        Export(AllKeys, change => Coordination.IsGossiping ? change.Stamp : OldestStamp);
 
     /// <summary>The items whose stamps are later than the stamps in a gossiping group's digest.</summary>
     public List<SharedItem> GossipFor(GroupDigest theirs) => Export(
-        _changes.Keys.Where(key => _changes[key].Stamp > theirs.Stamps.GetValueOrDefault(key, -1)),
+        _changes.Keys.Where(key => _changes[key].Stamp > theirs.Stamps.GetValueOrDefault(key, NoStamp)),
         change => change.Stamp);
 
     /// <summary>Whether a gossiping group has a later change of a user or library.</summary>
@@ -188,7 +198,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// <summary>Takes the items that are unknown here or have a later stamp. Returns the last error, if any.</summary>
     public string Merge(List<SharedItem> items)
     {
-        string error = "";
+        string error = NoError;
         foreach (SharedItem item in items.Where(item => IsUnknownOrLater(KeyOf(item), item.VersionOrStamp)))
         {
             // One repeat is expected, because the client's own copy of the command may still reach this group.
@@ -231,7 +241,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         foreach (SharedItem item in items)
             _changes[KeyOf(item)] = new Change(OrderedStamp, item.VersionOrStamp, Repeats: 0);
 
-        items.RemoveAll(IsUnchanged);
+        items.RemoveAll(_values.IsUnchanged);
         return StoreAll(items);
     }
 
@@ -262,7 +272,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             Latest = reader.Number();
             for (int left = reader.Count(); left > 0; left--)
-                _changes[reader.Text()] = new Change(reader.Number(), reader.Number(), reader.Byte());
+            {
+                string key = reader.Text();
+                _changes[key] = new Change(Stamp: reader.Number(), Version: reader.Number(), Repeats: reader.Byte());
+            }
         });
     }
 
@@ -274,13 +287,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     private static bool IsScript(string key) => KindOf(key) == SharedItemKind.Script;
 
-    private bool IsTombstone(string key) => KindOf(key) switch
-    {
-        SharedItemKind.User =>
-            !ReplicatedUsers.Of(context).TryFind(NameOf(key), out AclRights? rights) || rights is null,
-        SharedItemKind.Library => ValueOf(SharedItemKind.Library, NameOf(key)) is null,
-        _ => false,
-    };
+    private bool IsTombstone(string key) => _values.IsDeleted(KindOf(key), NameOf(key));
 
     /// <summary>
     /// Drops old tombstones. A user's tombstone stays while <see cref="ReplicatedUsers"/> still records the deletion,
@@ -326,7 +333,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
         int otherGroups = (state.Table?.Groups.Count ?? 1) - 1;
         Record(key, context.Now, repeats: otherGroups);
-        if (ForgetsTombstones && Latest % Period == 0)
+        if (ForgetsTombstones && Latest == LastSweepVersion)
             ForgetOldTombstones();
     }
 
@@ -350,39 +357,21 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private List<SharedItem> Export(IEnumerable<string> keys, Func<Change, long> versionOrStampOf) =>
     [
         .. from key in keys
-           let value = ValueOf(KindOf(key), NameOf(key))
-           where value is not null || !IsScript(key)
-           orderby value is not null
+           let value = _values.ValueOf(KindOf(key), NameOf(key))
+           let isDeleted = value is null
+           where !(isDeleted && IsScript(key))
+           orderby isDeleted descending
            select new SharedItem(KindOf(key), NameOf(key), versionOrStampOf(_changes.GetValueOrDefault(key)), value),
     ];
 
-    private byte[]? ValueOf(SharedItemKind kind, string name) => kind switch
-    {
-        SharedItemKind.User => RulesOf(name),
-        SharedItemKind.Library => Scripts.Libraries.All.FirstOrDefault(library => library.Name == name)?.Code,
-        _ => Scripts.Cache.Find(name)?.Body,
-    };
-
-    private byte[]? RulesOf(string user)
-    {
-        if (!ReplicatedUsers.Of(context).TryFind(user, out AclRights? rights) || rights is null)
-            return null;
-
-        // Portable rules are those that release 0.2.0 can parse.
-        return AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights));
-    }
-
-    private bool IsUnchanged(SharedItem item) =>
-        item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true;
-
-    /// <summary>Returns the last error, or an empty string.</summary>
+    /// <summary>Returns the last error, or NoError.</summary>
     private string StoreAll(List<SharedItem> items)
     {
         // Delete old libraries first, because a function may have moved from one to another.
         foreach (SharedItem item in items.Where(item => item.Kind == SharedItemKind.Library))
             Scripts.Libraries.Delete(item.Name);
 
-        string error = "";
+        string error = NoError;
         foreach (SharedItem item in items)
         {
             string failure = Store(item);
@@ -393,41 +382,21 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         return error;
     }
 
-    /// <summary>Applies a received value or deletion to this group. Returns an error, or an empty string.</summary>
+    /// <summary>Applies a received value or deletion to this group. Returns an error, or NoError.</summary>
     private string Store(SharedItem item)
     {
-        string error = "";
-        switch (item.Kind)
-        {
-            case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
-                && Coordination.IsOrdered:
-                // A restored backup may lack the default user, who cannot be deleted. Forget records no deletion, so
-                // the locally configured user applies again.
-                ReplicatedUsers.Of(context).Forget(item.Name);
-                break;
-            case SharedItemKind.User:
-                ReplicatedUsers.Of(context).Adopt(item.Name, item.Value is { } rules ? AclText.Decode(rules) : null);
-                break;
-            case SharedItemKind.Library when item.Value is null:
-                Scripts.Libraries.Delete(item.Name);
-                break;
-            case SharedItemKind.Library:
-                error = LoadLibrary(item);
-                break;
-            case SharedItemKind.Script when item.Value is { } text:
-                if (ScriptHeader.TryRead(text, out ScriptHeader header, out error))
-                    Scripts.Cache.Pin(new CachedScript(item.Name, text, header));
+        if (item.Value is null)
+            _values.Delete(item.Kind, item.Name);
+        else if (item.Kind == SharedItemKind.User)
+            _values.StoreUser(item.Name, item.Value);
+        else if (item.Kind == SharedItemKind.Library)
+            return LoadLibrary(item);
+        else if (item.Kind == SharedItemKind.Script)
+            return _values.StoreScript(item.Name, item.Value);
 
-                break;
-        }
-
-        return error;
+        return NoError;
     }
 
-    /// <summary>
-    /// If libraries from two groups define the same function, the one with the earlier stamp is deleted. Every group
-    /// gives that deletion the same stamp.
-    /// </summary>
     private string LoadLibrary(SharedItem item)
     {
         // Load returns null if it fails. The rival is the library, if any, that already has one of the functions.
@@ -436,16 +405,26 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             if (rival is null || context.Version < GroupVersion.ShardAgreement)
                 return error;
 
-            long rivalStamp = _changes.GetValueOrDefault(KeyOf(SharedItemKind.Library, rival)).Stamp;
-            string loser = rivalStamp < item.VersionOrStamp ? rival : item.Name;
-            Scripts.Libraries.Delete(loser);
-            _changes[KeyOf(SharedItemKind.Library, loser)] =
-                new Change(Stamp: Math.Min(rivalStamp, item.VersionOrStamp) + 1, NoVersion, Repeats: 1);
+            string loser = DeleteOlderLibrary(item, rival);
             if (loser == item.Name)
                 break;
         }
 
-        return "";
+        return NoError;
+    }
+
+    /// <summary>
+    /// If libraries from two groups define the same function, the one with the earlier stamp is deleted. Every group
+    /// gives that deletion the same stamp.
+    /// </summary>
+    private string DeleteOlderLibrary(SharedItem item, string rival)
+    {
+        long stamp = item.VersionOrStamp;
+        long rivalStamp = _changes.GetValueOrDefault(KeyOf(SharedItemKind.Library, rival)).Stamp;
+        (string loser, long loserStamp) = rivalStamp < stamp ? (rival, rivalStamp) : (item.Name, stamp);
+        Scripts.Libraries.Delete(loser);
+        _changes[KeyOf(SharedItemKind.Library, loser)] = new Change(Stamp: loserStamp + 1, NoVersion, Repeats: 1);
+        return loser;
     }
 
     /// <param name="Stamp">Decides conflicts in gossip, and when a group joins.</param>

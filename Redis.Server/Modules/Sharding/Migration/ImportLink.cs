@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Reason">The error reply if the import has failed.</param>
 internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, string Reason)
 {
-    public static ImportOutcome Imported { get; } = new(true, false, "");
+    public static ImportOutcome Imported { get; } = new(IsImported: true, IsInDoubt: false, Reason: "");
 
     /// <summary>Whether no leader answered in time, so that a retry may succeed.</summary>
     public bool HasTimedOut { get; init; }
@@ -14,7 +14,7 @@ internal readonly record struct ImportOutcome(bool IsImported, bool IsInDoubt, s
     /// <summary>The target's reply if it succeeded.</summary>
     public RespReply? Reply { get; init; }
 
-    public static ImportOutcome Refused(string reason) => new(false, false, reason);
+    public static ImportOutcome Refused(string reason) => new(IsImported: false, IsInDoubt: false, reason);
 }
 
 /// <summary>A connection to the leader of a migration's target group, for one request at a time.</summary>
@@ -36,7 +36,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         if (_client is not null && group.Nodes.Any(node => node.Address == _address))
             return null;
 
-        Dispose();
+        Disconnect();
         foreach (ShardNode node in group.Nodes)
         {
             failure = await TryConnectAsync(node.Address, connectTimeout).ConfigureAwait(false);
@@ -87,26 +87,29 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
             if (!reply.IsError)
                 return ImportOutcome.Imported with { Reply = reply };
 
-            // Try the next node if this node is not the leader, or has not joined its group yet (NOCLUSTER).
             reason = $"ERR RAFT.IMPORT failed: {reply}";
             if (reply.IsOutcomeUnknown)
                 isInDoubt = true;
-            else if (!reply.IsFromNonLeader && reply.Refusal != Refusal.NoCluster)
-                return new ImportOutcome(false, isInDoubt, reason);
+            else if (!MayAnotherNodeAccept(reply))
+                return new ImportOutcome(IsImported: false, isInDoubt, reason);
 
-            Dispose();
+            Disconnect();
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
         }
 
-        return new ImportOutcome(false, isInDoubt, reason) { HasTimedOut = true };
+        return new ImportOutcome(IsImported: false, isInDoubt, reason) { HasTimedOut = true };
     }
 
-    /// <summary>Closes the connection. The link stays usable, and the next request connects again.</summary>
-    public void Dispose()
+    public void Dispose() => Disconnect();
+
+    private void Disconnect()
     {
         _client?.Dispose();
         _client = null;
     }
+
+    private static bool MayAnotherNodeAccept(RespReply error) =>
+        error.IsFromNonLeader || error.Refusal == Refusal.NoCluster;
 
     private async Task<string?> TryConnectAsync(string address, TimeSpan timeout)
     {
@@ -133,7 +136,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         }
         catch (IOException)
         {
-            Dispose();
+            Disconnect();
             return null;
         }
     }

@@ -153,32 +153,49 @@ internal sealed class KeyMigration(
             if (state.Table?.Owner(slot, SlotRole.Importing) is not { } target)
                 return "ERR no RedisRaft cluster to import keys into";
 
-            string? failure = InjectedFailure == MigrationFailure.Connect ? "raft.migration-debug is fail-connect"
-                : await link.ConnectAsync(target).ConfigureAwait(false);
-            if (failure is not null)
-            {
-                logger.LogWarning("Keys of slot {Slot} cannot be moved to shard group {Group}: {Reason}", slot,
-                    target.Id, failure);
-                return InjectedFailure == MigrationFailure.Connect
-                    ? "ERR failed to connect to import cluster, try again"
-                    : $"ERR failed to connect to cluster for migrate, please check logs: {failure}";
-            }
+            if (await ConnectAsync(link, target, slot).ConfigureAwait(false) is { } error)
+                return error;
 
-            // Try to copy a large value while it is unlocked. If no attempt has an outcome, lock it like any batch.
-            ImportOutcome? outcome = null;
-            for (int i = 0; batch.IsLarge && i < MaxCopies && outcome is null; i++)
-                outcome = await TryMoveInChunksAsync(link, target, batch.Keys[0]).ConfigureAwait(false);
-
-            outcome ??= await MoveWithRetriesAsync(link, target, batch.Keys).ConfigureAwait(false);
-            if (!outcome.Value.IsImported)
+            ImportOutcome outcome = await MoveBatchAsync(link, target, batch).ConfigureAwait(false);
+            if (!outcome.IsImported)
             {
                 logger.LogWarning("Keys of slot {Slot} could not be moved to shard group {Group}: {Reason}", slot,
-                    target.Id, outcome.Value.Reason);
-                return outcome.Value.Reason;
+                    target.Id, outcome.Reason);
+                return outcome.Reason;
             }
         }
 
         return null;
+    }
+
+    /// <summary>Returns null once connected, or an error reply.</summary>
+    private async Task<string?> ConnectAsync(ImportLink link, ShardGroup target, int slot)
+    {
+        string? failure = InjectedFailure == MigrationFailure.Connect
+            ? "raft.migration-debug is fail-connect"
+            : await link.ConnectAsync(target).ConfigureAwait(false);
+        if (failure is null)
+            return null;
+
+        logger.LogWarning("Keys of slot {Slot} cannot be moved to shard group {Group}: {Reason}", slot,
+            target.Id, failure);
+        return InjectedFailure == MigrationFailure.Connect
+            ? "ERR failed to connect to import cluster, try again"
+            : $"ERR failed to connect to cluster for migrate, please check logs: {failure}";
+    }
+
+    private async Task<ImportOutcome> MoveBatchAsync(ImportLink link, ShardGroup target, KeyBatch batch)
+    {
+        if (batch.IsLarge)
+        {
+            for (int attempt = 0; attempt < MaxCopies; attempt++)
+            {
+                if (await TryMoveInChunksAsync(link, target, batch.Keys[0]).ConfigureAwait(false) is { } outcome)
+                    return outcome;
+            }
+        }
+
+        return await MoveWithRetriesAsync(link, target, batch.Keys).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -214,7 +231,10 @@ internal sealed class KeyMigration(
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
                     .ConfigureAwait(false);
                 if (!outcome.IsImported)
-                    return outcome.HasTimedOut || outcome.IsInDoubt ? outcome : null;
+                {
+                    bool isTargetUnresponsive = outcome.HasTimedOut || outcome.IsInDoubt;
+                    return isTargetUnresponsive ? outcome : null;
+                }
 
                 _failure = null;
             }
@@ -323,7 +343,7 @@ internal sealed class KeyMigration(
             outcome = await SendAsync(link, target, request).ConfigureAwait(false);
 
         if (outcome.IsImported && InjectedFailure == MigrationFailure.Unlock)
-            outcome = new ImportOutcome(false, IsInDoubt: true, UnlockError);
+            outcome = new ImportOutcome(IsImported: false, IsInDoubt: true, UnlockError);
 
         ShardWriter lastEntry = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(entryId).Keys(keys)
@@ -366,7 +386,8 @@ internal sealed class KeyMigration(
         TimeSpan transfer = TimeSpan.FromMilliseconds(request.Length / MinBytesPerMillisecond);
         ImportOutcome outcome = await link.SendAsync(target, request, _importTimeout + transfer).ConfigureAwait(false);
         TimeSpan needed = outcome.HasTimedOut
-            ? 2 * _importTimeout : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
+            ? 2 * _importTimeout
+            : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
         double longest = Math.Max(MinTimeoutMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds);
         _importTimeout =
             TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, MinTimeoutMilliseconds, longest));

@@ -76,9 +76,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             needsAsking = isMoving; // an importing group serves the slot only after ASKING
         }
 
-        // A request for a migrating slot may be redirected, so it must be the only request in flight. Any other may
-        // join those in flight if it takes the same link, by the same table.
-        if (!isIdle && (isMoving || link != Link || table != _table))
+        // A request for a migrating slot may be redirected, so it must be the only request in flight.
+        bool changesRoute = link != Link || table != _table;
+        if (!isIdle && (isMoving || changesRoute))
             return false;
 
         Link = link;

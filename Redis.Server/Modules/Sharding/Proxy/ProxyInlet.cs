@@ -60,12 +60,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     private void Submit(ReadOnlyMemory<byte> frame)
     {
         (long session, int version, string user) = ProxyCodec.ReadRequests(frame, _requests);
-        if (!_clients.TryGetValue(session, out ProxiedClient? client))
-        {
-            client = new ProxiedClient(session, $"{transport.Remote}", _output, node, _crossGroup);
-            _clients.Add(session, client);
-            node.Clients.AddRelayed(client.Requests);
-        }
+        ProxiedClient client = GetOrAddClient(session);
 
         // Set before IsDraining is read, so that a drain either sees these requests or has them refused.
         client.Requests.IsSubmitting = true;
@@ -74,18 +69,32 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);
-        byte[]? refusal = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
+        byte[]? loginError = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
             // TryAdmit refuses a change of users, functions or scripts from a group that was removed from the cluster.
-            if (refusal is null && client.TryAdmit(request))
+            if (loginError is not null)
+                client.Requests.Stage(RequestKind.Reply, command: null, loginError);
+            else if (client.TryAdmit(request))
                 Stage(client.Requests, request);
             else
-                client.Requests.Stage(RequestKind.Reply, null, refusal ?? Refusal.NoCoordinator.Reply);
+                client.Requests.Stage(RequestKind.Reply, command: null, Refusal.NoCoordinator.Reply);
         }
 
         node.Submitter.Submit(client.Requests);
         client.Requests.IsSubmitting = false;
+    }
+
+    private ProxiedClient GetOrAddClient(long session)
+    {
+        if (!_clients.TryGetValue(session, out ProxiedClient? client))
+        {
+            client = new ProxiedClient(session, $"{transport.Remote}", _output, node, _crossGroup);
+            _clients.Add(session, client);
+            node.Clients.AddRelayed(client.Requests);
+        }
+
+        return client;
     }
 
     /// <summary>Checks a login at once, so that the client stays logged in if passwords change later.</summary>
@@ -139,7 +148,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
             payload = Gate.OutOfMemory;
         }
 
-        ClientRequest staged = queue.Stage(kind, null, payload);
+        ClientRequest staged = queue.Stage(kind, command: null, payload);
         staged.Watches = execWatches;
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
         if (kind != RequestKind.Reply)

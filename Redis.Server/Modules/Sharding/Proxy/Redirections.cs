@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// whose log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
 /// </summary>
 /// <remarks>
-/// A "refusal" is such an error reply. TryFollow handles a retryable one by the first row that applies:
+/// A "refusal" is such an error reply. TryRetry handles a retryable one by the first row that applies:
 /// <code>
 /// one of the first three redirects in a row          resend at once
 /// the first refusal of a change for the coordinator  resend at once, to the coordinator
@@ -53,18 +53,23 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (!MayRedirect(head, routing, isForCoordinator))
             return false;
 
-        RedirectState state = earlier ?? Begin(head, routing, isForCoordinator);
+        RedirectState state = earlier ?? NewRedirectState(head, routing, isForCoordinator);
         routing.Redirect = state;
+        return TryRetry(queue, head, payload, refusal, state, isFirstRefusal: earlier is null);
+    }
 
+    private bool TryRetry(RequestQueue queue, ClientRequest head, ReadOnlyMemory<byte> payload, Refusal refusal,
+        RedirectState state, bool isFirstRefusal)
+    {
         // Only a redirect, such as MOVED or ASK, has an address.
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
         bool isEarlyHop = state.Hops is > 0 and <= ImmediateHops;
-        bool isFirstAttemptAtCoordinator = isForCoordinator && earlier is null;
+        bool isFirstAttemptAtCoordinator = state.IsForCoordinator && isFirstRefusal;
         bool isAsk = refusal.Is(Refusal.Ask);
         if (isEarlyHop || isFirstAttemptAtCoordinator)
         {
-            PrepareRetry(head, payload, isAsk);
+            AwaitAnotherReply(head, payload, isAsk);
             Send(queue, state, address);
             return true;
         }
@@ -73,16 +78,16 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (Platform.TickCount < deadline)
         {
             // After a delay, only the address of an ASK is used. Otherwise Send chooses the group anew.
-            PrepareRetry(head, payload, isAsk);
+            AwaitAnotherReply(head, payload, isAsk);
             SendAfterBackoff(queue, state, isAsk ? address : null);
             return true;
         }
 
         // The retries are over. For a change of users or functions, NoCoordinator is clearer than the last error.
-        if (isForCoordinator && refusal != Refusal.NoCoordinator)
+        if (state.IsForCoordinator && refusal != Refusal.NoCoordinator)
         {
-            PrepareRetry(head, payload, isAsk);
-            Refuse(queue, Refusal.NoCoordinator.Reply);
+            AwaitAnotherReply(head, payload, isAsk);
+            InjectReply(queue, Refusal.NoCoordinator.Reply);
             return true;
         }
 
@@ -103,7 +108,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     }
 
     /// <summary>Makes a request wait for another reply, and strips the last attempt's headers and ASKING.</summary>
-    private static void PrepareRetry(ClientRequest request, ReadOnlyMemory<byte> payload, bool needsAsking)
+    private static void AwaitAnotherReply(ClientRequest request, ReadOnlyMemory<byte> payload, bool needsAsking)
     {
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
         AskingPayload.Take(ref plain);
@@ -120,7 +125,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
 
     /// <summary>Sets the deadlines for a request's retries, at its first refusal.</summary>
-    private RedirectState Begin(ClientRequest request, RoutingState routing, bool isForCoordinator)
+    private RedirectState NewRedirectState(ClientRequest request, RoutingState routing, bool isForCoordinator)
     {
         long now = Platform.TickCount;
         long timeout = (long)(isForCoordinator
@@ -152,7 +157,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (LinkFor(queue, head, state, address) is { } link)
             Relay(queue, head, link);
         else
-            Refuse(queue, Refusal.NoLeader.Reply);
+            InjectReply(queue, Refusal.NoLeader.Reply);
     }
 
     private ProxyLink? LinkFor(RequestQueue queue, ClientRequest head, RedirectState state, string? address)
@@ -204,7 +209,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     }
 
     /// <summary>Gives the oldest request an error as if another group had sent it, so TryFollow sees it too.</summary>
-    private void Refuse(RequestQueue queue, byte[] reply)
+    private void InjectReply(RequestQueue queue, byte[] reply)
     {
         applyLoop.Add(Work.Resolve(queue, queue.LastAnswered + 1, reply));
         applyLoop.Signal();

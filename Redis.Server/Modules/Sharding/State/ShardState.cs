@@ -42,18 +42,12 @@ internal enum Fence : byte
 /// <para>
 /// A table's Own is this group, whose Ranges give its slots a role: Stable, Migrating (away) or Importing. PlaceOf
 /// says the same for one slot, with Here for Stable, and Elsewhere for no role. A group "serves" its stable and
-/// migrating slots. Keys migrate through these entries:
-/// <code>
-/// BeginCopy   source   notes that keys are being copied while they are still unlocked
-/// Lock        source   locks keys against writes; the id of this entry identifies the attempt
-/// Import      target   stores the keys
-/// Moved       source   deletes the keys of an attempt that has succeeded
-/// Release     source   unlocks the keys of an attempt that has failed, or whose outcome is "in doubt"
-/// </code>
+/// migrating slots.
 /// </para>
 /// </remarks>
 internal sealed class ShardState : ISnapshotPart
 {
+    public const string Success = "";
     public const string OutdatedError = "ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE";
     public const string AloneError = "ERR this shard group knows no other one yet";
     public const string NotMigratingError = "ERR keys are not migratable";
@@ -66,16 +60,17 @@ internal sealed class ShardState : ISnapshotPart
         "ERR this shard group was restored while the slot was migrating: run reshard --back";
 
     private const string SnapshotField = "raft-shards";
-    private const string Success = "";
 
     private readonly CommandContext _context;
     private readonly Imports _imports;
+    private readonly DepartingKeys _keys;
     private volatile ShardTable? _table;
 
     public ShardState(CommandContext context)
     {
         _context = context;
         _imports = new Imports(context, this);
+        _keys = new DepartingKeys(context, this);
         Guard = new SlotGuard(context, this);
         Coordination = new Coordination(context, this);
         SharedItems = new SharedItems(context, this);
@@ -156,26 +151,20 @@ internal sealed class ShardState : ISnapshotPart
         Refusal = action switch
         {
             ShardAction.Bootstrap => SetTable(ShardTable.ForSingleGroup(reader.Text(), reader.Ranges())),
-            ShardAction.Add => Add(reader.Text(), reader.Group()),
-            ShardAction.Nodes => SetNodes(reader.Text(), reader.Nodes(), reader.Entry()),
+            ShardAction.Add => Add(ownId: reader.Text(), reader.Group()),
+            ShardAction.Nodes => SetNodes(id: reader.Text(), reader.Nodes(), version: reader.Entry()),
             ShardAction.Replace => Replace(ref reader, isForced: true),
             ShardAction.ReplaceIf => reader.Number() == Revision ? Replace(ref reader, isForced: false) : OutdatedError,
             ShardAction.Table when _table is { } known => MergeTable(known, reader.Table()),
             ShardAction.AssignSuccessorId when _table is { } known =>
-                AssignSuccessorId(known, reader.Text(), reader.Text()),
+                AssignSuccessorId(known, id: reader.Text(), successor: reader.Text()),
             ShardAction.Resume => Resume(isForced: reader.Flag()),
-            ShardAction.Lock => MarkKeys(reader.Keys(), key => Moving.Lock(key, _context.Step.Entry.Id)),
-            ShardAction.BeginCopy => MarkKeys(reader.Keys(), key => Moving.MarkPossiblyCopied(key)),
-            ShardAction.Moved => RemoveMoved(reader.Entry(), reader.Keys()),
-            ShardAction.Release => Release(reader.Entry(), isInDoubt: reader.Flag()),
+            ShardAction.Lock => _keys.Lock(reader.Keys()),
+            ShardAction.BeginCopy => _keys.MarkPossiblyCopied(reader.Keys()),
+            ShardAction.Moved => _keys.RemoveMoved(reader.Entry(), reader.Keys()),
+            ShardAction.Release => _keys.Release(reader.Entry(), isInDoubt: reader.Flag()),
             ShardAction.Import => _imports.Apply(ref reader),
-            _ when !Enum.IsDefined(action) =>
-                throw new UnknownEntryException($"the sharding action {(byte)action}"),
-            // An operator sends Supersede before linking this group to another, so it also works in a lone group.
-            ShardAction.Supersede => Coordination.Apply(action, ref reader),
-            _ when !HasOthers => AloneError,
-            ShardAction.Published => Messages.Apply(ref reader),
-            _ => Coordination.Apply(action, ref reader),
+            _ => ApplySharedAction(action, ref reader),
         };
     }
 
@@ -273,6 +262,19 @@ internal sealed class ShardState : ISnapshotPart
         }
     }
 
+    /// <summary>Applies an entry about what the groups share: pub/sub messages and metadata.</summary>
+    private string ApplySharedAction(ShardAction action, ref ShardReader reader)
+    {
+        if (!Enum.IsDefined(action))
+            throw new UnknownEntryException($"the sharding action {(byte)action}");
+
+        // An operator sends Supersede before linking this group to another, so it also works in a lone group.
+        if (action != ShardAction.Supersede && !HasOthers)
+            return AloneError;
+
+        return action == ShardAction.Published ? Messages.Apply(ref reader) : Coordination.Apply(action, ref reader);
+    }
+
     private string Add(string ownId, ShardGroup group) =>
         TableOrAllSlots(ownId).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
@@ -290,37 +292,37 @@ internal sealed class ShardState : ISnapshotPart
         if (!SupportsSlotVersions)
             return SetTable(given);
 
-        // Changed slots need a version above those known here and to the sender, so that they win later merges.
         ShardTable known = TableOrAllSlots(given.Own.Id);
         long highestSeenBySender = reader.IsAtEnd ? 0 : reader.Number();
         long highestVersion = Math.Max(known.HighestSlotVersion, highestSeenBySender);
-        long newVersion = Coordination.IsGossiping // the protocol of release 0.2.0, whose versions are timestamps
-            ? VersionStamp.FromClock(highestVersion, _context.Now, known.Own.Id)
-            : VersionStamp.Next(highestVersion, known.Own.Id);
+        long newVersion = SlotVersionAbove(highestVersion, known.Own.Id);
+        return isForced
+            ? SetForcedTable(known, given, newVersion)
+            : SetRequestedTable(known, TableMerge.Request(known, given, newVersion), highestVersion);
+    }
 
-        // Force accepts all given owners. Request may keep known ones, because its sender's table may be outdated.
-        ShardTable next = isForced
-            ? TableMerge.Force(known, given, newVersion)
-            : TableMerge.Request(known, given, newVersion);
+    /// <summary>A version with which changed slots win later merges. Release 0.2.0's gossip uses timestamps.</summary>
+    private long SlotVersionAbove(long highest, string ownId) => Coordination.IsGossiping
+        ? VersionStamp.FromClock(highest, _context.Now, ownId)
+        : VersionStamp.Next(highest, ownId);
 
+    private string SetTableAndLiftFence(ShardTable next)
+    {
+        string error = SetTable(next);
+        Fence = Fence.None;
+        return error;
+    }
+
+    private string SetForcedTable(ShardTable known, ShardTable given, long newVersion)
+    {
+        ShardTable versioned = TableMerge.Force(known, given, newVersion);
         if (!SupportsAllFences)
-        {
-            error = SetTable(next);
-            Fence = Fence.None;
-            return error;
-        }
-
-        if (!isForced)
-            return SetRequestedTable(known, next, highestVersion);
+            return SetTableAndLiftFence(versioned);
 
         // A group that leaves its cluster takes the given table, which has no slot versions. If it kept the versions,
         // it would never learn the slots' owners again.
         bool leavesCluster = given.Groups is [{ Ranges.Count: 0 }];
-        return SetForcedTable(known, leavesCluster ? given : next);
-    }
-
-    private string SetForcedTable(ShardTable known, ShardTable next)
-    {
+        ShardTable next = leavesCluster ? given : versioned;
         string error = SetTable(next);
         if (error != Success)
             return error;
@@ -338,6 +340,9 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Sets the table of a REPLACEIF, and fences a group that begins to import its first slots.</summary>
     private string SetRequestedTable(ShardTable known, ShardTable next, long highestVersion)
     {
+        if (!SupportsAllFences)
+            return SetTableAndLiftFence(next);
+
         if (IsRestored)
             return RestoredError;
         if (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))
@@ -397,7 +402,7 @@ internal sealed class ShardState : ISnapshotPart
             // Delete leftover keys of other groups' slots. If such a slot has moved back to this group since the
             // snapshot, the outdated keys would otherwise be served.
             Fence = Fence.Restored;
-            RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
+            _keys.RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
             if (SupportsAllFences)
                 Moving.Clear(); // a migration cannot be reverted while keys are marked as possibly copied to the target
         }
@@ -452,10 +457,9 @@ internal sealed class ShardState : ISnapshotPart
         if (RefusalOfTable(next, isRemote) is { } refusal)
             return refusal;
 
-        // The revision is normally the entry's index. A restored group's log indexes start again, so the revision must
-        // also exceed its previous value. A remote change raises it only if this group's own slots have changed.
-        if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
-            Revision = Math.Max(_context.Step.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
+        bool concernsOnlyOtherGroups = isRemote && next.Own.Ranges.SequenceEqual(before!.Own.Ranges);
+        if (!concernsOnlyOtherGroups)
+            RaiseRevision();
 
         InstallTable(next.IsSingleGroupWithAllSlots ? null : next);
         Moving.RetainMigrating(next);
@@ -468,8 +472,15 @@ internal sealed class ShardState : ISnapshotPart
         if (!isRemote)
             OnLocalChange();
 
-        OnSlotsChanged(before, next);
+        _keys.OnSlotsChanged(before, next);
         return Success;
+    }
+
+    private void RaiseRevision()
+    {
+        // The entry's index alone could be too low, because a restored group's log starts again.
+        long minimum = SupportsSlotVersions ? Revision + 1 : 0;
+        Revision = Math.Max(_context.Step.Entry.Index, minimum);
     }
 
     private string? RefusalOfTable(ShardTable next, bool isRemote)
@@ -494,32 +505,6 @@ internal sealed class ShardState : ISnapshotPart
             Fence = Fence.None;
     }
 
-    private void OnSlotsChanged(ShardTable? before, ShardTable next)
-    {
-        // Keys left behind when a slot was given away are outdated once the slot is imported again.
-        RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
-
-        _context.Observers.OnSlotsChanged(Departs, slot => next.PlaceOf(slot) == SlotPlace.Elsewhere);
-        RedirectBlockedClients();
-
-        // Put back the elements of migrating slots that are reserved for blocked clients. Later their key may already
-        // have moved to the target group.
-        _context.State.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
-
-        // Whether the slot's keys have left this group, or begin to leave it.
-        bool Departs(int slot)
-        {
-            SlotPlace from = before?.PlaceOf(slot) ?? SlotPlace.Here;
-            return next.PlaceOf(slot) switch
-            {
-                SlotPlace.Elsewhere => from != SlotPlace.Elsewhere,
-                SlotPlace.Migrating => from == SlotPlace.Here,
-                SlotPlace.Importing => from is SlotPlace.Here or SlotPlace.Migrating,
-                _ => false,
-            };
-        }
-    }
-
     private bool HasOtherDatabases()
     {
         foreach (Keyspace keyspace in _context.Databases.Used)
@@ -538,71 +523,5 @@ internal sealed class ShardState : ISnapshotPart
         Keyspace.IndexSlots(table is not null);
     }
 
-    private void RemoveKeysOf(Func<int, bool> isOutdated)
-    {
-        if (Keyspace.Slots is not { } index)
-            return;
-
-        List<int> keyIndexes = [];
-        foreach (int slot in Enumerable.Range(0, KeySlot.Count).Where(isOutdated))
-        {
-            if (_table?.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating)
-                throw new RaftInvariantException("The keys of a slot that this group serves are never outdated.");
-
-            index.Complete(); // the index of keys by slot is built gradually
-            keyIndexes.AddRange(index.KeysOf(slot));
-        }
-
-        // Removing a key moves the keyspace's last key into its place. Descending order keeps the remaining
-        // indexes valid, and gives the same key order on all replicas.
-        foreach (int keyIndex in keyIndexes.OrderDescending())
-            RemoveKey(Keyspace.KeyAt(keyIndex).ToArray());
-    }
-
-    private string MarkKeys(List<byte[]> keys, Action<byte[]> mark)
-    {
-        if (!keys.TrueForAll(key => _table?.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating))
-            return NotMigratingError;
-
-        foreach (byte[] key in keys.Where(HasKeyToMigrate))
-            mark(key);
-
-        return Success;
-    }
-
-    private string RemoveMoved(EntryId lockEntry, List<byte[]> keys)
-    {
-        if (!keys.TrueForAll(key => Moving.IsLockedBy(key, lockEntry)))
-            return KeyMigration.UnlockError;
-
-        foreach (byte[] key in keys)
-        {
-            Moving.Remove(key);
-            RemoveKey(key);
-        }
-
-        RedirectBlockedClients();
-        return Success;
-    }
-
-    private string Release(EntryId lockEntry, bool isInDoubt)
-    {
-        Moving.Release(lockEntry, isInDoubt);
-        return Success;
-    }
-
-    private void UnlockAllAsInDoubt() => Moving.Release(null, isInDoubt: true);
-
-    private void RemoveKey(byte[] key)
-    {
-        if (Keyspace.Remove(key))
-            Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
-    }
-
-    /// <summary>Redirects clients that are blocked on keys which another group now serves.</summary>
-    private void RedirectBlockedClients()
-    {
-        if (_table is not null)
-            _context.State.Waiting.FailWhere(Guard.RefusalOf);
-    }
+    private void UnlockAllAsInDoubt() => Moving.Release(entry: null, isInDoubt: true);
 }
