@@ -62,15 +62,7 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         await Platform.Delay(QuietTime).ConfigureAwait(false);
         listener.Dispose();
         clients.CloseIdle();
-
-        // Stay while entries still arrive, because nodes that stop at the same time need this one to commit them.
-        TimeSpan lingerUntil = Elapsed() + MaxLinger;
-        bool HasNewEntries() => seenIndex != LastIndex || host.ApplyLoop.AppliedIndex < seenIndex;
-        while (HasNewEntries() && CanCommit && Elapsed() < lingerUntil && Elapsed() < limit)
-        {
-            seenIndex = LastIndex;
-            await Platform.Delay(QuietTime).ConfigureAwait(false);
-        }
+        await LingerAsync(seenIndex, Elapsed, limit).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -96,6 +88,20 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         // moment while the other nodes commit the pop, and its element is lost unless the reply is sent.
         return elapsed() < limit && (CanCommit || (clients.MayLoseElements && !IsStuck));
     });
+
+    /// <summary>
+    /// Stays while entries still arrive, because nodes that stop at the same time need this one to commit them.
+    /// </summary>
+    private async Task LingerAsync(long seenIndex, Func<TimeSpan> elapsed, TimeSpan limit)
+    {
+        TimeSpan lingerUntil = elapsed() + MaxLinger;
+        bool HasNewEntries() => seenIndex != LastIndex || host.ApplyLoop.AppliedIndex < seenIndex;
+        while (HasNewEntries() && CanCommit && elapsed() < lingerUntil && elapsed() < limit)
+        {
+            seenIndex = LastIndex;
+            await Platform.Delay(QuietTime).ConfigureAwait(false);
+        }
+    }
 
     private bool ReachesMajority(RaftServer server) =>
         server.Configuration.HasMajority(voter => voter.Id == server.NodeId || host.Mesh.IsConnected(voter.Id));

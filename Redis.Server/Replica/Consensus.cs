@@ -29,17 +29,12 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private readonly ModuleHooks _hooks;
     private readonly RaftSection _options;
     private readonly TickEntryProposer _tickEntries;
+    private readonly StartupCatchUp _catchUp;
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
 
     // Whether a read index requested by ProbeInOutage is outstanding.
     private volatile bool _isProbing;
-
-    // Whether the catch-up at startup failed. If so, it is repeated once a leader is known.
-    private volatile bool _mustRepeatCatchUp;
-
-    // Whether this node has caught up, but still holds requests back (see EndStartPauseIfDue).
-    private bool _awaitsGroupVersion;
 
     public Consensus(CommandRunner engine, PeerMesh mesh, NodeStatus nodeStatus, NodeCapacity capacity,
         CommandMeter meter, UserDirectory users, ModuleHooks hooks, ServerOptions options)
@@ -59,6 +54,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             _options.QueueBytes ?? Math.Min(WriteBackpressure.MaxHighWatermark, HeapBudget.QueueBytes));
         ApplyLoop = new ServerApplyLoop(Group, proposer: this, readBarrier: this, submitter: this,
             LiftUnappliedLimit, engine, meter, users, options);
+        _catchUp = new StartupCatchUp(this, Group, ElectionPause, ApplyLoop);
         capacity.Snapshot.Released = () => ApplyLoop.Post(RetryDeferredWrites);
     }
 
@@ -120,7 +116,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         ElectionPause.BeginCatchUp();
         RaftOptions = options;
         Replica.Start(options, snapshot);
-        CatchUpAfterStart();
+        _catchUp.RequestReadIndex();
     }
 
     /// <summary>Stops Raft. Pending requests are answered with an unknown outcome.</summary>
@@ -147,7 +143,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     public void OnLaneEnded(int from)
     {
-        if (!Read((_, _) => Mesh.HasInbound(from), otherwise: true))
+        bool hasMainConnectionEnded = Read((_, _) => !Mesh.HasInbound(from), otherwise: false);
+        if (hasMainConnectionEnded)
             Replica.Disconnected(from);
     }
 
@@ -282,7 +279,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     public void OnApplied()
     {
         Affinity.Require(ThreadRole.Apply);
-        EndStartPauseIfDue();
+        _catchUp.EndPauseIfDue();
         _capacity.MeasureHeap();
         if (_capacity.Deferred.IsDeferring)
             RetryDeferredWrites();
@@ -358,10 +355,13 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         return OutageRules.Waits(OutageEvent.Expiry, precedesPop ? OutagePolicy.Pop : waiter.Policy, mayCommit);
     }
 
-    void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
-        ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
-            waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id,
-            MayBeMissed: waiter.Queue is null && MayProposerMiss(id, entry)));
+    void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter)
+    {
+        Action? onApplied = waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null;
+        bool mayBeMissed = waiter.Queue is null && MayProposerMiss(id, entry);
+        ApplyLoop.Add(
+            new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry, onApplied, id, MayBeMissed: mayBeMissed));
+    }
 
     /// <summary>
     /// Whether the node of the entry's client may get the entry in a snapshot, and so never compute its replies. That
@@ -376,7 +376,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         if (waiter.Queue is not { } queue)
         {
-            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Unknown)));
+            CompleteOwnWaiter(waiter, ProposalFate.Unknown);
             return;
         }
 
@@ -384,16 +384,20 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             ApplyLoop.EndMissedWrite(new MissedWrite(queue, waiter.Number + i, id, entry.Position, i));
     }
 
-    void IReplicaHost<RaftWaiter>.OnReadConfirmed(in RaftWaiter reader) => ApplyLoop.Add(
-        reader.Queue is { } queue
-            ? Work.ConfirmReads(queue, reader.Number) : Work.Run(BindFate(reader.Done!, ProposalFate.Committed)));
+    void IReplicaHost<RaftWaiter>.OnReadConfirmed(in RaftWaiter reader)
+    {
+        if (reader.Queue is { } queue)
+            ApplyLoop.Add(Work.ConfirmReads(queue, reader.Number));
+        else
+            CompleteOwnWaiter(reader, ProposalFate.Committed);
+    }
 
     /// <summary>The proposal has not taken effect, and never will.</summary>
     void IReplicaHost<RaftWaiter>.OnRefused(in RaftWaiter waiter, ProposalRefusal reason)
     {
         if (waiter.Queue is not { } queue)
         {
-            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Overwritten))); // it can never commit
+            CompleteOwnWaiter(waiter, ProposalFate.Overwritten); // it can never commit
             return;
         }
 
@@ -426,7 +430,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         if (waiter.Queue is null)
         {
-            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, fate)));
+            CompleteOwnWaiter(waiter, fate);
             return;
         }
 
@@ -473,12 +477,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     private void OnStateChanged(RaftChange change)
     {
-        if (change.Leader != 0 && _mustRepeatCatchUp)
-        {
-            _mustRepeatCatchUp = false;
-            ElectionPause.BeginCatchUp();
-            ApplyLoop.Add(Work.Run(CatchUpAfterStart));
-        }
+        if (change.Leader != 0)
+            _catchUp.RepeatIfFailed();
 
         ElectionPause.OnLeaderChanged(change.Leader);
         Group.OnStateChanged(change);
@@ -512,36 +512,11 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     void IReplicaHost.Fail(Exception exception) => Failed?.Invoke(exception);
 
-    /// <summary>
-    /// Holds requests back until this node has applied what is committed. Until then the node's ACL users and its group
-    /// version are out of date. The group version is the feature level that all members of the Raft group support. If
-    /// no leader is found in time, requests are released, and the catch-up starts again once a leader is known.
-    /// </summary>
-    private void CatchUpAfterStart() => BeginAcrossElections(isCaughtUp =>
-    {
-        _mustRepeatCatchUp = !isCaughtUp;
-        _awaitsGroupVersion = isCaughtUp;
-        if (isCaughtUp)
-            EndStartPauseIfDue();
-        else
-            ElectionPause.EndCatchUp();
-    });
-
-    /// <summary>
-    /// Releases the requests held since startup, once the group version supports forwarding. A group that started from
-    /// files of release 0.2.0 or earlier can forward writes only after its version has been raised.
-    /// </summary>
-    private void EndStartPauseIfDue()
-    {
-        if (_awaitsGroupVersion && Group.SupportsProposalIds)
-        {
-            _awaitsGroupVersion = false;
-            ElectionPause.EndCatchUp();
-        }
-    }
-
     /// <summary>The waiter for a proposal or read of the server itself, which belongs to no client.</summary>
     private static RaftWaiter OwnWaiter(Action<ProposalFate> done) => new(Queue: null, Number: 0, done);
+
+    private void CompleteOwnWaiter(in RaftWaiter waiter, ProposalFate fate) =>
+        ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, fate)));
 
     // A separate method, because a lambda in OnCommitted would allocate its closure for every entry.
     private static Action BindFate(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);

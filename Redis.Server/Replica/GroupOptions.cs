@@ -64,7 +64,7 @@ internal sealed class GroupOptions
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
-        _state.Changed += Reconcile;
+        _state.Changed += AdoptGroupValues;
     }
 
     /// <summary>How this process became a member. It is set before Raft starts.</summary>
@@ -116,11 +116,11 @@ internal sealed class GroupOptions
         Affinity.Require(ThreadRole.Apply);
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
 
-        OptionValues saved = ValuesInFile();
-        if (values.IsEmpty && saved.SequenceEqual(_own.InFile))
+        OptionValues inFile = ValuesInFile();
+        if (values.IsEmpty && inFile.SequenceEqual(_own.InFile))
             return false;
 
-        UpdateOwn(_own with { Uncommitted = _own.Uncommitted.SetItems(values), InFile = saved });
+        UpdateOwn(_own with { Uncommitted = _own.Uncommitted.SetItems(values), InFile = inFile });
         if (!_table.IsMember)
         {
             _setBeforeMember.UnionWith(values.Keys);
@@ -157,7 +157,8 @@ internal sealed class GroupOptions
     /// <summary>A run's first announcement has the values from startup, so the file may need a second one.</summary>
     private void FinishConfigRewrite(Action done)
     {
-        if (_nextAnnouncement.IsRecorded || !TryAnnounce(_ => done()))
+        bool isProposed = !_nextAnnouncement.IsRecorded && TryAnnounce(_ => done());
+        if (!isProposed)
             done();
     }
 
@@ -227,16 +228,16 @@ internal sealed class GroupOptions
     private int ChooseDatabases()
     {
         int own = _options.Data.Databases;
-        int present = _context.Options.Databases;
+        int inForce = _context.Options.Databases;
         int edited = _nextAnnouncement.Group.EditedDatabases;
         if (edited > 0)
             return edited;
-        if (own == present || Origin == MemberOrigin.Founded || !IsReplicated)
+        if (own == inForce || Origin == MemberOrigin.Founded || !IsReplicated)
             return own;
 
         // This node's file differs from the number in force. Choose treats the file as stale, and keeps that number. If
         // the group version is too old to record such edits, it takes the higher one, as a lower one could hide keys.
-        return GroupDatabases.Choose(own, present, _context.Version);
+        return GroupDatabases.Choose(own, inForce, _context.Version);
     }
 
     /// <summary>
@@ -269,7 +270,8 @@ internal sealed class GroupOptions
 
     private void DropValuesSetBeforeJoining()
     {
-        if (!IsLeader || Origin == MemberOrigin.Joined)
+        bool mustYieldToGroup = !IsLeader || Origin == MemberOrigin.Joined;
+        if (mustYieldToGroup)
             _own = _own with { Uncommitted = _own.Uncommitted.RemoveRange(_setBeforeMember) };
 
         _setBeforeMember.Clear();
@@ -280,7 +282,7 @@ internal sealed class GroupOptions
         // An option that has got another value since the proposal stays uncommitted.
         IEnumerable<string> committed = proposed.Where(_own.Uncommitted.Contains).Select(pair => pair.Key);
         _own = _own with { Uncommitted = _own.Uncommitted.RemoveRange(committed), Start = StartAnnouncement.Committed };
-        Reconcile();
+        AdoptGroupValues();
     }
 
     /// <summary>
@@ -311,7 +313,7 @@ internal sealed class GroupOptions
     }
 
     /// <summary>Copies the group's values into this node's table, and warns where its file differs.</summary>
-    private void Reconcile()
+    private void AdoptGroupValues()
     {
         if (!_state.IsEmpty)
             _adopter.Adopt(SharedOptions, _own);

@@ -17,9 +17,9 @@ internal sealed class MemoryAnnouncer(
 {
     private volatile bool _isProposing;
 
-    // The tick count until which the warnings are not updated. After an upgrade, that gives the members time to
-    // announce their larger heaps before they are reported as too small.
-    private long _quietUntil = long.MinValue;
+    // For a grace period after an upgrade, the warnings are not updated. That gives the members time to announce their
+    // larger heaps before they are reported as too small.
+    private long _graceEndsAt = long.MinValue;
 
     // The inputs from which the present warnings were computed. Each change replaces the Records object, so comparing
     // references is enough.
@@ -33,24 +33,17 @@ internal sealed class MemoryAnnouncer(
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
-        bool countsEarlierHeap = OwnMemory != options.Heap.Bytes;
-        if (countsEarlierHeap)
-            _quietUntil = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
+        bool isUpgrading = OwnMemory != options.Heap.Bytes;
+        if (isUpgrading)
+            _graceEndsAt = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
         if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        // During the upgrade, each tick moves _quietUntil forward. The warnings therefore pause for two election
-        // timeouts from the end of the upgrade, and not before it.
-        bool isQuiet = !countsEarlierHeap && Platform.TickCount < _quietUntil;
-        if (!isQuiet)
+        bool hasJustUpgraded = !isUpgrading && Platform.TickCount < _graceEndsAt;
+        if (!hasJustUpgraded)
             UpdateWarnings();
-        if (_isProposing || !Members.Differs(self.NodeId, OwnMemory))
-            return;
 
-        _isProposing = true;
-        byte[] memory = GroupMemory.Encode(self.NodeId, options.Heap.Bytes, options.Heap.EarlierBytes);
-        if (!proposer.ProposeViaLeader([EntryPayload.MemberMemory, .. memory], _ => _isProposing = false))
-            _isProposing = false;
+        AnnounceIfChanged();
     }
 
     /// <summary>
@@ -66,13 +59,36 @@ internal sealed class MemoryAnnouncer(
             return;
 
         _examined = (records, wanted, limit);
+        string lowered = wanted > limit ? DescribeLoweredLimit(wanted, limit) : "";
+        List<string> small = DescribeSmallMembers(records, limit);
+        foreach (string warning in small.Except(status.SmallMembers))
+            logger.LogWarning("A member is too small: {Warning}", warning);
 
-        // Members.Effective is the memory size from which the group's limit follows.
+        status.MaxMemoryWarning = lowered;
+        status.SmallMembers = small;
+    }
+
+    private void AnnounceIfChanged()
+    {
+        if (_isProposing || !Members.Differs(self.NodeId, OwnMemory))
+            return;
+
+        _isProposing = true;
+        byte[] memory = GroupMemory.Encode(self.NodeId, options.Heap.Bytes, options.Heap.EarlierBytes);
+        if (!proposer.ProposeViaLeader([EntryPayload.MemberMemory, .. memory], _ => _isProposing = false))
+            _isProposing = false;
+    }
+
+    private string DescribeLoweredLimit(long wanted, long limit)
+    {
         string who = context.Version >= GroupVersion.MajorityMemory
             ? "no majority of the voters has more than" : "the smallest member has";
-        string lowered = wanted <= limit ? ""
-            : $"maxmemory is lowered from {wanted >> 20} MB to {limit >> 20} MB, because {who} "
-                + $"{Members.Effective >> 20} MB of memory. Give the nodes more memory to store more";
+        return $"maxmemory is lowered from {wanted >> 20} MB to {limit >> 20} MB, because {who} "
+            + $"{Members.Effective >> 20} MB of memory. Give the nodes more memory to store more";
+    }
+
+    private List<string> DescribeSmallMembers(IReadOnlyDictionary<int, long> records, long limit)
+    {
         List<string> small = [];
         foreach ((int node, long recorded) in records)
         {
@@ -85,10 +101,6 @@ internal sealed class MemoryAnnouncer(
             }
         }
 
-        foreach (string warning in small.Except(status.SmallMembers))
-            logger.LogWarning("A member is too small: {Warning}", warning);
-
-        status.MaxMemoryWarning = lowered;
-        status.SmallMembers = small;
+        return small;
     }
 }

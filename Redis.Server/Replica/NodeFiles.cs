@@ -55,7 +55,11 @@ internal static class NodeFiles
     {
         string name = options.DbFileName;
         string source = Path.Combine(options.Directory, name);
-        if (!File.Exists(source) || OwnerNote.Read(options.Directory) is not { } first || first.SnapshotName == name)
+        if (!File.Exists(source))
+            return;
+
+        bool mayBelongToFirstNode = OwnerNote.Read(options.Directory) is not { } first || first.SnapshotName == name;
+        if (mayBelongToFirstNode)
             return;
 
         using DataDirectory target = DataDirectory.Open(subdirectory, new PosixDisk());

@@ -62,38 +62,32 @@ internal readonly record struct RecordedOptions(
 /// </remarks>
 internal sealed class OptionAnnouncement
 {
-    /// <summary>A pure function of its arguments.</summary>
     public OptionAnnouncement(OwnOptions own, MemberOrigin origin, RecordedOptions group, int version)
     {
         Group = group;
         Version = version;
-        bool hasDatabases = GroupDatabases.IsAnnouncedIn(version);
-        OptionValues saved = hasDatabases ? own.InFile : own.InFile.Remove(GroupDatabases.Name);
+        OptionValues inFile = AnnounceableIn(version, own.InFile);
         Configuration = own.Start switch
         {
-            StartAnnouncement.Committed => saved,
-            StartAnnouncement.Pending when hasDatabases => own.AtStartup,
-            _ => own.AtStartup.Remove(GroupDatabases.Name),
+            StartAnnouncement.Committed => inFile,
+            StartAnnouncement.Pending => AnnounceableIn(version, own.AtStartup),
+            _ => WithoutDatabases(own.AtStartup),
         };
-        IsRestart = origin == MemberOrigin.Restarted && own.Start != StartAnnouncement.Committed;
-        AwaitsDefaults = origin == MemberOrigin.Joined && own.VersionAtJoin >= GroupVersion.StableOptions
-            && group.Initial is null && !own.AtStartup.IsEmpty;
+        IsRecorded = MatchesConfiguration(group.Own);
 
-        // A founder replaces the initial configuration that an imported snapshot may have brought. Before
-        // GroupVersion.OptionChanges every leader replaces it, because edits take effect only in that way.
-        bool maySetInitial = version < GroupVersion.OptionChanges || group.Initial is null
-            || (origin == MemberOrigin.Founded && own.Start != StartAnnouncement.Committed);
+        bool isFirstOfRun = own.Start != StartAnnouncement.Committed;
+        IsRestart = origin == MemberOrigin.Restarted && isFirstOfRun;
+
+        bool hasJoinedWithOwnValues = origin == MemberOrigin.Joined && !own.AtStartup.IsEmpty;
+        AwaitsDefaults = hasJoinedWithOwnValues && RunsOnDefaults(own.VersionAtJoin);
+
+        bool maySetInitial = MaySetInitial(isFounding: origin == MemberOrigin.Founded && isFirstOfRun);
         SetsInitialAsLeader = maySetInitial && !AwaitsDefaults;
-        IsRecorded = Matches(group.Own);
 
-        // It is due if a CONFIG SET is uncommitted, if the file's values must still follow those from startup, or if
-        // the group lacks these values. A leader also announces in order to set the initial configuration.
-        IsDueAsFollower = !own.Uncommitted.IsEmpty || !Configuration.SequenceEqual(saved) || !IsRecorded;
-        IsDueAsLeader = IsDueAsFollower || (maySetInitial && !Matches(group.Initial));
-
-        // A group in which everybody has only defaults needs no announcements.
-        bool Matches(OptionValues? recorded) =>
-            group.HasState ? recorded?.SequenceEqual(Configuration) == true : Configuration.IsEmpty;
+        bool hasUncommittedConfigSet = !own.Uncommitted.IsEmpty;
+        bool needsSecondAnnouncement = !Configuration.SequenceEqual(inFile);
+        IsDueAsFollower = hasUncommittedConfigSet || needsSecondAnnouncement || !IsRecorded;
+        IsDueAsLeader = IsDueAsFollower || (maySetInitial && !MatchesConfiguration(group.Initial));
     }
 
     public RecordedOptions Group { get; }
@@ -123,4 +117,27 @@ internal sealed class OptionAnnouncement
     public bool IsDueAsFollower { get; }
 
     public bool IsDueAsLeader { get; }
+
+    private static OptionValues AnnounceableIn(int version, OptionValues values) =>
+        GroupDatabases.IsAnnouncedIn(version) ? values : WithoutDatabases(values);
+
+    private static OptionValues WithoutDatabases(OptionValues values) => values.Remove(GroupDatabases.Name);
+
+    // A missing initial configuration counts as one of only defaults from StableOptions on.
+    private bool RunsOnDefaults(int versionAtJoin) =>
+        versionAtJoin >= GroupVersion.StableOptions && Group.Initial is null;
+
+    private bool MaySetInitial(bool isFounding)
+    {
+        // In older group versions every leader replaces it, because edits take effect only in that way.
+        if (Version < GroupVersion.OptionChanges)
+            return true;
+
+        // A founder replaces the initial configuration that an imported snapshot may have brought.
+        return Group.Initial is null || isFounding;
+    }
+
+    // A group in which everybody has only defaults needs no announcements.
+    private bool MatchesConfiguration(OptionValues? recorded) =>
+        Group.HasState ? recorded?.SequenceEqual(Configuration) == true : Configuration.IsEmpty;
 }

@@ -51,9 +51,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, SnapshotPacer,
             Capacity.Snapshot, context, options);
         ServerDigests digests = new(ApplyLoop, context, options.Raft);
-        engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
-        engine.Observers.ScriptAllocating = Capacity.Heap.MakeNativeSpaceFor;
-        engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
+        WatchAllocations(engine);
 
         // The order matters: KeepPace may release writes that waited for a snapshot, and OnApplied retries them.
         ApplyLoop.EntriesApplied += SnapshotPacer.KeepPace;
@@ -81,12 +79,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;
         options.Table.Changed += _ => ApplyOptions();
         Replica.Scrubber.Interval = options.Raft.ScrubInterval;
-        Replica.Housekeeping += holdHost.OnHousekeeping;
-        Replica.LogSynced += logEvents.OnSynced;
-        Consensus.LogFailed += logEvents.OnFailed;
-        Consensus.Failed += Fail;
-        ApplyLoop.ConfigurationApplied += OnConfigurationApplied;
-        Replica.Digests.DivergedChanged += isDiverged => Status.IsDiverged = isDiverged;
+        SubscribeToEvents(holdHost, logEvents);
     }
 
     /// <summary>Raised at each tick of the Raft clock, on its thread.</summary>
@@ -197,7 +190,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             return log.Base.Term;
         bool isInLog = index > log.Base.Index && index <= log.Last.Index;
         return isInLog ? log.TermAt(index) : 0;
-    }, 0L);
+    }, otherwise: 0L);
 
     /// <summary>Visits consecutive entries of the log, beginning at the given index.</summary>
     /// <returns>
@@ -208,26 +201,24 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         // Reading or copying a large entry under the consensus lock would hold up the heartbeats.
         LogEntry[] entries = [];
-        bool? isLoaded = Replica.Read<bool?>((_, log) =>
+        LogRead outcome = Replica.Read((_, log) =>
         {
             if (!log.TryPrefetch(first))
-                return false;
+                return LogRead.Loading;
 
             entries = log.Slice(first, maxCount, maxBytes).ToArray();
             Array.ForEach(entries, static entry => PayloadBlock.Retain(entry.Payload));
-            return true;
-        }, null);
-        if (isLoaded == false)
+            return LogRead.Complete;
+        }, otherwise: LogRead.NotRunning);
+        if (outcome == LogRead.Loading)
             Platform.Sleep(TimeSpan.FromMilliseconds(1)); // the caller retries; a longer sleep would slow archiving
 
         Array.ForEach(entries, visit);
         Array.ForEach(entries, static entry => PayloadBlock.Release(entry.Payload));
-        return isLoaded switch
-        {
-            null => null, // Raft is not running
-            false => true, // the entries exist, but are still being read from disk
-            true => entries.Length > 0, // false if the first has been compacted away
-        };
+        if (outcome == LogRead.NotRunning)
+            return null;
+
+        return outcome == LogRead.Loading || entries.Length > 0;
     }
 
     public void Campaign() => Replica.Step(server => server.Campaign());
@@ -254,7 +245,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     public async Task<string?> RecoverAloneAsync()
     {
         Consensus.Step(server => server.RecoverAlone());
-        long last = Consensus.Read((server, _) => server.Cursors.Last, 0L);
+        long last = Consensus.Read((server, _) => server.Cursors.Last, otherwise: 0L);
         while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
@@ -370,6 +361,23 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         };
     }
 
+    private void WatchAllocations(CommandRunner engine)
+    {
+        engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
+        engine.Observers.ScriptAllocating = Capacity.Heap.MakeNativeSpaceFor;
+        engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
+    }
+
+    private void SubscribeToEvents(HoldHost holdHost, LogEvents logEvents)
+    {
+        Replica.Housekeeping += holdHost.OnHousekeeping;
+        Replica.LogSynced += logEvents.OnSynced;
+        Consensus.LogFailed += logEvents.OnFailed;
+        Consensus.Failed += Fail;
+        ApplyLoop.ConfigurationApplied += OnConfigurationApplied;
+        Replica.Digests.DivergedChanged += isDiverged => Status.IsDiverged = isDiverged;
+    }
+
     /// <summary>
     /// Ends the node so that it restarts. A short delay lets the replies leave, and lets the other members learn what
     /// is committed.
@@ -452,6 +460,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             log.MaxCacheBytes = _options.Raft.LogMaxCacheSize;
             log.Fsync = _options.Raft.LogFsync;
         });
+    }
+
+    private enum LogRead
+    {
+        NotRunning,
+        Loading,
+        Complete,
     }
 
     /// <summary>Receives from a connection for large frames, whose end must not look like the sender's death.</summary>

@@ -75,19 +75,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         }
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
-            // Without a checksum, the type of the exception decides.
-            bool isUndamaged = MatchesChecksum(store) ?? (exception is RdbUnsupportedException);
-
-            // If the file is undamaged, this release cannot read its format. An imported file is then reported as
-            // unsupported. A snapshot of this cluster is reported as written by a newer release.
-            bool isImport = mayImport && fields is null;
-            if (isImport && isUndamaged)
-                throw SnapshotRefusedException.ForUnsupported(store.Path, exception);
-            if (isImport)
-                throw SnapshotRefusedException.ForDamagedCopy(store.Path, exception);
-            if (isUndamaged)
-                throw SnapshotRefusedException.ForNewerVersion(store.Path, exception);
-            throw new SnapshotDamagedException(store.Path, exception);
+            throw ExplainUnreadable(store, exception, isImport: mayImport && fields is null);
         }
     }
 
@@ -97,6 +85,22 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     /// <summary>Cancels a load in progress.</summary>
     public void Dispose() => _stop.Cancel();
+
+    private static StorageException ExplainUnreadable(SnapshotStore store, Exception exception, bool isImport)
+    {
+        // Without a checksum, the type of the exception decides.
+        bool isUndamaged = MatchesChecksum(store) ?? (exception is RdbUnsupportedException);
+        if (isImport)
+        {
+            return isUndamaged
+                ? SnapshotRefusedException.ForUnsupported(store.Path, exception)
+                : SnapshotRefusedException.ForDamagedCopy(store.Path, exception);
+        }
+
+        return isUndamaged
+            ? SnapshotRefusedException.ForNewerVersion(store.Path, exception)
+            : new SnapshotDamagedException(store.Path, exception);
+    }
 
     /// <summary>
     /// Loads RDB data, and returns the offset at which it ends; in an append-only file, commands follow there.

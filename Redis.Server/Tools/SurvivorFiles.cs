@@ -19,11 +19,12 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
     public static SurvivorFiles? Find(
         string directory, ServerOptions options, string[] arguments, string clusterId, out string doubt)
     {
+        NameChooser chooser = new(directory, options, arguments);
         string[] logs = LogTool.LogsIn(directory);
 
         // If the log is lost, use the name that the node has recorded for it.
         string? lostLog = logs.Length == 0 ? OwnerNote.Read(directory)?.LogName : null;
-        string? log = Choose(LogOption, options.Raft.LogFileName, logs, nameInUse: lostLog);
+        string? log = chooser.Choose(LogOption, options.Raft.LogFileName, logs, nameInUse: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
 
         string? recordedName = RecordedSnapshotName(directory, snapshots);
@@ -33,7 +34,7 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         if (nameInUse is null && IsNewest(options.DbFileName))
             nameInUse = options.DbFileName;
 
-        string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], nameInUse);
+        string? snapshot = chooser.Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], nameInUse);
         doubt = "";
         if (log is null || snapshot is null)
         {
@@ -43,34 +44,9 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
 
         // Without a snapshot, a recorded name, a configuration file or the option, the name is merely the default.
         bool hasNoHint = snapshots.Count == 0 && recordedName is null && options.ConfigFile is null;
-        return new SurvivorFiles(snapshot, log, IsSnapshotNameGuessed: hasNoHint && !IsGiven(SnapshotOption));
+        return new SurvivorFiles(snapshot, log, IsSnapshotNameGuessed: hasNoHint && !chooser.IsGiven(SnapshotOption));
 
         bool IsNewest(string name) => snapshots.TryGetValue(name, out long index) && index == snapshots.Values.Max();
-
-        // The arguments are searched too, because the operator may have given the default value explicitly.
-        bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
-            || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
-
-        // Picks a file name; null if it is ambiguous. "configured" is the option's value, which may be its default, and
-        // "found" lists the directory's files of this kind. The first rule that applies decides:
-        // 1. The option was given: its value, unless it looks mistyped (no such file, no record of it, others exist).
-        // 2. The node is known to use a name: that name.
-        // 3. There is a configuration file, and the name that it implies was found: that name.
-        // 4. Otherwise: the single file that was found, or the default if there is none.
-        string? Choose(string option, string configured, string[] found, string? nameInUse)
-        {
-            // A damaged file may be missing from "found". Accept it anyway, so that loading it reports the damage.
-            bool exists = found.Contains(configured) || File.Exists(Path.Combine(directory, configured));
-            bool isCredible = exists || found.Length == 0 || configured == nameInUse;
-            if (IsGiven(option))
-                return isCredible ? configured : null;
-
-            if (nameInUse is not null)
-                return nameInUse;
-            if (options.ConfigFile is not null && found.Contains(configured))
-                return configured;
-            return found switch { [] => configured, [var only] => only, _ => null };
-        }
 
         string Doubt(string what, string option, IEnumerable<string> found) =>
             $"It is not clear which {what} in {directory} is the node's ({option}): "
@@ -149,6 +125,34 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
             return null; // any other file
+        }
+    }
+
+    /// <summary>Picks a file's name from what the operator has configured and what the directory holds.</summary>
+    private sealed class NameChooser(string directory, ServerOptions options, string[] arguments)
+    {
+        // The arguments are searched too, because the operator may have given the default value explicitly.
+        public bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
+            || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
+
+        /// <summary>Returns null if the name is ambiguous, or looks mistyped.</summary>
+        /// <param name="option">The option that names the file.</param>
+        /// <param name="configured">The option's value, which may be its default.</param>
+        /// <param name="found">The directory's files of this kind.</param>
+        /// <param name="nameInUse">The name that the node is known to use, if any.</param>
+        public string? Choose(string option, string configured, string[] found, string? nameInUse)
+        {
+            // A damaged file may be missing from "found". Accept it anyway, so that loading it reports the damage.
+            bool exists = found.Contains(configured) || File.Exists(Path.Combine(directory, configured));
+            bool looksMistyped = !exists && found.Length > 0 && configured != nameInUse;
+            if (IsGiven(option))
+                return looksMistyped ? null : configured;
+
+            if (nameInUse is not null)
+                return nameInUse;
+            if (options.ConfigFile is not null && found.Contains(configured))
+                return configured;
+            return found switch { [] => configured, [var only] => only, _ => null };
         }
     }
 }

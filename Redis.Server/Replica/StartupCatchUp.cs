@@ -1,0 +1,48 @@
+namespace Redis.Server.Replica;
+
+/// <summary>
+/// Decides when a node that has just started releases its clients' requests. They are paused until it has applied what
+/// is committed, because its ACL users and its group version are out of date until then. If no leader is found in time,
+/// the requests are released, and the catch-up starts again once a leader is known.
+/// </summary>
+internal sealed class StartupCatchUp(
+    Consensus consensus, GroupView group, ElectionPause pause, ServerApplyLoop applyLoop)
+{
+    private volatile bool _hasFailed;
+    private bool _awaitsGroupVersion;
+
+    /// <summary>Called once the pause has begun, and Raft runs.</summary>
+    public void RequestReadIndex() => consensus.BeginAcrossElections(isCaughtUp =>
+    {
+        _hasFailed = !isCaughtUp;
+        _awaitsGroupVersion = isCaughtUp;
+        if (isCaughtUp)
+            EndPauseIfDue();
+        else
+            pause.EndCatchUp();
+    });
+
+    /// <summary>Called when a leader is known.</summary>
+    public void RepeatIfFailed()
+    {
+        if (!_hasFailed)
+            return;
+
+        _hasFailed = false;
+        pause.BeginCatchUp();
+        applyLoop.Add(Work.Run(RequestReadIndex));
+    }
+
+    /// <summary>
+    /// Releases the requests once the node has caught up and can forward writes, which needs proposal ids. A group that
+    /// started from files of release 0.2.0 or earlier has those only after its version has been raised.
+    /// </summary>
+    public void EndPauseIfDue()
+    {
+        if (_awaitsGroupVersion && group.SupportsProposalIds)
+        {
+            _awaitsGroupVersion = false;
+            pause.EndCatchUp();
+        }
+    }
+}
