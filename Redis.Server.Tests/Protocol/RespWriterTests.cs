@@ -116,14 +116,14 @@ internal sealed class RespWriterTests
     [Test]
     public void ADeferredReply_IsDropped_UntilItIsWrittenAgain()
     {
-        using RespWriter writer = new() { UsesBlocks = true, DeferralThreshold = 1_000_000 };
+        using RespWriter writer = new() { UsesBlocks = true, InlineLimit = 1_000_000 };
         writer.BulkString(new byte[900_000]);
         Assert.That(writer.ExceedsInlineLimit, Is.False);
         writer.BulkString(new byte[900_000]);
         writer.Ok();
         Assert.That(writer.ExceedsInlineLimit);
         Assert.That(writer.Length, Is.LessThan(900_000));
-        writer.DeferralThreshold = int.MaxValue;
+        writer.InlineLimit = int.MaxValue;
         Assert.That(Written(writer, 2, w => w.BulkString(new byte[2_000_000])), Has.Length.EqualTo(2_000_012));
     }
 

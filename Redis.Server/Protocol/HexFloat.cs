@@ -90,20 +90,27 @@ internal static class HexFloat
         // fewer if some of them would lie below 2^-1074.
         int length = 64 - System.Numerics.BitOperations.LeadingZeroCount(mantissa);
         long precision = Math.Min(53, length + exponent + 1074);
-        long excess = length - Math.Max(precision, 0);
         if (precision < 0)
             return 0;
+
+        long excess = length - precision;
         if (excess > 0)
         {
-            // C# takes a shift count modulo 64, so dropping all 64 bits is a special case.
-            ulong rest = excess == 64 ? mantissa : mantissa & ((1UL << (int)excess) - 1);
-            ulong half = 1UL << (int)(excess - 1);
-            mantissa = excess == 64 ? 0 : mantissa >> (int)excess;
-            if (rest > half || (rest == half && (mantissa & 1) == 1))
-                mantissa++;
+            mantissa = ShiftRightToEven(mantissa, (int)excess);
             exponent += excess;
         }
 
         return Math.ScaleB(mantissa, (int)Math.Clamp(exponent, -MaxScale, MaxScale));
+    }
+
+    /// <summary>Drops the lowest 1 to 64 bits, and rounds to nearest even.</summary>
+    private static ulong ShiftRightToEven(ulong value, int bits)
+    {
+        // C# takes a shift count modulo 64, so dropping all 64 bits is a special case.
+        ulong kept = bits == 64 ? 0 : value >> bits;
+        ulong dropped = bits == 64 ? value : value & ((1UL << bits) - 1);
+        ulong half = 1UL << (bits - 1);
+        bool roundsUp = dropped > half || (dropped == half && ulong.IsOddInteger(kept));
+        return roundsUp ? kept + 1 : kept;
     }
 }

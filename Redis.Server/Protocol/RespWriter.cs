@@ -14,7 +14,7 @@ internal delegate void ErrorListener(ReadOnlySpan<byte> text);
 /// a boolean to 0 or 1, and null to $-1.
 /// </summary>
 /// <remarks>
-/// A reply that outgrows MayGrowTo, DeferralThreshold or the memory is dropped: the writer frees it and mutes itself,
+/// A reply that outgrows MayGrowTo, InlineLimit or the memory is dropped: the writer frees it and mutes itself,
 /// so that the command can finish without noticing. Afterwards the caller checks IsDropped.
 /// </remarks>
 internal sealed class RespWriter : IDisposable
@@ -84,9 +84,9 @@ internal sealed class RespWriter : IDisposable
     /// The length above which the reply is dropped and <see cref="ExceedsInlineLimit"/> is set. The caller then
     /// generates the reply again on a thread where it does not delay other clients.
     /// </summary>
-    public int DeferralThreshold { get; set; } = int.MaxValue;
+    public int InlineLimit { get; set; } = int.MaxValue;
 
-    /// <summary>Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>.</summary>
+    /// <summary>Whether the reply was dropped for exceeding <see cref="InlineLimit"/>.</summary>
     public bool ExceedsInlineLimit { get; private set; }
 
     /// <summary>Whether the reply was dropped, for any reason. Output is discarded until <see cref="Clear"/>.</summary>
@@ -114,15 +114,7 @@ internal sealed class RespWriter : IDisposable
         get
         {
             if (_blocks is { Length: > 0 } blocks)
-            {
-                byte[] whole = BufferPool.Rent(Length);
-                blocks.CopyTo(whole);
-                _buffer.AsSpan(0, _bytesInBuffer).CopyTo(whole.AsSpan(blocks.Length));
-                int length = Length; // Dispose frees the old buffers, and resets the length
-                Dispose();
-                _buffer = whole;
-                _bytesInBuffer = length;
-            }
+                JoinBlocks(blocks);
 
             return _buffer.AsMemory(0, _bytesInBuffer);
         }
@@ -166,7 +158,7 @@ internal sealed class RespWriter : IDisposable
         ExceedsInlineLimit = false;
         IsOutOfMemory = false;
         if (_buffer.Length > MaxShortLength)
-            Dispose();
+            ReleaseBuffers();
     }
 
     /// <summary>Discards the output after <paramref name="length"/> bytes, so that a reply can be replaced.</summary>
@@ -189,14 +181,7 @@ internal sealed class RespWriter : IDisposable
     }
 
     /// <summary>Discards the output, and returns its buffers to the pool. The writer may be used again.</summary>
-    public void Dispose()
-    {
-        if (_buffer.Length > 0)
-            BufferPool.Return(_buffer);
-        _buffer = [];
-        _bytesInBuffer = 0;
-        _blocks?.Clear();
-    }
+    public void Dispose() => ReleaseBuffers();
 
     /// <summary>Writes +OK.</summary>
     public void Ok() => Raw("+OK\r\n"u8);
@@ -515,6 +500,26 @@ internal sealed class RespWriter : IDisposable
             ? Numbers.FormatDouble17Digits(value, digits)
             : Numbers.FormatDouble(value, digits, UsesShortestDigits);
 
+    private void JoinBlocks(ReplyBlocks blocks)
+    {
+        byte[] whole = BufferPool.Rent(Length);
+        blocks.CopyTo(whole);
+        _buffer.AsSpan(0, _bytesInBuffer).CopyTo(whole.AsSpan(blocks.Length));
+        int length = Length;
+        ReleaseBuffers();
+        _buffer = whole;
+        _bytesInBuffer = length;
+    }
+
+    private void ReleaseBuffers()
+    {
+        if (_buffer.Length > 0)
+            BufferPool.Return(_buffer);
+        _buffer = [];
+        _bytesInBuffer = 0;
+        _blocks?.Clear();
+    }
+
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Span<byte> Reserve(int size)
     {
@@ -535,7 +540,7 @@ internal sealed class RespWriter : IDisposable
 
     private void DropIfGrowthExceedsLimits(int size)
     {
-        if ((long)Length + size > DeferralThreshold && !IsDropped)
+        if ((long)Length + size > InlineLimit && !IsDropped)
         {
             Drop();
             ExceedsInlineLimit = true;
@@ -592,7 +597,7 @@ internal sealed class RespWriter : IDisposable
     /// </summary>
     private void Drop()
     {
-        Dispose();
+        ReleaseBuffers();
         IsDropped = true;
         IsMuted = true;
     }

@@ -71,7 +71,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return ReadOutcome.Waiting;
 
         // A reply that grows beyond this length is discarded, which sets ExceedsInlineLimit.
-        _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
+        _context.Reply.InlineLimit = isInline ? Responder.MaxInlineReply : int.MaxValue;
         if (IsAbortedByWatch(read, loop.ClusterTime))
             WriteAbortedExec();
         else if (!TryExecute(queue, read, prepared, isByClusterTime: read.UsesClusterTime || runsOnce))

@@ -144,7 +144,7 @@ internal sealed class Responder
         EndRunningRequest(); // the previous request may have blocked, or deferred its reply
         Running = queue;
         _reply.Clear();
-        _reply.DeferralThreshold = int.MaxValue; // no length at which the reply is left to the dedicated thread
+        _reply.InlineLimit = int.MaxValue; // no length at which the reply is left to the dedicated thread
         _reply.IsMuted = queue is null || queue.WantsNoReply;
         _reply.Version = queue?.ProtocolVersion ?? _reply.Version;
     }
