@@ -79,9 +79,9 @@ internal sealed class ClientRequest
     private const int MaxKeptBuffer = 256;
     private const int MinBuffer = 64;
 
-    private byte[] _keptBuffer = [];
-    private byte[]? _rentedBuffer;
-    private ParsedCommand _arguments;
+    private byte[] _buffer = [];
+    private byte[]? _rented;
+    private ParsedCommand _parsed;
 
     /// <summary>The request's sequence number on its connection, starting at 1.</summary>
     public long Number { get; private set; }
@@ -94,8 +94,8 @@ internal sealed class ClientRequest
     public Command? Command { get; private set; }
 
     /// <summary>
-    /// The request in the format of a log entry. The whole entry is <see cref="Header"/>, <see cref="Database"/> and
-    /// then these bytes. Only a staged write keeps the three apart, so that it need not be copied out of the input.
+    /// The request in the format of a log entry, normally with its headers. A staged write is the exception: it still
+    /// lies in the connection's input, and <see cref="CopyTo"/> adds <see cref="Header"/> and <see cref="Database"/>.
     /// </summary>
     public ReadOnlyMemory<byte> Payload { get; private set; }
 
@@ -156,7 +156,7 @@ internal sealed class ClientRequest
     /// <summary>
     /// The positions of the arguments in the request's bytes; empty unless <see cref="KeepArguments"/> was called.
     /// </summary>
-    public ReadOnlySpan<ArgRange> Arguments => _arguments.Ranges;
+    public ReadOnlySpan<ArgRange> Arguments => _parsed.Ranges;
 
     /// <summary>The number of bytes that <see cref="CopyTo"/> writes.</summary>
     public int Length => LengthOf(Header, Database, Payload.Length);
@@ -172,26 +172,16 @@ internal sealed class ClientRequest
         long number, RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, byte[]? header, int database)
     {
         Become(RequestState.Staged);
-        Number = number;
-        Kind = kind;
-        Command = command;
-        switch (kind)
-        {
-            case RequestKind.Write:
-                Payload = bytes;
-                Header = header;
-                Database = database;
-                break;
-            case RequestKind.Reply:
-                Reply = bytes;
-                break;
-            default:
-                Payload = CopyIntoSlot(header, database, bytes.Span);
-                break;
-        }
+        (Number, Kind, Command) = (number, kind, command);
+        if (kind == RequestKind.Write)
+            (Payload, Header, Database) = (bytes, header, database);
+        else if (kind == RequestKind.Reply)
+            Reply = bytes;
+        else
+            CopyIntoSlot(header, database, bytes.Span);
     }
 
-    public void KeepArguments(in CommandArgs args) => _arguments.Set(args);
+    public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
     /// <summary>Assigns the outage policy. HasToken and MayBlock must be set first.</summary>
     /// <param name="ofCommands">The most protective policy of its commands. Only a write uses it.</param>
@@ -218,12 +208,7 @@ internal sealed class ClientRequest
         Action = Action == OutageAction.Wait ? OutageRules.Decide(what, Policy, mayCommit: false) : Action;
 
     /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
-    public void ReplacePayload(ReadOnlyMemory<byte> copy)
-    {
-        Payload = copy;
-        Header = null;
-        Database = 0;
-    }
+    public void ReplacePayload(ReadOnlyMemory<byte> copy) => (Payload, Header, Database) = (copy, null, 0);
 
     /// <summary>Submits a local command or a known reply, which need nothing from Raft.</summary>
     public void Accept() => Become(Kind == RequestKind.Reply ? RequestState.Resolved : RequestState.Ready);
@@ -232,7 +217,7 @@ internal sealed class ClientRequest
     public void MarkProposed()
     {
         Become(RequestState.Proposed);
-        DropPayload();
+        ReplacePayload(default);
     }
 
     public void MarkConfirming() => Become(RequestState.Confirming);
@@ -250,8 +235,7 @@ internal sealed class ClientRequest
     public void MarkBlocked(ReadOnlyMemory<byte> payload)
     {
         Become(RequestState.Blocked);
-        Payload = payload;
-        Action = OutageAction.Wait;
+        (Payload, Action) = (payload, OutageAction.Wait);
     }
 
     /// <summary>
@@ -260,9 +244,11 @@ internal sealed class ClientRequest
     /// </summary>
     public void MarkRelayed()
     {
-        bool pointsIntoInput = State == RequestState.Staged && Kind == RequestKind.Write;
-        if (pointsIntoInput)
-            ReplacePayload(CopyIntoSlot(Header, Database, Payload.Span));
+        if (State == RequestState.Staged && Kind == RequestKind.Write)
+        {
+            CopyIntoSlot(Header, Database, Payload.Span);
+            (Header, Database) = (null, 0);
+        }
 
         Become(RequestState.Relayed);
     }
@@ -284,8 +270,7 @@ internal sealed class ClientRequest
     {
         WasRelayed = State == RequestState.Relayed;
         Become(RequestState.Resolved);
-        Reply = reply;
-        Refusal = WasRelayed ? Refusal.ParseRelayed(reply.Span) : refusal;
+        (Reply, Refusal) = (reply, WasRelayed ? Refusal.ParseRelayed(reply.Span) : refusal);
     }
 
     /// <summary>
@@ -304,17 +289,13 @@ internal sealed class ClientRequest
     public void Release()
     {
         Become(RequestState.Free);
-        DropPayload();
-        Reply = default;
-        Watches = null;
-        Policy = OutagePolicy.Plain;
-        Action = OutageAction.Wait;
-        Refusal = null;
+        (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
+        (Policy, Action, Refusal) = (OutagePolicy.Plain, OutageAction.Wait, null);
         MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
-        _arguments.Clear();
-        if (_rentedBuffer is { } rented)
+        _parsed.Clear();
+        if (_rented is { } rented)
         {
-            _rentedBuffer = null;
+            _rented = null;
             BufferPool.Return(rented);
         }
     }
@@ -363,27 +344,28 @@ internal sealed class ClientRequest
     private void Fail(string rule) =>
         throw new UnreachableException($"Request {Number} ({Kind}, {State}, {Command?.FullName}): {rule}.");
 
-    private void DropPayload() => ReplacePayload(default);
-
-    /// <summary>Joins the request and its headers in a buffer that is valid until Release.</summary>
-    private ReadOnlyMemory<byte> CopyIntoSlot(byte[]? header, int database, ReadOnlySpan<byte> bytes)
+    /// <summary>Copies the request and its headers into a buffer of this slot, which becomes the payload.</summary>
+    private void CopyIntoSlot(byte[]? header, int database, ReadOnlySpan<byte> bytes)
     {
         int length = LengthOf(header, database, bytes.Length);
-        byte[] buffer = length <= _keptBuffer.Length ? _keptBuffer : AcquireBuffer(length);
-        Write(buffer, header, database, bytes);
-        return new ReadOnlyMemory<byte>(buffer, 0, length);
-    }
-
-    private byte[] AcquireBuffer(int length)
-    {
-        if (length > MaxKeptBuffer)
+        byte[] buffer;
+        if (length <= _buffer.Length)
         {
-            _rentedBuffer = BufferPool.Rent(length);
-            return _rentedBuffer;
+            buffer = _buffer;
+        }
+        else if (length <= MaxKeptBuffer)
+        {
+            buffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer];
+            _buffer = buffer;
+        }
+        else
+        {
+            buffer = BufferPool.Rent(length);
+            _rented = buffer;
         }
 
-        _keptBuffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer];
-        return _keptBuffer;
+        Write(buffer, header, database, bytes);
+        Payload = new ReadOnlyMemory<byte>(buffer, 0, length);
     }
 
     private static int LengthOf(byte[]? header, int database, int bytes) =>
@@ -394,7 +376,7 @@ internal sealed class ClientRequest
         if (header is not null)
         {
             if (header is [byte only])
-                destination[0] = only; // faster than CopyTo for the usual header of one byte
+                destination[0] = only; // the usual header, which is not worth a call
             else
                 header.CopyTo(destination);
 

@@ -30,7 +30,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
 
     // A lookup in a table with more nodes usually misses the processor's caches.
     private const int CachedNodes = 1 << 17;
-    private const int CacheMissCost = 8;
+    private const int CacheMiss = 8;
 
     // The estimate in progress. The private methods retrace Lua's steps and add their cost here, but change no table.
     private long _cost;
@@ -123,9 +123,9 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     }
 
     /// <summary>Returns the __call metamethod of a value, or nil.</summary>
-    public LuaSlot CallHandlerOf(LuaSlot value) => FindMetamethod(value, internals.CallName);
+    public LuaSlot CallHandlerOf(LuaSlot value) => Metamethod(value, internals.CallName);
 
-    private LuaSlot FindMetamethod(LuaSlot value, LuaSlot name)
+    private LuaSlot Metamethod(LuaSlot value, LuaSlot name)
     {
         if (value.Type != LuaType.Table || value.Table->Metatable == null)
             return default;
@@ -145,7 +145,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
             LuaSlot* found = FindAndCharge(table, key);
             if (found != null && found->Type != LuaType.Nil)
                 return;
-            target = FindMetamethod(target, isWrite ? internals.NewIndexName : internals.IndexName);
+            target = Metamethod(target, isWrite ? internals.NewIndexName : internals.IndexName);
             if (target.Type == LuaType.Nil)
             {
                 if (isWrite && found == null)
@@ -195,60 +195,45 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         ChargeBuiltIn(function, arguments);
     }
 
-    /// <summary>Retraces next, rawequal, rawget and rawset.</summary>
-    private void ChargeBuiltIn(LuaSlot* function, int argumentCount)
+    /// <summary>Retraces next, rawequal, rawget and rawset. Their arguments follow the function on the stack.</summary>
+    private void ChargeBuiltIn(LuaSlot* function, int arguments)
     {
         nint code = function->NativeCode; // 0 unless it is a C function
-        if (code == 0 || argumentCount < 1)
+        if (code == internals.Next && arguments == 1 && function[1].Type == LuaType.Table)
+            ChargeNext(function[1].Table, key: default);
+        if (code == 0 || arguments < 2)
             return;
-
-        LuaSlot first = function[1];
-        if (argumentCount == 1)
-        {
-            if (code == internals.Next && first.Type == LuaType.Table)
-                ChargeNext(first.Table, key: default);
-            return;
-        }
-
-        LuaSlot second = function[2];
         if (code == internals.RawEqual)
-            CompareAndCharge(first, second);
-        else if (first.Type == LuaType.Table)
-            ChargeRawAccess(code, first.Table, key: second);
-    }
-
-    private void ChargeRawAccess(nint code, LuaTable* table, LuaSlot key)
-    {
+            CompareAndCharge(function[1], function[2]);
+        if (function[1].Type != LuaType.Table)
+            return;
         if (code == internals.Next)
-            ChargeNext(table, key);
+            ChargeNext(function[1].Table, function[2]);
         else if (code == internals.RawGet)
-            FindAndCharge(table, key);
-        else if (code == internals.RawSet && FindAndCharge(table, key) == null)
-            ChargeInsert(table, key);
+            FindAndCharge(function[1].Table, function[2]);
+        else if (code == internals.RawSet && FindAndCharge(function[1].Table, function[2]) == null)
+            ChargeInsert(function[1].Table, function[2]);
     }
 
     /// <summary>Adds the cost of 'next', which must skip the slots of removed keys.</summary>
     private void ChargeNext(LuaTable* table, LuaSlot key)
     {
         // Positions count the slots of the array first, and then the nodes.
-        long arraySize = table->ArraySize, start = 0;
+        long size = table->ArraySize, start = 0;
         if (key.Type != LuaType.Nil)
         {
             LuaSlot* found = FindAndCharge(table, key);
             if (found == null)
                 return;
-            bool isInArray = found >= table->Array && found < table->Array + arraySize;
-            start = 1 + (isInArray ? found - table->Array : arraySize + ((LuaNode*)found - table->Nodes));
+            bool isInArray = found >= table->Array && found < table->Array + size;
+            start = 1 + (isInArray ? found - table->Array : size + ((LuaNode*)found - table->Nodes));
         }
 
-        long at = start, end = arraySize + table->NodeCount;
-        while (at < end && TypeAt(table, arraySize, at) == LuaType.Nil)
+        long at = start, end = size + table->NodeCount;
+        while (at < end && (at < size ? table->Array[at].Type : table->Nodes[at - size].Value.Type) == LuaType.Nil)
             at++;
         _cost += (at - start) / SlotsPerInstruction;
     }
-
-    private static LuaType TypeAt(LuaTable* table, long arraySize, long position) =>
-        position < arraySize ? table->Array[position].Type : table->Nodes[position - arraySize].Value.Type;
 
     /// <summary>Returns the slot of a key's value, which may be empty, or null if the key has none.</summary>
     private LuaSlot* FindAndCharge(LuaTable* table, LuaSlot key)
@@ -259,7 +244,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         if (key.Type == LuaType.Nil)
             return null;
 
-        _cost += table->NodeCount > CachedNodes ? CacheMissCost : 0;
+        _cost += table->NodeCount > CachedNodes ? CacheMiss : 0;
         LuaNode* node = MainNode(table, key);
         long links = 0;
         bool isFound = CompareAndCharge(node->Key, key);
@@ -286,7 +271,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         ulong mask = (ulong)table->NodeCount - 1;
         return table->Nodes + key.Type switch
         {
-            LuaType.String => HashAndCharge(key) & mask,
+            LuaType.String => HashOfText(key) & mask,
             LuaType.Boolean => (ulong)(key.Tag >> 4) & mask,
             LuaType.Number => (key.IsFloat ? HashOfFloat(key.Float) : (ulong)key.Bits) % (mask | 1),
             LuaType.Nil => 0,
@@ -294,7 +279,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         };
     }
 
-    private uint HashAndCharge(LuaSlot key)
+    private uint HashOfText(LuaSlot key)
     {
         LuaText* header = (LuaText*)key.Bits;
         if (key.IsLongString && header->HasHash == 0)

@@ -12,15 +12,15 @@ namespace Redis.Server.Engine.Scripting.Lua;
 internal sealed unsafe class LuaInternals
 {
     // Positions in tmname (ltm.h).
-    private const int ModeAt = 3;
-    private const int CallAt = 23;
+    private const int Mode = 3;
+    private const int Call = 23;
 
     // tmname lies within this many pointers from the start of global_State.
     private const int SearchedFields = 64;
 
     // The array tmname, the address of the string that replaces a hidden name, and the C code of coroutine.resume.
-    private readonly long* _metamethodNames;
-    private readonly long _unmatchableName;
+    private readonly long* _names;
+    private readonly long _noName;
     private readonly nint _resume;
 
     /// <summary>Call after the standard libraries are opened, and before anything replaces their functions.</summary>
@@ -33,32 +33,27 @@ internal sealed unsafe class LuaInternals
         IndexName = Push("__index"u8);
         NewIndexName = Push("__newindex"u8);
         CallName = Push("__call"u8);
-
-        // Find tmname by its first two elements.
         long* fields = (long*)lua.State->Global;
         int namesAt = new ReadOnlySpan<long>(fields, SearchedFields).IndexOf([IndexName.Bits, NewIndexName.Bits]);
-        _metamethodNames = fields + namesAt;
-        if (namesAt < 0 || _metamethodNames[ModeAt] != Push("__mode"u8).Bits
-            || _metamethodNames[CallAt] != CallName.Bits)
-        {
+        _names = fields + namesAt;
+        if (namesAt < 0 || _names[Mode] != Push("__mode"u8).Bits || _names[Call] != CallName.Bits)
             throw HashSeed.Unexpected();
-        }
 
         // Names are compared by address with the short strings among the keys, so a long one matches none.
-        _unmatchableName = Push("no metatable has a field whose name is this long string"u8).Bits;
+        _noName = Push("no metatable has a field whose name is this long string"u8).Bits;
         _ = lua.CreateReference(); // keeps that string from being collected
         lua.Top = top;
 
         // Disable weak tables. A script could otherwise add __mode to a metatable that is already set.
-        _metamethodNames[ModeAt] = _unmatchableName;
+        _names[Mode] = _noName;
 
         lua.PushReference(LuaApi.Globals);
-        Next = NativeCodeOf("next"u8);
-        RawGet = NativeCodeOf("rawget"u8);
-        RawSet = NativeCodeOf("rawset"u8);
-        RawEqual = NativeCodeOf("rawequal"u8);
+        Next = Function("next"u8);
+        RawGet = Function("rawget"u8);
+        RawSet = Function("rawset"u8);
+        RawEqual = Function("rawequal"u8);
         lua.GetField(-1, "coroutine"u8);
-        _resume = NativeCodeOf("resume"u8);
+        _resume = Function("resume"u8);
         lua.Top = top;
 
         LuaSlot Push(ReadOnlySpan<byte> text)
@@ -67,7 +62,7 @@ internal sealed unsafe class LuaInternals
             return *lua.State->At(-1);
         }
 
-        nint NativeCodeOf(ReadOnlySpan<byte> name)
+        nint Function(ReadOnlySpan<byte> name)
         {
             lua.GetField(-1, name);
             nint code = lua.State->At(-1)->NativeCode;
@@ -93,12 +88,10 @@ internal sealed unsafe class LuaInternals
     public nint RawEqual { get; }
 
     /// <summary>
-    /// Makes calling a table fail with "attempt to call". That ends an endless chain of __call, which Lua would follow
-    /// within a single instruction.
+    /// Disables or restores __call. While it is hidden, calling a table fails with "attempt to call". That ends an
+    /// endless chain of __call, which Lua would follow within a single instruction.
     /// </summary>
-    public void DisableCallMetamethods() => _metamethodNames[CallAt] = _unmatchableName;
-
-    public void EnableCallMetamethods() => _metamethodNames[CallAt] = CallName.Bits;
+    public void HideCallHandlers(bool isHidden) => _names[Call] = isHidden ? _noName : CallName.Bits;
 
     /// <summary>The coroutine of a thread or of a function from coroutine.wrap; null for any other value.</summary>
     public static LuaStack* CoroutineOf(LuaSlot value)
