@@ -371,7 +371,7 @@ internal sealed class Databases
     {
         while (_bytesToDefragment > 0)
         {
-            // Memory is short, so even a mildly fragmented ("loose") database is worth the work.
+            // Memory is short, so even a slightly fragmented database is worth the work.
             Keyspace? next = FindFragmented()
                 ?? Array.Find(_keyspaces, static keyspace => keyspace.IsSlightlyFragmented);
             if (next is null)
