@@ -15,7 +15,7 @@ using System.Xml.Linq;
     ("leases", "Core/Reads/|/Leadership.cs|/HeartbeatRounds.cs|/Election.cs|/VoteTally.cs|/Lease"),
     ("eviction", "Evict|VictimSampler"),
     ("migration", "/Migration/|/Resharding/|MigrateCommand|ImportCommand|SlotMigration|SlotGuard|ShardState"
-        + "|InspectedRequest"),
+        + "|InspectedRequest|DepartingKeys"),
     ("permissions",
         "Acl|/Permissions/|Security/.*(User|Login|Protected)|Authenticator|WaiterRights|/Gate|PeerAcceptor"),
     ("tokens", "/Once|/Token(Entry|Results)|ImportReplies|StoredReplies|AppliedProposals|ProposalDeduplicator"),
