@@ -17,7 +17,8 @@ using System.Xml.Linq;
     ("migration", "/Migration/|/Resharding/|MigrateCommand|ImportCommand|SlotMigration|SlotGuard|ShardState"
         + "|InspectedRequest|DepartingKeys"),
     ("permissions",
-        "Acl|/Permissions/|Security/.*(User|Login|Protected)|Authenticator|WaiterRights|/Gate|PeerAcceptor"),
+        "Acl|/Permissions/|Security/.*(User|Login|Protected)|Authenticator|WaiterRights|/Gate|PeerAcceptor"
+        + "|/BarrierRules|/WaitRules"),
     ("tokens", "/Once|/Token(Entry|Results)|ImportReplies|StoredReplies|AppliedProposals|ProposalDeduplicator"),
     ("timers", "ReplicatedTimers|LeaderTime|ClusterClock"),
 ];
