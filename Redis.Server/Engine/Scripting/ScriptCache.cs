@@ -69,7 +69,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     private long _uses;
 
     // Direct-mapped caches, by source and by digest. Eviction leaves them alone, so a hit must check IsRemoved.
-    private readonly CachedScript?[] _sourceCache = new CachedScript?[CacheSlots];
+    private readonly CachedScript?[] _lookupCache = new CachedScript?[CacheSlots];
     private readonly CachedScript?[] _digestCache = new CachedScript?[CacheSlots];
 
     public bool IsUserData => true;
@@ -124,7 +124,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     {
         // A cheap hash of three sampled bytes. A collision only costs a cache miss.
         int sampleHash = body.IsEmpty ? 0 : body[^1] + (3 * body[body.Length / 2]) + (7 * body[body.Length * 2 / 3]);
-        ref CachedScript? cacheSlot = ref _sourceCache[(body.Length + sampleHash) % _sourceCache.Length];
+        ref CachedScript? cacheSlot = ref _lookupCache[(body.Length + sampleHash) % _lookupCache.Length];
         CachedScript? script = Volatile.Read(ref cacheSlot);
         if (script is { IsRemoved: false } && body.SequenceEqual(script.Body))
             return script;
@@ -195,7 +195,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
 
         _scripts.Clear();
         _lru.Clear();
-        Array.Clear(_sourceCache);
+        Array.Clear(_lookupCache);
         Array.Clear(_digestCache);
         Volatile.Write(ref _bytes, 0);
     }
