@@ -11,15 +11,16 @@ namespace Redis.Server.Engine.Effects;
 /// </summary>
 internal sealed class StreamCommandEffects(CommandContext context, EffectWriter output)
 {
-    // The stream entries that the current command has deleted.
-    private readonly RespWriter _removedIds = new();
     private int _removedCount;
+
+    /// <summary>The stream entries that the current command has deleted.</summary>
+    private RespWriter RemovedIds { get; } = new();
 
     private bool ReplicatesDeduplication => context.Version >= GroupVersion.Redis88Details;
 
     public void OnEntryDeleted(StreamId id)
     {
-        _removedIds.StreamId(id);
+        RemovedIds.StreamId(id);
         _removedCount++;
     }
 
@@ -68,8 +69,8 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
         if (_removedCount == 0)
             return;
         output.Begin(2 + _removedCount, "XDEL"u8).With(key);
-        output.Commands.Raw(_removedIds.Written);
-        _removedIds.Clear();
+        output.Commands.Raw(RemovedIds.Written);
+        RemovedIds.Clear();
         _removedCount = 0;
     }
 
