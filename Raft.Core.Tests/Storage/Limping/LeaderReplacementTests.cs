@@ -26,7 +26,7 @@ internal sealed class LeaderReplacementTests
     {
         for (int i = 0; i < 4; i++)
         {
-            Pass(length, CooldownCause.Overload);
+            Pass(length, CooldownCause.Processor);
             Pass(Hour - length);
         }
 
@@ -36,18 +36,18 @@ internal sealed class LeaderReplacementTests
     [Test]
     public void ALoadThatNeverEnds_CostsOneChangeAnHour()
     {
-        Pass(3 * Hour, CooldownCause.Overload);
+        Pass(3 * Hour, CooldownCause.Processor);
 
         Assert.That(_attempts, Has.Count.EqualTo(3));
         Assert.That(GapsBetweenAttempts(), Is.All.InRange(Hour, Hour + 10));
     }
 
-    [TestCase(Hour - 10, CooldownCause.Overload, 1)]
-    [TestCase(Hour, CooldownCause.Overload, 2)]
+    [TestCase(Hour - 10, CooldownCause.Processor, 1)]
+    [TestCase(Hour, CooldownCause.Processor, 2)]
     [TestCase(1, CooldownCause.Network, 2)]
     public void AChangeThatHasNotHelped_PreventsOthersForItsCause_ForAnHour(int pause, CooldownCause next, int changes)
     {
-        Pass(20, CooldownCause.Overload);
+        Pass(20, CooldownCause.Processor);
         Pass(pause);
         Pass(60, next);
 
@@ -59,7 +59,7 @@ internal sealed class LeaderReplacementTests
     {
         for (int i = 0; i < 10; i++)
         {
-            Pass(TimeToVerdict, CooldownCause.Overload);
+            Pass(TimeToVerdict, CooldownCause.Processor);
             Pass(TimeToVerdict, CooldownCause.Network);
         }
 
@@ -73,10 +73,10 @@ internal sealed class LeaderReplacementTests
     [TestCase(600, 0, 1)]
     public void AChange_HasHelped_IfTheSuccessorStaysFast(int formerLeaderSlowFor, int allFastFor, int changes)
     {
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
         Pass(formerLeaderSlowFor, slowFollower: 1);
         Pass(allFastFor);
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
 
         Assert.That(_attempts, Has.Count.EqualTo(changes));
     }
@@ -84,10 +84,10 @@ internal sealed class LeaderReplacementTests
     [Test]
     public void ASlowNodeThatLeadsAgain_IsReplacedAgain()
     {
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
         Pass(20);
         Elect(1);
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
 
         Assert.That(_attempts, Has.Count.EqualTo(2));
     }
@@ -114,10 +114,10 @@ internal sealed class LeaderReplacementTests
     public void AnElectionLongAfterASuspicion_IsNoChangeThatHasFailed(int seconds, bool isInCooldown)
     {
         _handsOver = false;
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
         Pass(seconds);
         Elect(2);
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
         Assert.That(_replacement.IsInCooldown, Is.EqualTo(isInCooldown));
     }
 
@@ -125,7 +125,7 @@ internal sealed class LeaderReplacementTests
     public void ANewLeaderThatIsAlreadyFoundSlow_GetsTimeToProveItself()
     {
         _slowFor = TimeToVerdict;
-        Pass(TimeToVerdict, CooldownCause.Overload);
+        Pass(TimeToVerdict, CooldownCause.Processor);
         Assert.That(_attempts.Single(), Is.EqualTo(Thresholds.MinStreak.TotalSeconds));
     }
 
@@ -150,7 +150,7 @@ internal sealed class LeaderReplacementTests
                 Slow = [isSlow ? _replacement.Leader : slowFollower],
                 IsLeaderSuspected = isSlow,
                 ShouldReplaceLeader = isSlow,
-                CooldownCause = fault ?? CooldownCause.Overload,
+                CooldownCause = fault ?? CooldownCause.Processor,
                 AcceptsForcedElection = true,
             };
             bool wasAttemptRunning = _replacement.IsAttemptRunning;

@@ -51,9 +51,9 @@ internal sealed class LimpVerdictTests
     public void TheLeader_IsReplaced_IfAMajorityWithASuccessorWantsThat(string reports, bool expected) =>
         Assert.That(LimpVerdict.Of(EvidenceOf(reports)).ShouldReplaceLeader, Is.EqualTo(expected));
 
-    [TestCase("ok              | slow:1 | slow:1", CooldownCause.Overload)]
+    [TestCase("ok              | slow:1 | slow:1", CooldownCause.Processor)]
     [TestCase("delayed         | slow:1 | slow:1", CooldownCause.Network)]
-    [TestCase("delayed starved | slow:1 | slow:1", CooldownCause.Overload)]
+    [TestCase("delayed starved | slow:1 | slow:1", CooldownCause.Processor)]
     public void TheLeadersCause_IsTheNetwork_OnlyOnClearSigns(string reports, CooldownCause expected) =>
         Assert.That(LimpVerdict.Of(EvidenceOf(reports)).CooldownCause, Is.EqualTo(expected));
 

@@ -33,7 +33,7 @@ internal sealed class LeaderReplacement(ILogger logger)
     // The backoff is reset this long after the last verdict against the leader.
     private static readonly TimeSpan AttemptMemory = TimeSpan.FromMinutes(10);
 
-    private readonly ReplacementCooldown _overloadCooldown = new(CooldownCause.Overload, logger);
+    private readonly ReplacementCooldown _processorCooldown = new(CooldownCause.Processor, logger);
     private readonly ReplacementCooldown _networkCooldown = new(CooldownCause.Network, logger);
     private readonly AttemptBackoff _backoff = new();
     private long _leadersTerm; // the term in which Leader was elected
@@ -137,10 +137,10 @@ internal sealed class LeaderReplacement(ILogger logger)
 
     private void UpdateCooldowns(LimpVerdict verdict, TimeSpan now)
     {
-        _overloadCooldown.Update(verdict, Leader, now);
+        _processorCooldown.Update(verdict, Leader, now);
         _networkCooldown.Update(verdict, Leader, now);
         bool isNetwork = verdict.CooldownCause == CooldownCause.Network;
-        IsInCooldown = isNetwork ? _networkCooldown.IsActive : _overloadCooldown.IsActive;
+        IsInCooldown = isNetwork ? _networkCooldown.IsActive : _processorCooldown.IsActive;
     }
 
     private void ForgetOldAttempts(TimeSpan now)

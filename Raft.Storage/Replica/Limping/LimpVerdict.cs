@@ -102,9 +102,9 @@ internal readonly record struct LimpVerdict
     private static CooldownCause FindCooldownCause(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.Report.Has(EchoFlags.IsStarved))
-            return CooldownCause.Overload;
+            return CooldownCause.Processor;
 
-        return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? CooldownCause.Network : CooldownCause.Overload;
+        return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? CooldownCause.Network : CooldownCause.Processor;
     }
 
     private static bool IsReplacementAgreed(Evidence evidence)

@@ -4,41 +4,41 @@ namespace Raft.Storage.Limping;
 /// The period after a slow leader has been replaced, which shows whether that has helped. This class has no clock.
 /// </summary>
 /// <remarks>
-/// A leader is slow for one of two reasons. A fault of its own stays with it, so replacing it helps. An overload by
-/// clients moves on to its successor, so replacing it is useless. The probation looks for that move: the successor
-/// becomes slow, and the former leader recovers.
+/// A leader is slow either from the load of its clients, or from a fault of its own. The load moves on to its
+/// successor, so the replacement was useless. A fault stays behind, so it has helped. The load is presumed to be the
+/// reason, except while the former leader shows a fault: it is still slow as a follower, ten seconds or more after the
+/// change.
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
-    // An overload may take minutes until it makes the successor slow.
-    private static readonly TimeSpan DefaultDuration = TimeSpan.FromMinutes(5);
-
     // Even a healthy former leader may stay slow for this long, while it works off its queued requests.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // The time that clients need to reconnect to the successor, and to make it slow.
-    private static readonly TimeSpan ReconnectTime = TimeSpan.FromSeconds(10);
+    // Without a sign of a fault, the probation is long, because the load may take minutes to slow the successor.
+    private static readonly TimeSpan DurationWithoutFault = TimeSpan.FromMinutes(5);
 
-    private readonly TimeSpan _drainedAt = beganAt + DrainTime;
+    // Otherwise it lasts as long as the fault shows, be that seconds or hours, and then this much longer. What looked
+    // like a fault may have been clients that were late to move, and those slow the successor within this time.
+    private static readonly TimeSpan DurationAfterFault = TimeSpan.FromSeconds(10);
+
+    private TimeSpan? _faultLastSeenAt;
 
     public int FormerLeader { get; } = formerLeader;
 
-    /// <summary>If no overload has shown by this time, the replacement has helped.</summary>
-    public TimeSpan EndsAt { get; private set; } = beganAt + DefaultDuration;
+    public TimeSpan EndsAt => _faultLastSeenAt is { } lastSeenAt
+        ? lastSeenAt + DurationAfterFault
+        : beganAt + DurationWithoutFault;
 
-    /// <summary>Whether the slowness has moved from the former leader to its successor.</summary>
-    public bool ShowsOverload(bool isSuccessorSlow, LimpVerdict verdict, TimeSpan now) =>
-        isSuccessorSlow && !FormerLeaderSeemsFaulty(verdict, now);
+    /// <summary>Whether the load is presumed to be the reason, so that a slow successor fails the probation.</summary>
+    public bool BlamesLoad(LimpVerdict verdict, TimeSpan now) => !FormerLeaderShowsFault(verdict, now);
 
-    public void UpdateEnd(LimpVerdict verdict, TimeSpan now)
+    /// <summary>Called for one verdict after another, several times a second.</summary>
+    public void WatchFormerLeader(LimpVerdict verdict, TimeSpan now)
     {
-        // A fault explains the slowness, so there is no need to wait minutes for an overload. One doubt remains: the
-        // clients may just not have left the former leader yet. So keep watching until shortly after it recovers.
-        if (FormerLeaderSeemsFaulty(verdict, now))
-            EndsAt = now + ReconnectTime;
+        if (FormerLeaderShowsFault(verdict, now))
+            _faultLastSeenAt = now;
     }
 
-    /// <summary>Whether it is slow even as a follower, although it has had the time to empty its queues.</summary>
-    private bool FormerLeaderSeemsFaulty(LimpVerdict verdict, TimeSpan now) =>
-        now >= _drainedAt && verdict.Slow.Contains(FormerLeader);
+    private bool FormerLeaderShowsFault(LimpVerdict verdict, TimeSpan now) =>
+        now >= beganAt + DrainTime && verdict.Slow.Contains(FormerLeader);
 }
