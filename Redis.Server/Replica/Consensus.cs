@@ -473,7 +473,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     /// <summary>The proposal may get another entry, so CLIENT UNBLOCK must no longer refer to its old one.</summary>
     void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) =>
-        waiter.Queue?.Blocking.ForgetEntry(waiter.Number);
+        waiter.Queue?.Blocking.ForgetProposed(waiter.Number);
 
     private void OnStateChanged(RaftChange change)
     {

@@ -3,14 +3,18 @@ using Raft.Core;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike. The
-/// leader proposes the group's values (<see cref="GroupOptions"/>) in a log entry, and they take effect when that entry
-/// is applied.
+/// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike.
+/// The flow: this node's option table (wanted), then a log entry, then context.Options on every node (in force).
 /// </summary>
 /// <remarks>
-/// This node's option table (options) has the wanted values, and context.Options has those in force. The leader
-/// compares them at each tick, in ProposeIfChanged. The other two Propose methods serve CONFIG SET, whose reply waits
-/// for the entry, so that the client's next write already gets the new values.
+/// "The group's values" are those that <see cref="GroupOptions"/> replicates and copies into each option table.
+/// There are three ways to propose, depending on who waits and where:
+/// <code>
+/// ProposeIfChanged   nobody waits, as at a tick, so a proposal that is in flight is not repeated
+/// ProposeViaLeader   CONFIG SET waits, perhaps on a follower, so the entry may have to be forwarded
+/// ProposeAsLeader    CONFIG SET waits, but its values are not replicated, so only a leader may impose them
+/// </code>
+/// CONFIG SET waits for the entry so that the client's next write already gets the new values.
 /// </remarks>
 internal sealed class DataOptionsProposer(ServerOptions options, CommandContext context, Consensus consensus)
 {
@@ -34,6 +38,12 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
 
     private DataOptions Wanted => WithOwnValues(_overrides) with { Databases = Databases() };
 
+    // Unlike context.Version, Group.Version includes a version that is only proposed. That lets the change stream of a
+    // new group record the group's very first write.
+    private bool SupportsChangeStream => consensus.Group.Version >= GroupVersion.ChangeStream && !IsSharded;
+
+    private bool IsSharded => context.State.Slots is not null;
+
     /// <summary>
     /// Changes settings that have no option in redis.conf. The changes apply to the group while this node is the
     /// leader.
@@ -44,14 +54,14 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
         ProposeIfChanged();
     }
 
-    /// <summary>On the leader: proposes this node's options if they differ from the group's. Thread-safe.</summary>
+    /// <summary>On the leader: proposes the wanted options, unless in flight or in force. Thread-safe.</summary>
     public void ProposeIfChanged()
     {
         if (consensus.State.Role != RaftRole.Leader || IsStale())
             return;
 
-        // Read "present" before "wanted". Otherwise a periodic call could read the old options just before a CONFIG SET
-        // proposes new ones, and then undo that change.
+        // The order of these two reads matters, because a CONFIG SET may propose new values between them. In the
+        // reverse order, "wanted" would be old and "present" new, and this call would propose the old values again.
         DataOptions present = Volatile.Read(ref _proposed) ?? context.Options;
         DataOptions wanted = Wanted;
         if (wanted == present)
@@ -111,10 +121,7 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
             OnceRetention = data.OnceRetention,
             MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemoryIn(context.Version) : 0,
             Eviction = context.Version >= GroupVersion.Eviction ? data.Evicts : EvictionScope.None,
-            // Group.Version includes a version that is only proposed. That lets the change stream of a new group record
-            // the group's very first write.
-            ChangeStream = consensus.Group.Version >= GroupVersion.ChangeStream && context.State.Slots is null
-                ? data.ChangeStream.Value : null,
+            ChangeStream = SupportsChangeStream ? data.ChangeStream.Value : null,
         };
     }
 

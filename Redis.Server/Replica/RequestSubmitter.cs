@@ -220,7 +220,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             // Unblocking a command needs its entry. A request that another node has relayed unparsed may block too.
             bool isUnparsed = write.Command is null && queue.Client.IsProxied;
             if (write.MayBlock || isUnparsed)
-                queue.Blocking.SetEntry(write.Number, entry.Position);
+                queue.Blocking.RecordProposed(write.Number, entry.Position);
         }
 
         return result;

@@ -45,7 +45,7 @@ internal sealed class RetriedProposalTests
         Assert.That(request.Task, Is.SameAs(call));
 
         if (retry is Retry.ByForwarder or Retry.ByBoth)
-            Assert.That(request.TryRepeat());
+            Assert.That(request.MarkInDoubtAndCheckRetry());
 
         if (retry is Retry.ByQueue or Retry.ByBoth)
             alone.Run(request.AnswerUnknown);

@@ -245,7 +245,8 @@ public sealed class TypedSafetyTests
         Request<int> next =
             later == "without a token" ? new() : new() { Entry = TokenEntry.Wrap(laterToken, []), HasToken = true };
         node.Member.Replica.Driver.Forwarding.OnCovered!([hidden, next], keepsPlace);
-        Assert.That(hidden.TryRepeat(), Is.EqualTo(amount == 1 || (keepsPlace && later == "not applied")));
+        Assert.That(hidden.MarkInDoubtAndCheckRetry(),
+            Is.EqualTo(amount == 1 || (keepsPlace && later == "not applied")));
     }
 
     [Test]

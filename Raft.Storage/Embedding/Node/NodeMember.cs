@@ -85,7 +85,7 @@ internal sealed class NodeMember
         // Each proposal waits for its whole timeout, however long there has been no leader. TryRepeat allows resending
         // one that may have been applied already, if it has an idempotency token.
         _driver.Forwarding.WaitsThroughOutages = true;
-        _driver.Forwarding.TryRepeat = static request => request.TryRepeat();
+        _driver.Forwarding.TryRepeat = static request => request.MarkInDoubtAndCheckRetry();
     }
 
     public RaftReplica<Request> Replica { get; }

@@ -55,7 +55,7 @@ internal static class ClientDescription
             client.ApplySide.IsMonitor ? "O" : "",
             client.ApplySide.Subscriptions.Total > 0 ? "P" : "",
             client.Transaction.IsOpen || client.Transaction.InFlight.Count >= 0 ? "x" : "",
-            client.IsPaused || client.Requests.Blocking.Entry is not null
+            client.IsPaused || client.Requests.Blocking.BlockedEntry is not null
                 || client.Requests.Blocking.Wait is not null ? "b" : "",
             client.Requests.Tracking is not null ? "t" : "",
             client.Requests.Tracking is { IsRedirectBroken: true } ? "R" : "",

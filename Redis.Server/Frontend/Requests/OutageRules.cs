@@ -169,8 +169,8 @@ internal static class OutageRules
         RequestState.Proposed => true,
         RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..], // the reply is not a RESP error
         RequestState.Relayed => !request.MayBlock,
-        // Entry is cleared once an element is reserved for the client. The entry that completes the pop may commit.
-        RequestState.Blocked => queue.Blocking.Entry is null,
+        // BlockedEntry is cleared once an element is reserved. The entry that completes the pop may commit.
+        RequestState.Blocked => queue.Blocking.BlockedEntry is null,
         _ => false,
     };
 

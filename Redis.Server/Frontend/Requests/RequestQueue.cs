@@ -58,7 +58,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     public bool WantsNoReply => !Lifecycle.SendsReplies || ReplyMode >= ReplyMode.Skip;
 
     /// <summary>For CLIENT UNBLOCK: the entry of the blocked command, or of a proposed one that may block.</summary>
-    public EntryPosition? EntryToUnblock => Blocking.Entry ?? (InFlight > 0 ? Blocking.EntryOf(LastPublished) : null);
+    public EntryPosition? EntryToUnblock =>
+        Blocking.BlockedEntry ?? (InFlight > 0 ? Blocking.ProposedEntryOf(LastPublished) : null);
 
     /// <summary>The number of the last staged request. Network thread only.</summary>
     public long LastStaged => _lastStaged;

@@ -611,7 +611,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (exec.Watches!.AbortsExec)
             return false;
 
-        queue.Blocking.ForgetEntry(exec.Number); // this entry no longer stands for the request
+        queue.Blocking.ForgetProposed(exec.Number); // this entry no longer stands for the request
         _submitter.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
         return true;
     }

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Threading.Tasks.Sources;
 using Raft.Core;
 
 namespace Raft.Storage.Node;
@@ -28,6 +27,14 @@ internal enum Verdict
 /// any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
+/// The life cycle, from pool to pool:
+/// <code>
+/// 1. The queue takes a request from its pool, or creates one, fills it in, and calls Reset.
+/// 2. The queue submits it to Raft, or a local read directly to the state machine.
+/// 3. The apply loop, Raft, a timeout or a cancellation answers it.
+/// 4. Execute completes the caller's task, or the queue calls Reset and returns to step 2.
+/// 5. Only a successful request returns to the pool; a read does so once the caller has taken the result.
+/// </code>
 /// An attempt has two independent states, each of which is decided by the first thread to change it:
 /// <code>
 /// phase      Waiting to Begun        TryBegin: the proposal is appended or forwarded, or the read function starts
@@ -37,10 +44,11 @@ internal enum Verdict
 ///            Pending to Refused      Refuse
 ///            Pending to Unknown      AnswerUnknown
 /// </code>
-/// After the answer, Execute completes the caller's task, or the queue calls Reset and retries. A successful request is
-/// pooled and reused, so a late answer would reach an unrelated call. Only a stopping node, which fails all calls
-/// anyway, may answer that late. The methods are thread-safe. The <see cref="RequestQueue"/> sets the properties under
-/// its lock, except where a method here does.
+/// A late answer to a reused request would reach an unrelated call. Three things prevent that: Raft is finished with a
+/// request that has succeeded; the queue removes the deadline before pooling it; and it is not pooled if its
+/// cancellation callback may still run. Only a stopping node, which fails all calls anyway, may answer that late.
+/// The methods are thread-safe. The <see cref="RequestQueue"/> sets the properties under its lock, except where a
+/// method here does.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -114,7 +122,7 @@ internal abstract class Request : IThreadPoolWorkItem
     /// Called before a proposal that may have been applied already is resent to the leader. Sets MayBeApplied, and
     /// returns whether resending is safe.
     /// </summary>
-    public bool TryRepeat()
+    public bool MarkInDoubtAndCheckRetry()
     {
         MayBeApplied = true;
         return HasToken;
@@ -243,93 +251,4 @@ internal class Request<T> : Request
     }
 
     protected virtual void SetException(Exception exception) => _source.SetException(exception);
-}
-
-/// <summary>A read of a function without an argument, for the node's own use. No caller awaits it.</summary>
-internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
-{
-    public ReadRequest(Func<T> read) => SetFunction(static function => function(), read);
-}
-
-/// <summary>
-/// A read: a function that runs against the state machine between two entries. Instead of the inherited Task, the
-/// caller awaits a ValueTask that this object backs, so it is reused only once the caller has taken the result.
-/// </summary>
-internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
-{
-    private ManualResetValueTaskSourceCore<T> _completion;
-    private Func<TArgument, T>? _read;
-    private TArgument? _argument;
-    private bool _isReusable; // the read has succeeded, and no cancellation callback can still touch it
-
-    public override bool IsRead => true;
-
-    /// <summary>Sets the function, and returns the caller's task.</summary>
-    public ValueTask<T> Prepare(Func<TArgument, T> read, TArgument argument)
-    {
-        SetFunction(read, argument);
-        return new ValueTask<T>(this, _completion.Version);
-    }
-
-    protected void SetFunction(Func<TArgument, T> read, TArgument argument)
-    {
-        _read = read;
-        _argument = argument;
-    }
-
-    /// <summary>
-    /// Fails the read only if its function has not started. Once it has, the caller gets the function's result, because
-    /// an error that says "nothing was done" would be false.
-    /// </summary>
-    public override void AnswerUnknown()
-    {
-        if (TryWithdraw())
-            base.AnswerUnknown();
-    }
-
-    public override bool TryRead()
-    {
-        try
-        {
-            if (!TryBegin())
-                return false;
-
-            T value = _read!(_argument!);
-            bool isAnswered = TrySetValue(value);
-            return isAnswered && Queue is not null;
-        }
-        catch (Exception exception)
-        {
-            Fail(exception); // the caller's function failed; the state is unchanged
-            return false;
-        }
-    }
-
-    T IValueTaskSource<T>.GetResult(short token)
-    {
-        T value = _completion.GetResult(token);
-        if (Interlocked.Exchange(ref _isReusable, false))
-        {
-            _completion.Reset();
-            _read = null;
-            _argument = default;
-            Queue!.Recycle(this);
-        }
-
-        return value;
-    }
-
-    ValueTaskSourceStatus IValueTaskSource<T>.GetStatus(short token) => _completion.GetStatus(token);
-
-    void IValueTaskSource<T>.OnCompleted(
-        Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _completion.OnCompleted(continuation, state, token, flags);
-
-    protected override void SetResult(T value)
-    {
-        _isReusable = Queue!.Remove(this);
-        _completion.SetResult(value);
-    }
-
-    protected override void SetException(Exception exception) => _completion.SetException(exception);
 }

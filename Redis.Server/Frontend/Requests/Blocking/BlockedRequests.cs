@@ -23,8 +23,8 @@ namespace Redis.Server.Frontend.Requests;
 /// </para>
 /// <para>
 /// A RequestQueue stands for one client. Its requests are numbered, and a blocked one is its Head, with the number
-/// LastAnswered + 1. Blocking.Entry is that request's entry while it waits. A leader also notes the entry when it
-/// proposes the command, so that CLIENT UNBLOCK finds it before it is applied, and ForgetEntry drops that note.
+/// LastAnswered + 1. BlockedEntry is that request's entry while it waits. A leader also notes the entry when it
+/// proposes the command, so that CLIENT UNBLOCK finds it before it is applied, and ForgetProposed drops that note.
 /// </para>
 /// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
@@ -87,7 +87,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         // With sharding, keep the request, so that it can be redirected if its key moves to another shard group.
         request.MarkBlocked(_context.State.Slots is null ? default : payload.ToArray());
         _clients[entry] = queue;
-        queue.Blocking.Entry = entry;
+        queue.Blocking.BlockedEntry = entry;
         if (DecideRemoval(entry) is { } reason)
             Reconciler.Remove(entry, reason); // the client left, or was unblocked, before its entry was applied
 
@@ -134,7 +134,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
     private bool UnblockDisconnected(RequestQueue queue)
     {
-        if (queue.Blocking.Entry is not { } entry)
+        if (queue.Blocking.BlockedEntry is not { } entry)
             return false;
         queue.Lifecycle.CloseIfGone();
         Reconciler.Remove(entry, UnblockReason.Disconnected);
@@ -208,8 +208,8 @@ internal sealed class BlockedRequests : IWaiterReplies
         _heldReplies[waiter.Id] = _reply.Written.ToArray();
 
         // For CLIENT LIST and CLIENT UNBLOCK, the command has been served.
-        queue.Blocking.Entry = null;
-        queue.Blocking.ForgetEntry(queue.Head!.Number);
+        queue.Blocking.BlockedEntry = null;
+        queue.Blocking.ForgetProposed(queue.Head!.Number);
         _responder.Invalidations.FlushOwnChanges();
         ForgetServedClient();
     }
@@ -261,7 +261,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (_clients.Remove(waiter, out RequestQueue? queue))
         {
             _heldReplies.Remove(waiter);
-            queue.Blocking.Entry = null;
+            queue.Blocking.BlockedEntry = null;
             Answer(queue, queue.Head!);
             _responder.Invalidations.FlushOwnChanges();
         }
@@ -305,7 +305,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
         _clients.Remove(waiter.Id);
         _heldReplies.Remove(waiter.Id);
-        queue.Blocking.Entry = null;
+        queue.Blocking.BlockedEntry = null;
         ProposeAgain(queue, queue.Head!, waiter);
     }
 
@@ -384,7 +384,7 @@ internal sealed class BlockedRequests : IWaiterReplies
             ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
-        queue.Blocking.ForgetEntry(request.Number);
+        queue.Blocking.ForgetProposed(request.Number);
         ProposeAfterBarrier(queue, request, payload);
     }
 

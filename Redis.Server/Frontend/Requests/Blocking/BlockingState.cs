@@ -7,9 +7,9 @@ namespace Redis.Server.Frontend.Requests;
 /// Thread-safe, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A blocking command is identified by its log entry, which is recorded at two stages. SetEntry records it when this
-/// node, as the leader, appends a command that may block. Entry is set once the command has been applied and has
-/// blocked. A "number" is the sequence number of a request on its connection.
+/// A blocking command is identified by its log entry, which is recorded at two stages. The proposed entry lets
+/// CLIENT UNBLOCK find a command that is not applied yet. The blocked entry is set once the command has been applied
+/// and has blocked. A "number" is the sequence number of a request on its connection.
 /// </remarks>
 internal sealed class BlockingState
 {
@@ -17,7 +17,7 @@ internal sealed class BlockingState
 
     // The request number and log entry of the latest write that may block.
     private (long Number, EntryPosition? Position) _proposed;
-    private volatile StrongBox<EntryPosition>? _entry;
+    private volatile StrongBox<EntryPosition>? _blockedEntry;
 
     /// <summary>The request that the last CLIENT UNBLOCK was aimed at, and how it ends. Apply thread only.</summary>
     public (long Number, UnblockReason Reason) RequestedUnblock { get; set; }
@@ -31,28 +31,34 @@ internal sealed class BlockingState
     /// <summary>Completing this ends the client's WAIT command early; null if the client is not in WAIT.</summary>
     public TaskCompletionSource<UnblockReason>? Wait { get; set; }
 
-    /// <summary>The entry of the request that is <see cref="RequestState.Blocked"/>; null if there is none.</summary>
-    public EntryPosition? Entry
+    /// <summary>
+    /// The entry of the command that is blocked and not yet served; null if there is none. CLIENT UNBLOCK and a
+    /// disconnect need it to remove the waiter. CLIENT LIST and the outage rules only check whether it is set.
+    /// </summary>
+    public EntryPosition? BlockedEntry
     {
-        get => _entry?.Value;
-        set => _entry = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
+        get => _blockedEntry?.Value;
+        set => _blockedEntry = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
     }
 
-    /// <summary>The entry that SetEntry has recorded for this request; null if there is none.</summary>
-    public EntryPosition? EntryOf(long number)
+    /// <summary>For CLIENT UNBLOCK: this request's proposed entry; null if there is none.</summary>
+    public EntryPosition? ProposedEntryOf(long number)
     {
         lock (_lock)
             return _proposed.Number == number ? _proposed.Position : null;
     }
 
-    public void SetEntry(long number, EntryPosition entry)
+    /// <summary>Called when this node, as the leader, appends a command that may block.</summary>
+    public void RecordProposed(long number, EntryPosition entry)
     {
         lock (_lock)
             _proposed = (number, entry);
     }
 
-    /// <summary>Undoes <see cref="SetEntry"/>, because that entry no longer stands for a waiting command.</summary>
-    public void ForgetEntry(long number)
+    /// <summary>
+    /// Called when the command is served or will be proposed again, so that CLIENT UNBLOCK does not use its old entry.
+    /// </summary>
+    public void ForgetProposed(long number)
     {
         lock (_lock)
         {
