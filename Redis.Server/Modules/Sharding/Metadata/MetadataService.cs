@@ -7,13 +7,21 @@ namespace Redis.Server.Modules.Sharding;
 /// The leader's part of the protocol that gives all groups the same metadata: users, functions and scripts (see
 /// <see cref="Coordination"/>). For every other group, the service keeps a messenger: a connection that fetches the
 /// group's digest. A digest lists the versions of a group's state. From the digests, the service decides which log
-/// entries to propose. It also delays the reply to a metadata change until all groups have committed it. Apply thread
-/// only, except where documented otherwise.
+/// entries to propose. It also delays the reply to a metadata change until all groups have committed it. The same
+/// periodic step, Reconcile, keeps this group's node list current in the slot table, and trims the pub/sub messages
+/// that are retained for other groups. Apply thread only, except where documented otherwise.
 /// </summary>
 /// <remarks>
+/// <para>
 /// One group, the coordinator, orders all changes. A position is a point in their history, and is "ordered" once there
 /// has been a coordinator. A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its
 /// connection has failed and its group has no slots, so that a change need not wait for it.
+/// </para>
+/// <para>
+/// A group is catching up after a restore from a snapshot (IsRestored), or when it imports its first slots. Until it
+/// has what the others have acknowledged, a fence keeps it from serving slots. If an operator lifts the fence early,
+/// the group gets a stale mark (MayBeStale), which keeps it from taking over as coordinator.
+/// </para>
 /// </remarks>
 internal sealed class MetadataService : IDisposable
 {
@@ -58,7 +66,9 @@ internal sealed class MetadataService : IDisposable
 
     private Coordination Coordination => _state.Coordination;
 
-    /// <summary>Whether a group with slots was removed, and this side has not yet begun its own history.</summary>
+    /// <summary>
+    /// Whether the cluster was split, by removing a group with slots, and the position does not record the split yet.
+    /// </summary>
     private bool IsSplitPending => Coordination.NeedsBranch;
 
     private (Fence, bool MayBeStale, bool IsCoordinator) Status =>
@@ -83,8 +93,6 @@ internal sealed class MetadataService : IDisposable
     {
         Affinity.Require(ThreadRole.Apply);
         UpdateMessengers();
-
-        // These are the pub/sub messages that are retained for the other groups.
         _state.Messages.Trim(_node.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
         RefreshDigestsIfStatusChanged();
@@ -136,18 +144,23 @@ internal sealed class MetadataService : IDisposable
         // Losing the leadership, or a split of the cluster, removes the messengers of groups that may still lack the
         // change. The wait must not take that for success.
         bool wasSplitAtStart = IsSplitPending;
-        return WaitAsync(Timeout, () =>
+        MetadataPosition? positionAfterMerge = null;
+        return WaitAsync(Timeout, DescribePending);
+
+        string? DescribePending()
         {
             bool hasSplitMeanwhile = IsSplitPending && !wasSplitAtStart;
             if (!_node.Group.IsUpToDateLeader || hasSplitMeanwhile)
                 return "the others (the leader or the groups have changed)";
 
-            if (WasMergedByFirstCoordinator(position))
-                position = Coordination.Position;
+            // This is set only once, so that later changes do not prolong the wait.
+            if (positionAfterMerge is null && WasMergedByFirstCoordinator(position))
+                positionAfterMerge = Coordination.Position;
 
-            return DescribeGroups(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
-                ?? DescribeUnexpectedSlotOwners(position);
-        });
+            MetadataPosition target = positionAfterMerge ?? position;
+            return DescribeGroups(messenger => !messenger.HasReached(target) && !messenger.IsExempt)
+                ?? DescribeUnexpectedSlotOwners(target);
+        }
     }
 
     /// <summary>Fetches the digests of all groups that answer within raft.response-timeout. Thread-safe.</summary>
@@ -247,9 +260,12 @@ internal sealed class MetadataService : IDisposable
 
         bool IsCredible(GroupMessenger source, string slotOwner)
         {
+            // A later table may show a move of slots that this group has yet to learn of.
             if (_catchUp.HasLaterTable(source.Digest!, table))
                 return true;
 
+            // Otherwise this group's table decides for the groups that it lists. An exempt source is ignored: its
+            // digest cannot be renewed while it is unreachable, so an outdated one would hold up every change.
             bool isUnknownHere = table.Find(slotOwner) is null;
             return isUnknownHere && !source.IsExempt;
         }

@@ -4,6 +4,10 @@ namespace Redis.Server.Modules.Sharding;
 /// Checks the requests that a node of another group relays here. Two things are known only here: whether this node has
 /// memory, and whether this group still shares its metadata (users, functions and scripts) with the sender's group.
 /// </summary>
+/// <remarks>
+/// The two checks are independent. <see cref="ProxyInlet"/> calls TryAdmit for the memory. <see cref="ProxiedClient"/>
+/// refuses a request if ChangesMetadata is true and IsSenderMember is false.
+/// </remarks>
 /// <param name="table">The commands.</param>
 /// <param name="shards">This group's state.</param>
 /// <param name="address">From the sender's handshake; see <see cref="AddressOf"/>.</param>
@@ -37,17 +41,18 @@ internal sealed class CrossGroupRequests(
 
     /// <summary>
     /// Returns false if the request needs memory and this node is out of memory. Otherwise sets the payload's
-    /// out-of-memory flag, which scripts and requests with a token obey, to this node's state.
+    /// out-of-memory flag, which scripts and requests with a token obey, to this node's state. The flag travels in the
+    /// log entry, so that all nodes decide alike when they apply it, whatever their own memory use.
     /// </summary>
     public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
     {
-        bool isFull = isOutOfMemory();
-        bool lacksMemory = isFull
+        bool isNodeOutOfMemory = isOutOfMemory();
+        bool hasDeniedCommand = isNodeOutOfMemory
             && _commands.Any(payload.Span, static command => command.Has(CommandFlags.DenyOom));
 
         // A request with an idempotency token (RAFT.ONCE) is admitted anyway. It may be a retry that only fetches its
         // stored reply, and that is known only when the request is applied.
-        if (lacksMemory && !_commands.HasToken(payload.Span))
+        if (hasDeniedCommand && !_commands.HasToken(payload.Span))
             return false;
 
         // The payload is [ASKING header] [limits header] request, and the flag is in the limits header. Take strips a
@@ -55,18 +60,18 @@ internal sealed class CrossGroupRequests(
         ReadOnlySpan<byte> rest = payload.Span;
         bool isAsking = AskingPayload.Take(ref rest);
         ScriptLimits limits = LimitsPayload.Take(ref rest);
-        // Leave the payload unchanged if its flag is already right, or if no command in it depends on the flag.
-        if (limits.IsOutOfMemory == isFull)
+        if (limits.IsOutOfMemory == isNodeOutOfMemory)
             return true;
 
+        // An existing header holds the sender's flag, and is corrected. One is added only if a command obeys the flag.
         bool hasLimitsHeader = limits != ScriptLimits.Default;
-        bool needsFlag = hasLimitsHeader || lacksMemory
+        bool needsFlag = hasLimitsHeader || hasDeniedCommand
             || _commands.Any(rest, static command => command is ScriptCommand);
         if (!needsFlag)
             return true;
 
         ReadOnlyMemory<byte> updated =
-            LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.AsMemory(rest, payload));
+            LimitsPayload.Wrap(limits with { IsOutOfMemory = isNodeOutOfMemory }, Envelope.AsMemory(rest, payload));
         payload = isAsking ? AskingPayload.Wrap(updated.Span) : updated;
         return true;
     }

@@ -34,9 +34,12 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     {
         Affinity.Require(ThreadRole.Apply);
 
-        // A proxied client is connected to another node, which gets the refusal. Nothing is retried either for a client
-        // that gets no more replies, or whose writes must no longer take effect.
-        if (queue.Client.IsProxied || queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
+        // If another node has relayed the request here (IsProxied), that node gets the refusal and follows it.
+        if (queue.Client.IsProxied)
+            return false;
+
+        // Nothing is retried for a client that gets no more replies, or whose writes must no longer take effect.
+        if (queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
             return false;
         if (Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable))
             return false;
@@ -86,6 +89,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         // The retries are over. For a change of users or functions, NoCoordinator is clearer than the last error.
         if (state.IsForCoordinator && refusal != Refusal.NoCoordinator)
         {
+            // Nothing is resent, but only a request that awaits a reply accepts the injected one.
             AwaitAnotherReply(head, payload, isAsk);
             InjectReply(queue, Refusal.NoCoordinator.Reply);
             return true;
@@ -131,18 +135,18 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         long timeout = (long)(isForCoordinator
             ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout).TotalMilliseconds;
 
-        // In an outage, some requests keep waiting after their timeout instead of failing; their Policy decides that.
-        // Those are also retried for longer.
-        bool waits = !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
+        // If the request's outage policy is to keep waiting after a timeout, it is also retried for longer.
+        bool outlastsTimeout =
+            !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
+        long deadline = now + (outlastsTimeout ? OutageRules.TimeoutsUntilExpiry * timeout : timeout);
 
-        // A client that seems to have left may only have closed its sending side. So its writes are still retried, for
-        // one timeout from their submission, as they are within a group. Its blocking commands are not retried, because
+        // The second deadline applies instead once the client seems to have left. It may only have closed its sending
+        // side, so its request still gets one timeout from its submission. A blocking command gets no time, because
         // nobody might receive the popped element.
         long submittedAt = request.WasRelayed ? routing.RelayedAt : now;
-        return new RedirectState(request.Number,
-            Deadline: now + (waits ? OutageRules.TimeoutsUntilExpiry * timeout : timeout),
-            DeadlineIfGone: request.MayBlock ? now : submittedAt + timeout,
-            isForCoordinator);
+        long deadlineIfGone = request.MayBlock ? now : submittedAt + timeout;
+
+        return new RedirectState(request.Number, deadline, deadlineIfGone, isForCoordinator);
     }
 
     /// <summary>
@@ -184,7 +188,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             queue.Watches.OnWatchSent();
         }
 
-        // Every request but WATCH is resent as a write, even a read.
+        // Writes makes the target run the request through its log. That is correct for a read too, so every request
+        // but WATCH is resent that way.
         ProxyTraits traits = (isWatch ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
         link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
@@ -201,6 +206,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         // AcceptsChanges means that this group can now run the change itself, for example as the new coordinator.
         if (state.IsForCoordinator)
             return shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator;
+
+        // GroupAt searches only the other groups. Any address that it does not find is treated as this group's.
         if (address is not null)
             return groups.GroupAt(address) ?? groups.Own;
         if (_commands.FirstSlot(request.Payload.Span) is { } slot)
