@@ -21,6 +21,9 @@ internal sealed record FinalState<TResult>(
 /// A deploy restarts a node with another build. The digests of two builds cannot be compared if their assemblies
 /// (DigestVersion) or their types of state (DigestSalt) differ. The newest build then restores a snapshot of the other
 /// build's state, as a real node would, and computes the digest itself.
+/// <para>There are three kinds of digest. CaptureDigest is the machine's own, and may be null. Digest uses that one if
+/// it exists. Otherwise a typed machine, whose state the library serializes, falls back to a digest of its public
+/// members. DeployDigest is like Digest, but leaves out what a restored state keeps in another build's encoding.</para>
 /// </remarks>
 /// <param name="entries">The applied entries by index, each with its application version.</param>
 /// <param name="gaps">Receives the reasons why something could not be compared.</param>
@@ -28,14 +31,18 @@ internal sealed class ReplayComparison<TResult>(
     SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> entries, SortedSet<string> gaps)
 {
     /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
+    /// <remarks>
+    /// A build cannot apply "retired" entries, whose version is below its OldestApplicationVersion. Suppose that
+    /// entries 1-10 have version 1 and entries 11-20 version 2. Build A supports both, and was stopped at entry 12.
+    /// Build B supports only version 2. Then A replays 1-12, and B restores A's snapshot and replays 13-20.
+    /// </remarks>
     public string? Replay(List<FinalState<TResult>> states)
     {
-        // Only the newest build can apply every entry, apart from those of "retired" versions: it has dropped the code
-        // of the versions below its OldestApplicationVersion. lastRetiredIndex is 0 if there is no such entry.
         FinalState<TResult> newest = states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
         int oldest = newest.Options.OldestApplicationVersion;
         long lastRetiredIndex = entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
-        if (lastRetiredIndex == 0)
+        bool canApplyAll = lastRetiredIndex == 0;
+        if (canApplyAll)
             return ApplyAndCompare(states, newest, newest.Build.Create(newest.Node), after: 0);
 
         // The earlier builds check the retired entries. The newest one continues from a state saved after those.
@@ -71,8 +78,10 @@ internal sealed class ReplayComparison<TResult>(
                 (LogEntry entry, int activeVersion) = pending.Dequeue();
                 SetVersion(replayed, activeVersion);
                 Apply(replayed, entry);
-                if (replayed.LatestLoss() is { } loss)
-                    return loss;
+
+                // A typed machine tries out a snapshot after some entries, and describes any data that it would lose.
+                if (replayed.LatestLoss() is { } snapshotLoss)
+                    return snapshotLoss;
             }
 
             SetVersion(replayed, state.ActiveVersion);

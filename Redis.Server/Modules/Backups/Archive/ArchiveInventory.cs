@@ -83,34 +83,41 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     public bool TryFetchSizes(TimeSpan limit)
     {
         long startedAt = Platform.Timestamp;
+        if (!Files.WithSizes.Any(LacksSize))
+            return true;
 
-        // A failure is thrown only after the listing has been rebuilt with the sizes found so far.
-        ExceptionDispatchInfo? failure = null;
-        bool isComplete = true;
-        if (Files.WithSizes.Any(LacksSize))
-            Files = ArchiveListing.FromSorted(Files.WithSizes.Select(file => LacksSize(file) ? FetchSize(file) : file));
+        List<IOException> failures = [];
+        Files = ArchiveListing.FromSorted(FetchSizes(startedAt, limit, failures));
+        if (failures is [var failure])
+            ExceptionDispatchInfo.Throw(failure);
 
-        failure?.Throw();
-        return isComplete;
+        return !Files.WithSizes.Any(LacksSize);
+    }
 
-        static bool LacksSize(SizedFile file) => file is { Size: null, Name.IsBase: false };
-
-        SizedFile FetchSize(SizedFile file)
+    /// <summary>
+    /// Yields every file, and fetches the missing sizes until the time limit or the first failure, which is added to
+    /// <paramref name="failures"/>. The files are streamed, because there may be too many for a collection.
+    /// </summary>
+    private IEnumerable<SizedFile> FetchSizes(long startedAt, TimeSpan limit, List<IOException> failures)
+    {
+        foreach (SizedFile file in Files.WithSizes)
         {
+            long? size = file.Size;
             try
             {
-                // After the time limit or a failure, all remaining files stay without a size.
-                isComplete &= Platform.ElapsedSince(startedAt) <= limit;
-                return isComplete ? file with { Size = store.SizeOf($"{file.Name}") } : file;
+                if (LacksSize(file) && failures.Count == 0 && Platform.ElapsedSince(startedAt) <= limit)
+                    size = store.SizeOf($"{file.Name}");
             }
             catch (IOException exception)
             {
-                failure = ExceptionDispatchInfo.Capture(exception);
-                isComplete = false;
-                return file;
+                failures.Add(exception);
             }
+
+            yield return file with { Size = size };
         }
     }
+
+    private static bool LacksSize(SizedFile file) => file is { Size: null, Name.IsBase: false };
 
     /// <summary>The size of the segments that have entries after an index. Unknown sizes are fetched first.</summary>
     public long LogBytesAfter(long index)
@@ -144,12 +151,16 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// </summary>
     public bool MayLackImport()
     {
+        // Several leaders may have uploaded a segment with entry 1. The longest is listed last.
+        ArchiveName? segment = Files.Containing(group, index: 1).LastOrDefault(file => !file.IsBase);
+
+        // A replay from the empty state cannot begin with a missing or damaged segment.
+        if (segment is null || !IsIntact(segment))
+            return false;
+
+        // Its entries show whether the group began under a release that did not archive its import.
         bool mayLack = false;
-
-        // The segment with entry 1 shows whether the group began under a release that did not archive its import.
-        if (Files.Containing(group, index: 1).LastOrDefault(file => !file.IsBase) is { } first && IsIntact(first))
-            store.Read($"{first}", file => mayLack = ArchiveSegment.MayLackImport(ArchiveSegment.Read(file).Entries));
-
+        store.Read($"{segment}", file => mayLack = ArchiveSegment.MayLackImport(ArchiveSegment.Read(file).Entries));
         return mayLack && NewestStart() is null;
     }
 
@@ -163,29 +174,32 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// </remarks>
     public (long Index, long Time) FindReplayEnd(long verifiedThrough)
     {
-        // A range stands for consecutive segments without a gap.
-        List<ArchiveName> ranges = ArchiveCatalog.Ranges(
-            Files.Where(file => file.Last <= verifiedThrough || (file.First <= verifiedThrough && IsIntact(file))));
+        // Each range merges consecutive segments. It uses ArchiveName for its bounds, and need not name a stored file.
+        List<ArchiveName> ranges = ArchiveCatalog.Ranges(Files.Where(IsTrusted));
 
-        // A shortcut: a replay reaches the end of the newest range if that range begins at entry 1 or, judging by the
-        // timestamps, before a backup. This avoids NewestStart, which may have to download the data of all other groups
-        // to find this group's index in a backup.
-        if (ranges is [.., var newest] && newest.Last >= verifiedThrough
-            && (newest.First == 1 || SurelyHasBackupAfter(newest.From)))
-        {
+        // This shortcut avoids NewestStart, which may have to download the data of all other groups to find this
+        // group's index in a backup.
+        if (ranges is [.., var newest] && newest.Last >= verifiedThrough && IsSurelyReplayable(newest))
             return (newest.Last, newest.To);
-        }
 
         ArchiveStart? start = NewestStart();
-        long index = start?.Index ?? 0;
-
-        // Find the range with the first entry after the start. Without one, the replay ends at the start itself.
-        if (ranges.Find(range => range.First <= index + 1 && range.Last > index) is { } reached)
+        long startIndex = start?.Index ?? 0;
+        if (ranges.Find(range => ContinuesFrom(range, startIndex)) is { } reached)
             return (reached.Last, reached.To);
-        return (index, start?.Time ?? 0);
+        return (startIndex, start?.Time ?? 0);
+
+        bool IsTrusted(ArchiveName file) =>
+            file.Last <= verifiedThrough || (file.First <= verifiedThrough && IsIntact(file));
+
+        bool IsSurelyReplayable(ArchiveName range) => range.First == 1 || SurelyHasBackupAfter(range.From);
+
+        static bool ContinuesFrom(ArchiveName range, long index) => range.First <= index + 1 && range.Last > index;
     }
 
-    /// <summary>A backup is read again if its failure may be transient, or its upload may be unfinished.</summary>
+    /// <summary>
+    /// A backup stays cached if no read of it has failed, or if the failure is permanent: it is damaged, and its upload
+    /// has finished.
+    /// </summary>
     private static bool StaysCached(StoredBackup backup) =>
         backup.Failure is null || (backup.IsDamaged && !backup.HasUnfinishedMarker);
 

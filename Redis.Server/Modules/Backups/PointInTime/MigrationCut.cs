@@ -7,8 +7,15 @@ namespace Redis.Server.Modules.Backups;
 /// replayed state for each group.
 /// </summary>
 /// <remarks>
-/// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment.
-/// Suppose that a key migrates from the source A to B: first B imports it, and then A deletes it.
+/// A slot migrates from the source A to B in these steps. ListSlots() lists a group's slots in all three roles.
+/// <code>
+/// step                                       role at A   role at B
+/// before the migration                       Stable      none
+/// B imports each key, and then A deletes it  Migrating   Importing
+/// B takes the slot over                      Migrating   Stable
+/// A gives the slot up                        none        Stable
+/// </code>
+/// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment:
 /// <code>
 /// A stops               B stops              result
 /// after the deletion    before the import    the key is lost
@@ -49,7 +56,9 @@ internal sealed class MigrationCut(
     {
         List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, earliestEnd));
 
-        // A group's Topology lists the groups that it knows of, and is null if it is alone. One must know of all.
+        // Going back may have reached a time before the groups formed one cluster. A group's Topology lists the groups
+        // that it knows of, and is null if it is alone. One that knows of all shows that they had joined. The others
+        // may learn of that later, and conflicts between their slots are checked below.
         int mostKnownGroups = groups.Max(group => group.Topology?.Groups.Count ?? 1);
         if (mostKnownGroups < groups.Count)
         {
@@ -60,7 +69,7 @@ internal sealed class MigrationCut(
         if (!AreAllSettled(groups))
             groups = RewindSources(groups, earliestEnd - ClockTolerance);
 
-        if (!HasEachSlotOneOwner(groups))
+        if (IsAnySlotShared(groups, SlotRole.Stable) || IsAnySlotMissing(groups))
             return null;
 
         foreach (ReplayedGroup group in groups.Where((group, number) => group.Time < ends[number].Time))
@@ -111,36 +120,33 @@ internal sealed class MigrationCut(
         foreach (SlotRange range in group.Ranges)
         {
             for (int slot = range.First; slot <= range.Last; slot++)
-                SlotRange.Add(ranges, slot, slotsOfSources.Contains(slot) ? SlotRole.Importing : range.Role, 0);
+            {
+                SlotRole role = slotsOfSources.Contains(slot) ? SlotRole.Importing : range.Role;
+                SlotRange.Add(ranges, slot, role, session: 0);
+            }
         }
 
         return group with { Ranges = ranges };
     }
 
     /// <summary>Whether each assigned slot is in exactly one group, and none is migrating.</summary>
-    private static bool AreAllSettled(List<ReplayedGroup> groups)
+    private static bool AreAllSettled(List<ReplayedGroup> groups) =>
+        !IsAnySlotShared(groups) && !IsAnySlotMissing(groups) && groups.TrueForAll(HasOnlyStableSlots);
+
+    /// <summary>Whether two groups have the same slot. If a role is given, only the slots in that role count.</summary>
+    private static bool IsAnySlotShared(List<ReplayedGroup> groups, SlotRole? role = null)
     {
-        int[] slots = [.. groups.SelectMany(group => group.ListSlots())];
-        bool hasSharedSlot = slots.Distinct().Count() != slots.Length;
-        return !hasSharedSlot && groups.TrueForAll(group => IsSettled(group, slots.Length));
+        int[] slots = [.. groups.SelectMany(group => group.ListSlots(role))];
+        return slots.Distinct().Count() != slots.Length;
     }
 
-    /// <summary>Whether a group migrates no slot, and knows of no more assigned slots than all groups own.</summary>
-    private static bool IsSettled(ReplayedGroup group, int ownedSlots)
+    /// <summary>Whether some group knows of more assigned slots than all groups have together.</summary>
+    private static bool IsAnySlotMissing(List<ReplayedGroup> groups)
     {
-        if (group.Topology is not { } topology)
-            return true;
-
-        return topology.AssignedSlotCount <= ownedSlots
-            && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable);
-    }
-
-    /// <summary>Whether each assigned slot has exactly one owner, which may be migrating it.</summary>
-    private static bool HasEachSlotOneOwner(List<ReplayedGroup> groups)
-    {
-        int[] stable = [.. groups.SelectMany(group => group.ListSlots(SlotRole.Stable))];
         int presentSlots = groups.SelectMany(group => group.ListSlots()).Distinct().Count();
-        bool hasTwoOwners = stable.Distinct().Count() != stable.Length;
-        return !hasTwoOwners && !groups.Exists(group => group.Topology?.AssignedSlotCount > presentSlots);
+        return groups.Exists(group => group.Topology?.AssignedSlotCount > presentSlots);
     }
+
+    private static bool HasOnlyStableSlots(ReplayedGroup group) =>
+        group.Topology is null || group.Topology.Own.Ranges.All(range => range.Role == SlotRole.Stable);
 }
