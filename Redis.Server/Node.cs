@@ -58,7 +58,7 @@ internal sealed class Node : INode
         _frontend = new NodeFrontend(Parts, ModuleList.All, engine.UserEntries, RequestShutdown);
         _host.Ticked += _frontend.OnTick;
         _host.Ticked += () => Volatile.Write(ref _ticks, _ticks + 1);
-        _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Events, Scripts.Of(Context).Monitor,
+        _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Drain, Scripts.Of(Context).Monitor,
             options.Raft, loggers.CreateLogger<Node>());
     }
 

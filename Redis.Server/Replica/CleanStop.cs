@@ -8,7 +8,7 @@ namespace Redis.Server.Replica;
 /// The steps of a planned stop: answer the requests in flight, hand over leadership, and only then close. Together they
 /// take at most the given time.
 /// </summary>
-internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents clients, ScriptMonitor scripts,
+internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain clients, ScriptMonitor scripts,
     RaftSection options, ILogger logger)
 {
     // How long the last replies get to leave this machine. The node then stays until a QuietTime brings no entry,

@@ -49,7 +49,7 @@ internal sealed class ClientRegistry(string seed)
     /// <summary>The tick count until which writes are held back, because the node is about to be removed.</summary>
     public long DrainsUntil { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Whether the node accepts no new writes (<see cref="ClientEvents"/>).</summary>
+    /// <summary>Whether the node accepts no new writes (<see cref="ClientDrain"/>).</summary>
     public bool IsDraining => IsStopping || Platform.TickCount < DrainsUntil;
 
     public IEnumerable<RequestQueue> Relayed =>

@@ -82,12 +82,13 @@ internal sealed class NodeFrontend : IDisposable
         _keyUsage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
-        Events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role, hooks);
+        Drain = new ClientDrain(applyLoop, clients, hooks);
+        ClientEvents events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role);
         _maintenance = new ClientMaintenance(clients, subscriptions, role,
             () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory),
-            clientEviction, () => tlsMemory?.Check(capacity.UsedMemory, _keyEvictor.EnforcedMaxMemory), Events,
+            clientEviction, () => tlsMemory?.Check(capacity.UsedMemory, _keyEvictor.EnforcedMaxMemory), events,
             options);
-        Events.Subscribe();
+        events.Subscribe();
 
         // Modules. They set their hooks here, so hooks.Router and hooks.CommandFamilies are read only afterwards.
         _modules = [.. modules.Select(module => module.Attach(node)).OfType<IModuleService>()];
@@ -134,7 +135,7 @@ internal sealed class NodeFrontend : IDisposable
             new BootstrapCommand(membership),
             new CompareCommand(group, control),
             new HeldCommand(group, nodeStatus, control.Holds, applyLoop),
-            new MemberCommands(options, group, membership, nodeClient, hooks, Events, clientCommands),
+            new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),
             new NodeShutdownCommand(group, membership, control),
             new AccessCommand(_access),
             new RaftConfigCommand(options, users),
@@ -166,7 +167,7 @@ internal sealed class NodeFrontend : IDisposable
 
     public Listener Listener { get; }
 
-    public ClientEvents Events { get; }
+    public ClientDrain Drain { get; }
 
     /// <summary>Caps maxclients by the limit of open files. The constructor of MaxClientsLimit does that.</summary>
     public void LimitClients() => _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);

@@ -15,7 +15,7 @@ namespace Redis.Server.Frontend.Commands;
 /// also send this command, to join and to announce a new address.
 /// </summary>
 internal sealed class MemberCommands(ServerOptions options, IGroupView group, ClusterMembership membership,
-    NodeClient nodeClient, ModuleHooks hooks, ClientEvents clients, ClientCommands clientCommands)
+    NodeClient nodeClient, ModuleHooks hooks, ClientDrain clients, ClientCommands clientCommands)
 {
     private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
     private static readonly TimeSpan HealthTimeout = TimeSpan.FromSeconds(2);
