@@ -10,6 +10,8 @@ namespace Redis.Server.Replica;
 /// <remarks>
 /// Each node announces its configuration in a log entry. A value that differs, after a restart, from its previous
 /// announcement is an "edit". An edit or a CONFIG SET overrides the group's initial configuration.
+/// <para>Edits are found in own.AtStartup, the values that the node started with. The warning is about own.InFile, the
+/// values in its file now, which CONFIG REWRITE may have changed since.</para>
 /// </remarks>
 internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState state, CommandContext context,
     NodeIdentity self, NodeStatus status, ILogger logger)
@@ -17,32 +19,39 @@ internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState sta
     public void Adopt(IEnumerable<Option> options, OwnOptions own)
     {
         List<string> differences = [];
-        bool canSetAll = true;
+        bool needsRestart = false;
         foreach (Option option in options)
         {
-            // The number of databases cannot be set at run time, so it matters only for the warning.
-            bool isDatabases = option.Name == GroupDatabases.Name;
-            string before = option.FullText;
-            string value = isDatabases ? DatabasesOfGroup() : EffectiveValueOf(option.Name, own) ?? option.DefaultText;
-            string configured = own.InFile.GetValueOrDefault(option.Name, option.DefaultText);
-            if (configured != value)
+            string inFile = own.InFile.GetValueOrDefault(option.Name, option.DefaultText);
+            string ofGroup;
+            if (option.Name == GroupDatabases.Name)
             {
-                differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
-                canSetAll &= !isDatabases;
+                // The number of databases cannot be set at run time, so it matters only for the warning.
+                ofGroup = DatabasesOfGroup();
+                needsRestart |= inFile != ofGroup;
+            }
+            else
+            {
+                ofGroup = EffectiveValueOf(option.Name, own) ?? option.DefaultText;
+                SetIfChanged(option.Name, before: option.FullText, ofGroup);
             }
 
-            if (value != before && !isDatabases)
-                SetInTable(option.Name, before, value);
+            if (inFile != ofGroup)
+                differences.Add($"{option.Name} '{inFile}' (the group has '{ofGroup}')");
         }
 
-        string advice = canSetAll ? "CONFIG SET changes the group's value, and CONFIG REWRITE this node's file"
-            : "Give all nodes the same values in their files, and restart those that you have edited";
+        string advice = needsRestart
+            ? "Give all nodes the same values in their files, and restart those that you have edited"
+            : "CONFIG SET changes the group's value, and CONFIG REWRITE this node's file";
         status.OptionsWarning =
             differences.Count == 0 ? "" : $"its configuration has {string.Join(", ", differences)}. {advice}";
     }
 
-    private void SetInTable(string name, string before, string value)
+    private void SetIfChanged(string name, string before, string value)
     {
+        if (value == before)
+            return;
+
         if (table.Set([(name, value)]) is { } refusal)
         {
             logger.LogWarning("This node cannot use the group's value of {Name}: {Reason}", name, refusal);
@@ -60,22 +69,39 @@ internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState sta
     }
 
     /// <summary>The value that this node must use; null for the default.</summary>
+    /// <remarks>
+    /// The first of these that exists decides:
+    /// <code>
+    /// 1. this node's uncommitted CONFIG SET
+    /// 2. this node's uncommitted edit
+    /// 3. the group's override, which is a committed CONFIG SET or edit
+    /// 4. the group's initial configuration
+    /// 5. the configuration that this node started with
+    /// </code>
+    /// </remarks>
     private string? EffectiveValueOf(string name, OwnOptions own)
     {
         if (own.Uncommitted.TryGetValue(name, out string? fromConfigSet))
             return fromConfigSet;
 
         // An edit applies even before it is committed, because the node may need that value to load its data.
-        string? atStartup = own.AtStartup.GetValueOrDefault(name);
-        bool isUncommittedEdit = own.Start != StartAnnouncement.Committed
-            && state.ConfigurationOf(self.NodeId) is { } announced && announced.GetValueOrDefault(name) != atStartup;
-        if (isUncommittedEdit)
-            return atStartup;
+        if (HasUncommittedEdit(name, own))
+            return own.AtStartup.GetValueOrDefault(name);
 
-        string? value = state.Overrides.GetValueOrDefault(name)
-            ?? (state.ConfigurationOf(GroupOptionState.InitialId) ?? own.AtStartup).GetValueOrDefault(name);
-
-        // OwnDefault is the override of an edit that has removed the option from a file.
-        return value == GroupOptionState.OwnDefault ? null : value;
+        string? value = state.Overrides.GetValueOrDefault(name) ?? InitialValueOf(name, own);
+        bool wasRemovedByEdit = value == GroupOptionState.OwnDefault;
+        return wasRemovedByEdit ? null : value;
     }
+
+    private bool HasUncommittedEdit(string name, OwnOptions own)
+    {
+        if (own.Start == StartAnnouncement.Committed)
+            return false;
+
+        return state.ConfigurationOf(self.NodeId) is { } previouslyAnnounced
+            && previouslyAnnounced.GetValueOrDefault(name) != own.AtStartup.GetValueOrDefault(name);
+    }
+
+    private string? InitialValueOf(string name, OwnOptions own) =>
+        (state.ConfigurationOf(GroupOptionState.InitialId) ?? own.AtStartup).GetValueOrDefault(name);
 }
