@@ -1,44 +1,49 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The period after a slow leader has been replaced, which shows whether that has helped. This class has no clock.
+/// The trial period of a leader that has replaced a slow one. If this successor turns slow too, it fails, and
+/// <see cref="ReplacementCooldown"/> pauses further replacements: the load of the clients probably slows whichever
+/// member leads. This class has no clock.
 /// </summary>
 /// <remarks>
-/// A leader is slow either from the load of its clients, or from a fault of its own. The load moves on to its
-/// successor, so the replacement was useless. A fault stays behind, so it has helped. The load is presumed to be the
-/// reason, except while the former leader shows a fault: it is still slow as a follower, ten seconds or more after the
-/// change.
+/// There is one exception. If the former leader is slow even as a follower, its slowness has not moved to the
+/// successor, and replacing it seems to have been right. So the former leader decides which of three cases applies:
+/// <code>
+/// as a follower, the former leader   a slow successor   the probation ends
+/// has never been slow                fails              five minutes after it began
+/// is slow now                        is excused         not yet
+/// was slow, but has recovered        fails              ten seconds after the recovery
+/// </code>
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
-    // Even a healthy former leader may stay slow for this long, while it works off its queued requests.
+    // The load may take minutes to slow the successor.
+    private static readonly TimeSpan UsualDuration = TimeSpan.FromMinutes(5);
+
+    // The former leader may have recovered only because its clients have reconnected to the successor. That would slow
+    // the successor within this time.
+    private static readonly TimeSpan TimeAfterRecovery = TimeSpan.FromSeconds(10);
+
+    // The former leader gets this long to work off its queued requests, before it can count as a slow follower.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // Without a sign of a fault, the probation is long, because the load may take minutes to slow the successor.
-    private static readonly TimeSpan DurationWithoutFault = TimeSpan.FromMinutes(5);
-
-    // Otherwise it lasts as long as the fault shows, be that seconds or hours, and then this much longer. What looked
-    // like a fault may have been clients that were late to move, and those slow the successor within this time.
-    private static readonly TimeSpan DurationAfterFault = TimeSpan.FromSeconds(10);
-
-    private TimeSpan? _faultLastSeenAt;
+    private TimeSpan? _lastSlowAsFollowerAt;
 
     public int FormerLeader { get; } = formerLeader;
 
-    public TimeSpan EndsAt => _faultLastSeenAt is { } lastSeenAt
-        ? lastSeenAt + DurationAfterFault
-        : beganAt + DurationWithoutFault;
+    public TimeSpan EndsAt => _lastSlowAsFollowerAt is { } lastSlowAt
+        ? lastSlowAt + TimeAfterRecovery
+        : beganAt + UsualDuration;
 
-    /// <summary>Whether the load is presumed to be the reason, so that a slow successor fails the probation.</summary>
-    public bool BlamesLoad(LimpVerdict verdict, TimeSpan now) => !FormerLeaderShowsFault(verdict, now);
+    public bool FailsSlowSuccessor(LimpVerdict verdict, TimeSpan now) => !IsFormerLeaderSlowAsFollower(verdict, now);
 
-    /// <summary>Called for one verdict after another, several times a second.</summary>
+    /// <summary>Called several times a second, so the end keeps moving ahead while the former leader is slow.</summary>
     public void WatchFormerLeader(LimpVerdict verdict, TimeSpan now)
     {
-        if (FormerLeaderShowsFault(verdict, now))
-            _faultLastSeenAt = now;
+        if (IsFormerLeaderSlowAsFollower(verdict, now))
+            _lastSlowAsFollowerAt = now;
     }
 
-    private bool FormerLeaderShowsFault(LimpVerdict verdict, TimeSpan now) =>
+    private bool IsFormerLeaderSlowAsFollower(LimpVerdict verdict, TimeSpan now) =>
         now >= beganAt + DrainTime && verdict.Slow.Contains(FormerLeader);
 }

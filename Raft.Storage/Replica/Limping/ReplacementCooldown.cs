@@ -54,7 +54,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } running)
             RecordSlowness(running, now);
-        else if (isLeaderSlow && probation is not null && probation.BlamesLoad(verdict, now))
+        else if (isLeaderSlow && probation is not null && probation.FailsSlowSuccessor(verdict, now))
             BeginCooldown(leader, now);
         else
             probation?.WatchFormerLeader(verdict, now);
