@@ -124,7 +124,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     public bool TryStagePlain(Command? command, in CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Affinity.Require(ThreadRole.Network);
-        if (command is null || !RequestClassifier.IsPlain(command) || !command.Accepts(args.Count))
+        if (command is null || !command.IsPlain || !command.Accepts(args.Count))
             return false;
 
         if (!_hasCachedChecks)

@@ -19,18 +19,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     public bool ChangesPlainCommands => node.Commands.HasRenamed || node.Options.Raft.IgnoredCommands.Count > 0;
 
     /// <summary>
-    /// Whether the command is an ordinary data command that needs none of this class's special cases. It is staged
-    /// unchanged, and its flags say whether it is a read or a write.
-    /// </summary>
-    public static bool IsPlain(Command command) =>
-        command.GetType() == typeof(Command) // excludes subclasses, such as LocalCommand and ScriptCommand
-        && command.Handler is not null
-        && (command.Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
-        && (command.Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights)) == 0
-        && !command.IsForAllGroups
-        && command != OnceCommand.Row;
-
-    /// <summary>
     /// Whether a request is known to be a read, so that it may be staged while the pipeline holds back writes.
     /// </summary>
     public static bool IsKnownRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args)

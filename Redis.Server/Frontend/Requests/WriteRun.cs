@@ -76,7 +76,7 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
     {
         if (command is ScriptCommand)
             return true;
-        if (command is null || !RequestClassifier.IsPlain(command))
+        if (command is null || !command.IsPlain)
             return false;
         return command.Keys.Count > 0 || command.Has(CommandTraits.TakesChannel);
     }

@@ -241,6 +241,18 @@ internal class Command
     /// <summary>Whether the command reads or changes data.</summary>
     public bool AccessesData => MayWrite || Has(CommandFlags.ReadOnly);
 
+    /// <summary>
+    /// Whether this is an ordinary data command that needs none of the frontend's special cases. It is staged
+    /// unchanged, and its flags say whether it is a read or a write.
+    /// </summary>
+    public bool IsPlain =>
+        GetType() == typeof(Command) // excludes subclasses, such as LocalCommand and ScriptCommand
+        && Handler is not null
+        && (Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
+        && (Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights)) == 0
+        && !IsForAllGroups
+        && this != OnceCommand.Row;
+
     /// <summary>Whether the command goes through the Raft log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 

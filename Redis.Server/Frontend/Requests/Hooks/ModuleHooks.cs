@@ -16,7 +16,7 @@ internal sealed class ModuleHooks
 
     /// <summary>
     /// Returns an error reply that refuses an authorized request, or null. It runs on a network thread, and may be
-    /// skipped for ordinary reads and writes of keys (<see cref="RequestClassifier.IsPlain"/>).
+    /// skipped for ordinary reads and writes of keys (<see cref="Command.IsPlain"/>).
     /// </summary>
     public Func<ClientConnection, Command, CommandArgs, byte[]?>? CheckRequest { get; set; }
 
