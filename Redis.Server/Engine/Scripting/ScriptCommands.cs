@@ -6,10 +6,11 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
 /// <remarks>
-/// A call runs as a read, without a log entry, if it is declared read-only or its source has no write
-/// (<c>IsInferredRead</c>).
-/// The script cache is replicated, so only a log entry (<c>IsApplying</c>) may change it. A read on the leader
-/// (<c>MayWriteBack</c>) that needs such a change runs again as an entry. Any other read leaves the cache unchanged.
+/// A call runs as a read, without a log entry, in two cases. A declared read uses an _RO command or a script with the
+/// no-writes flag. An inferred read uses a script whose source calls only read commands.
+/// The script cache is replicated, so only a log entry (<c>IsApplying</c>) may change it. A read that needs such a
+/// change requests a write-back, which means that it runs again as an entry. Only its first run on the leader may do
+/// so (<c>MayWriteBack</c>). Any other read leaves the cache unchanged.
 /// </remarks>
 internal static class ScriptCommands
 {
@@ -27,7 +28,7 @@ internal static class ScriptCommands
             IsInferredRead = static (scripts, args) =>
                 scripts.Cache.FindBySource(args[1]) is { IsInferredReadOnly: true },
         },
-        // The first run of a new script goes through the log, so that every replica caches the script.
+        // Even EVAL_RO is a read only once its script is cached. Its first run is logged, so every replica caches it.
         new ScriptCommand("eval_ro", CommandFlags.ReadOnly, EvalReadOnly,
             isDeclaredRead: static (scripts, args) => scripts.Cache.FindBySource(args[1]) is not null, ReadOnly),
         new ScriptCommand("evalsha", CommandFlags.Logged | CommandFlags.MayReplicate, EvalSha,
@@ -84,23 +85,23 @@ internal static class ScriptCommands
     /// Derives a script's restrictions from its flags. Writes an error and returns null if the script may not run.
     /// </summary>
     public static ScriptRun? Admit(
-        CommandContext context, ScriptFlags flags, bool hasDeclaredFlags, bool isReadOnlyCall)
+        CommandContext context, ScriptFlags flags, bool hasDeclaredFlags, bool isRoCommand)
     {
-        bool isDeclaredReadOnly = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
-        bool isReadOnly = isDeclaredReadOnly || !context.Step.IsApplying;
+        bool isDeclaredRead = isRoCommand || (flags & ScriptFlags.NoWrites) != 0;
+        bool forbidsWrites = isDeclaredRead || !context.Step.IsApplying;
         bool isOverMaxmemory = context.Request.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
 
         // A script without declared flags always starts, and its commands are checked against maxmemory when it calls
         // them. A script with flags is checked once, below.
         if (!hasDeclaredFlags)
-            return new ScriptRun(isReadOnly, IsOverMaxMemory: isOverMaxmemory);
-        if (isReadOnlyCall && (flags & ScriptFlags.NoWrites) == 0)
+            return new ScriptRun(forbidsWrites, IsOverMaxMemory: isOverMaxmemory);
+        if (isRoCommand && (flags & ScriptFlags.NoWrites) == 0)
         {
             context.Reply.Error("ERR Can not execute a script with write flag using *_ro command."u8);
             return null;
         }
 
-        if (isOverMaxmemory && !isDeclaredReadOnly)
+        if (isOverMaxmemory && !isDeclaredRead)
         {
             // Redis has two errors for this case. Normally it rejects the command up front, with the general OOM error.
             // Inside MULTI/EXEC it gives the error that is specific to scripts.
@@ -110,31 +111,36 @@ internal static class ScriptCommands
             return null;
         }
 
-        return new ScriptRun(isReadOnly, IsOverMaxMemory: false);
+        return new ScriptRun(forbidsWrites, IsOverMaxMemory: false);
     }
 
-    private static void Eval(CommandContext context, CommandArgs args) => Eval(context, args, isReadOnly: false);
+    private static void Eval(CommandContext context, CommandArgs args) => Eval(context, args, isRoCommand: false);
 
-    private static void EvalReadOnly(CommandContext context, CommandArgs args) => Eval(context, args, isReadOnly: true);
+    private static void EvalReadOnly(CommandContext context, CommandArgs args) =>
+        Eval(context, args, isRoCommand: true);
 
-    private static void EvalSha(CommandContext context, CommandArgs args) => EvalSha(context, args, isReadOnly: false);
+    private static void EvalSha(CommandContext context, CommandArgs args) => EvalSha(context, args, isRoCommand: false);
 
     private static void EvalShaReadOnly(CommandContext context, CommandArgs args) =>
-        EvalSha(context, args, isReadOnly: true);
+        EvalSha(context, args, isRoCommand: true);
 
-    private static void Eval(CommandContext context, CommandArgs args, bool isReadOnly)
+    private static void Eval(CommandContext context, CommandArgs args, bool isRoCommand)
     {
         if (!TryParseKeyCount(context, args, Errors.NotInteger, out int keys))
             return;
         if (Scripts.Of(context).Cache.FindBySource(args[1]) is { } cached)
-            Run(context, cached, args, keys, isReadOnly);
+            Run(context, cached, args, keys, isRoCommand);
         else if (context.Step.MayWriteBack)
-            RunAgainAsEntry(context); // which adds the script to every replica's cache
+            RequestWriteBack(context); // which adds the script to every replica's cache
         else
-            EvalNew(context, args, keys, isReadOnly);
+            EvalUncached(context, args, keys, isRoCommand);
     }
 
-    private static void EvalNew(CommandContext context, CommandArgs args, int keys, bool isReadOnly)
+    /// <summary>
+    /// Compiles and runs a script, normally in a log entry. A read gets here if its script was flushed or evicted after
+    /// the call was classified as a read, and it may not request a write-back.
+    /// </summary>
+    private static void EvalUncached(CommandContext context, CommandArgs args, int keys, bool isRoCommand)
     {
         CachedScript? script = CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1]);
         if (script is null)
@@ -142,7 +148,7 @@ internal static class ScriptCommands
 
         if (context.Step.IsApplying)
             AddToCache(context, script);
-        Run(context, script, args, keys, isReadOnly);
+        Run(context, script, args, keys, isRoCommand);
 
         // A read has not cached the script, so nothing else would free its compiled code.
         if (!context.Step.IsApplying && script.Compiled is { } compiled)
@@ -158,33 +164,33 @@ internal static class ScriptCommands
             Scripts.Of(context).Cache.Pin(script);
     }
 
-    private static void RunAgainAsEntry(CommandContext context) =>
+    private static void RequestWriteBack(CommandContext context) =>
         context.Request = context.Request with { NeedsWriteBack = true };
 
-    private static void EvalSha(CommandContext context, CommandArgs args, bool isReadOnly)
+    private static void EvalSha(CommandContext context, CommandArgs args, bool isRoCommand)
     {
         // A digest of the wrong length gets NOSCRIPT even if numkeys is invalid too.
         int keys = 0;
         if (args[1].Length == ScriptCache.DigestLength && !TryParseKeyCount(context, args, Errors.NotInteger, out keys))
             return;
         if (Scripts.Of(context).Cache.Find(args[1]) is { } script)
-            Run(context, script, args, keys, isReadOnly);
+            Run(context, script, args, keys, isRoCommand);
         else
             context.Reply.Error("NOSCRIPT No matching script. Please use EVAL."u8);
     }
 
-    private static void Run(CommandContext context, CachedScript script, CommandArgs args, int keys, bool isReadOnly)
+    private static void Run(CommandContext context, CachedScript script, CommandArgs args, int keys, bool isRoCommand)
     {
         ScriptCache cache = Scripts.Of(context).Cache;
         if (context.Step.MayWriteBack && cache.IsNearEviction(script))
         {
-            RunAgainAsEntry(context); // which refreshes the script's LRU position on every replica
+            RequestWriteBack(context); // which refreshes the script's LRU position on every replica
         }
         else if (Scripts.Of(context).Compile(script, out string error) is not { } compiled)
         {
             ReplyNotCompiled(context, error);
         }
-        else if (Admit(context, script.Header.Flags, script.Header.HasHeader, isReadOnly) is { } run)
+        else if (Admit(context, script.Header.Flags, script.Header.HasHeader, isRoCommand) is { } run)
         {
             if (context.Step.IsApplying)
                 cache.Touch(script);

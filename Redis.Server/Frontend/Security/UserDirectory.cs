@@ -210,13 +210,13 @@ internal sealed class UserDirectory
     }
 
     /// <summary>
-    /// Removes a provisional user that a replicated user has replaced. Otherwise it would reappear when that user is
-    /// deleted, because the group leaves a tombstone only for local users that it knows of. Requires the lock.
+    /// Removes a provisional user if the group has a replicated user of that name and is unaware of the local one.
+    /// Deleting the replicated user leaves no tombstone then, so the provisional one would reappear. Requires the lock.
     /// </summary>
     private void DropSupersededProvisionalUser(string name)
     {
-        bool wouldLeaveNoTombstone = Replicated.HidesNoLocalUser(name);
-        if (wouldLeaveNoTombstone && _provisional.Remove(name))
+        bool isKnownToGroupOnlyAsReplicated = Replicated.HidesNoLocalUser(name);
+        if (isKnownToGroupOnlyAsReplicated && _provisional.Remove(name))
             _local.Remove(name);
     }
 

@@ -11,9 +11,12 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 {
-    // A script is charged for searching the text for NUL, and for the part that is parsed. Before
-    // GroupVersion.ActualWork, the legacy rate covers both steps, and never costs less. Charge counts at every group
-    // version, and Spend only from GroupVersion.ScriptCosts on.
+    // The instructions that a script is charged depend on the GroupVersion:
+    //
+    //   Version              Whole text (Charge)     Parsed part (Charge)   Values, strings, numbers (Spend)
+    //   before ScriptCosts   legacy rate             free                   free
+    //   ScriptCosts          legacy rate             free                   charged
+    //   from ActualWork      search rate (for NUL)   parse rate             charged
     private const int SearchedBytesPerInstruction = 256;
     private const int ParsedBytesPerInstruction = 5;
     private const int LegacyBytesPerInstruction = 4;
@@ -144,7 +147,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 text.Write(_rest[..plain]);
                 _rest = _rest[plain..];
                 machine.Spend(StringPartCost);
-                machine.Reserve(text.Length);
+                machine.Reserve(text.Length); // space in Lua's heap for the string so far, which is pushed later
                 if (TrySkip("\""u8))
                     return text.Written;
                 ReadEscape(expected);
@@ -288,18 +291,23 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
     {
         const NumberStyles Style = NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent |
             NumberStyles.AllowLeadingSign;
+
+        // This is the fast path, for short numbers without an exponent, such as -12.5.
         if (Numbers.TryParseShortDecimal(text, out value))
             return true;
 
         // This is the result for "nan". Any other text that parses overwrites it.
         value = double.NaN;
         ReadOnlySpan<byte> digits = text[0] is (byte)'-' or (byte)'+' ? text[1..] : text;
+
+        // .NET parses the other decimals, including 1e999 and 1e-999, which Numbers.TryParseDouble rejects.
         if (digits.Length > 0 && (char.IsAsciiDigit((char)digits[0]) || digits[0] == '.')
             && double.TryParse(text, Style, CultureInfo.InvariantCulture, out value))
         {
             return true;
         }
 
+        // Numbers.TryParseDouble is needed for hexadecimal numbers, "inf" and "infinity". It rejects "nan".
         return Ascii.EqualsIgnoreCase(digits, "nan"u8) || Numbers.TryParseDouble(text, out value);
     }
 }
