@@ -125,6 +125,7 @@ internal sealed class LateEchoes
         _wasFoundSlowInStreak = false;
     }
 
+    /// <param name="newestEchoes">From 1 to <see cref="WindowLength"/>.</param>
     private int CountLate(int newestEchoes)
     {
         UInt128 withoutOlder = _window << (WindowLength - newestEchoes);

@@ -97,7 +97,7 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
-    /// explain.
+    /// explain. That is stricter than the guess for the warning, because this cause decides which cooldown applies.
     /// </summary>
     private static CooldownCause FindCooldownCause(Evidence evidence)
     {

@@ -36,7 +36,7 @@ internal sealed class PeerComparison(EchoPeers peers)
 
     /// <summary>Begins an echo, and returns its slot for <see cref="EchoPeer.OnEchoBegun"/>.</summary>
     /// <param name="now">The time.</param>
-    /// <param name="isPadded">Whether the peers that are not late are to pad their replies.</param>
+    /// <param name="isPadded">Whether this echo measures bandwidth, by asking some peers to pad their replies.</param>
     public int Begin(TimeSpan now, out bool isPadded)
     {
         Invariant.Check(HasFreeSlot, "the oldest echo is judged before its slot is reused");

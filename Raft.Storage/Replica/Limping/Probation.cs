@@ -1,49 +1,45 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The trial period of a leader that has replaced a slow one. If this successor turns slow too, it fails, and
-/// <see cref="ReplacementCooldown"/> pauses further replacements: the load of the clients probably slows whichever
-/// member leads. This class has no clock.
+/// The trial period of leader B, which has replaced the slow leader A. If B turns slow too, the clients' load probably
+/// slows whichever member leads, and <see cref="ReplacementCooldown"/> pauses further replacements. But if A is still
+/// slow as a follower, it seems to have a fault of its own, which excuses B. This class has no clock.
 /// </summary>
 /// <remarks>
-/// There is one exception. If the former leader is slow even as a follower, its slowness has not moved to the
-/// successor, and replacing it seems to have been right. So the former leader decides which of three cases applies:
+/// Two examples, in which B takes over at second 0:
 /// <code>
-/// as a follower, the former leader   a slow successor   the probation ends
-/// has never been slow                fails              five minutes after it began
-/// is slow now                        is excused         not yet
-/// was slow, but has recovered        fails              ten seconds after the recovery
+/// A was overloaded, and recovers at once
+///    0 to 300   a slow B fails; the load may be a job that returns only after minutes
+///
+/// A has a faulty link until second 60
+///    0 to 10    a slow B fails; it is too early to see A's fault, because A is still emptying its queues
+///   10 to 60    a slow B is excused
+///   60 to 70    a slow B fails; A may have recovered only because its clients have just moved to B
+///   70          the probation ends; the fault explains why A was slow, so there is no load to wait for
 /// </code>
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
-    // The load may take minutes to slow the successor.
-    private static readonly TimeSpan UsualDuration = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan TimeForLoadToReturn = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan TimeToEmptyQueues = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan TimeForClientsToMove = TimeSpan.FromSeconds(10);
 
-    // The former leader may have recovered only because its clients have reconnected to the successor. That would slow
-    // the successor within this time.
-    private static readonly TimeSpan TimeAfterRecovery = TimeSpan.FromSeconds(10);
-
-    // The former leader gets this long to work off its queued requests, before it can count as a slow follower.
-    private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
-
-    private TimeSpan? _lastSlowAsFollowerAt;
+    private TimeSpan? _faultLastSeenAt;
 
     public int FormerLeader { get; } = formerLeader;
 
-    public TimeSpan EndsAt => _lastSlowAsFollowerAt is { } lastSlowAt
-        ? lastSlowAt + TimeAfterRecovery
-        : beganAt + UsualDuration;
+    public TimeSpan EndsAt => _faultLastSeenAt is { } lastSeenAt
+        ? lastSeenAt + TimeForClientsToMove
+        : beganAt + TimeForLoadToReturn;
 
-    public bool FailsSlowSuccessor(LimpVerdict verdict, TimeSpan now) => !IsFormerLeaderSlowAsFollower(verdict, now);
+    /// <summary>While this is true, a slow successor is excused.</summary>
+    public bool FormerLeaderSeemsFaulty(LimpVerdict verdict, TimeSpan now) =>
+        now >= beganAt + TimeToEmptyQueues && verdict.Slow.Contains(FormerLeader);
 
-    /// <summary>Called several times a second, so the end keeps moving ahead while the former leader is slow.</summary>
+    /// <summary>Called several times a second, so the probation goes on for as long as a fault is seen.</summary>
     public void WatchFormerLeader(LimpVerdict verdict, TimeSpan now)
     {
-        if (IsFormerLeaderSlowAsFollower(verdict, now))
-            _lastSlowAsFollowerAt = now;
+        if (FormerLeaderSeemsFaulty(verdict, now))
+            _faultLastSeenAt = now;
     }
-
-    private bool IsFormerLeaderSlowAsFollower(LimpVerdict verdict, TimeSpan now) =>
-        now >= beganAt + DrainTime && verdict.Slow.Contains(FormerLeader);
 }

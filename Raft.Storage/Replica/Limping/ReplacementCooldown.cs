@@ -46,18 +46,26 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
+        // This member's suspicion is enough for a probation, but a cooldown needs the majority's finding (Slow).
         bool hasThisCause = verdict.CooldownCause == cause;
         _successors.Update(leader, isSuspected: hasThisCause && verdict.IsLeaderSuspected, now);
         EndCooldownIfDue(now);
 
-        Probation? probation = _successors.ProbationOf(leader);
+        // A leader that is slow during a cooldown only affects how long that lasts. It cannot begin another.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } running)
+        {
             RecordSlowness(running, now);
-        else if (isLeaderSlow && probation is not null && probation.FailsSlowSuccessor(verdict, now))
+            return;
+        }
+
+        if (_successors.ProbationOf(leader) is not { } probation)
+            return;
+
+        probation.WatchFormerLeader(verdict, now);
+        bool isExcused = probation.FormerLeaderSeemsFaulty(verdict, now);
+        if (isLeaderSlow && !isExcused)
             BeginCooldown(leader, now);
-        else
-            probation?.WatchFormerLeader(verdict, now);
     }
 
     /// <summary>Continues the leader's current period of slowness, or begins a new one after a gap.</summary>

@@ -19,7 +19,7 @@ namespace Raft.Storage.Limping;
 internal sealed class SelfMonitor(
     RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor, RequestWaits waits)
 {
-    private QueuePositions _newestRequests;
+    private QueuePositions _lastPolled;
     private TimeSpan? _workSeenAt; // when leader-only work last ran here; null if it never has
 
     /// <summary>What this member tells its peers. The object is reused, and only this class changes it.</summary>
@@ -35,9 +35,9 @@ internal sealed class SelfMonitor(
     /// <summary>Returns whether requests or entries have arrived since the last call.</summary>
     public bool PollNewRequests(RaftServer server)
     {
-        QueuePositions before = _newestRequests;
-        _newestRequests = new QueuePositions(queues.NewestRead, queues.NewestProposal, server.Cursors.Last);
-        return _newestRequests != before;
+        QueuePositions before = _lastPolled;
+        _lastPolled = new QueuePositions(queues.NewestRead, queues.NewestProposal, server.Cursors.Last);
+        return _lastPolled != before;
     }
 
     /// <summary>Takes the measurements of one round, and copies the findings about the peers into the report.</summary>
@@ -63,7 +63,8 @@ internal sealed class SelfMonitor(
         RaftServer server, TimeSpan timeToEndLeaderWork, bool isUnready, bool mayReplaceLeader, EchoFlags extraFlags,
         TimeSpan now)
     {
-        if (timeToEndLeaderWork > TimeSpan.Zero)
+        bool isLeaderWorkRunning = timeToEndLeaderWork > TimeSpan.Zero;
+        if (isLeaderWorkRunning)
             _workSeenAt = now;
 
         Report.TimeToEndLeaderWork = timeToEndLeaderWork;
@@ -101,13 +102,13 @@ internal sealed class SelfMonitor(
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 
         QueuePositions completed = new(queues.CompletedRead, queues.CompletedProposal, replica.Loop.AppliedIndex);
-        QueuePositions newest = new(queues.NewestRead, queues.NewestProposal, awaitedIndex);
-        waits.Sample(completed, newest, now);
+        QueuePositions awaited = new(queues.NewestRead, queues.NewestProposal, awaitedIndex);
+        waits.Sample(completed, awaited, now);
     }
 
     /// <summary>
-    /// Replacing a leader that its leader-only work slows is useless, because the work moves to the successor. So a
-    /// member with recent work vetoes the replacement, unless it sees that its network is the cause.
+    /// If leader-only work slows the leader, replacing it is useless, because the work moves to the successor. So a
+    /// leader or former leader with recent work vetoes the replacement, unless it sees that its network is the cause.
     /// </summary>
     private bool VetoesReplacement(bool seesNetworkDelay, TimeSpan now)
     {
