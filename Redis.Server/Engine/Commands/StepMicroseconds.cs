@@ -8,6 +8,13 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 /// <remarks>
 /// An entry's timestamp has only milliseconds. The replicated ScriptClock adds the same microseconds on all nodes.
+/// Reads cannot advance that clock, so they count on their own. For example, in millisecond 7:
+/// <code>
+/// read    7042   the first read gets a value early in the millisecond
+/// read    7043   each further read adds 1
+/// entry   7500   ScriptClock begins later in the millisecond
+/// read    7500   repeats the entry's value
+/// </code>
 /// </remarks>
 internal sealed class StepMicroseconds(CommandContext context)
 {
@@ -50,7 +57,8 @@ internal sealed class StepMicroseconds(CommandContext context)
         if (valueOfLastEntry >= now * 1000)
             return valueOfLastEntry;
 
-        if (OfLastRead / 1000 == now)
+        bool hasReadInThisMillisecond = OfLastRead / 1000 == now;
+        if (hasReadInThisMillisecond)
             OfLastRead = Math.Min(OfLastRead + 1, (now * 1000) + 999);
         else
             OfLastRead = ScriptClock.FirstOfRead(now, context.Version);

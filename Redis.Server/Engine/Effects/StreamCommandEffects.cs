@@ -9,6 +9,13 @@ namespace Redis.Server.Engine.Effects;
 /// Rewrites a stream command that has just run, such as XADD or XTRIM, so that a Redis 7.0 replica gets the same
 /// result: generated ids become explicit, and trimming becomes exact.
 /// </summary>
+/// <remarks>
+/// <code>
+/// XADD s MAXLEN ~ 100 * f v   becomes   XADD s MAXLEN = 104 17-0 f v   if 104 entries remain
+/// XTRIM s MINID 9             becomes   XTRIM s MAXLEN = 3             if 3 entries remain
+/// </code>
+/// XADD IDMP names a producer and an idempotency id. The stream remembers them in Producers, to deduplicate retries.
+/// </remarks>
 internal sealed class StreamCommandEffects(CommandContext context, EffectWriter output)
 {
     private int _removedCount;
@@ -31,10 +38,11 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
         int idIndex = SkipXAddOptions(args, out bool isTrimmed, out bool keepsUnacknowledged);
 
         // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemovedIds records an XDEL instead.
-        isTrimmed &= !keepsUnacknowledged;
+        bool recordsMaxLen = isTrimmed && !keepsUnacknowledged;
 
-        output.Begin(2 + (isTrimmed ? 3 : 0) + args.Count - idIndex, "XADD"u8).With(args[1]);
-        if (isTrimmed)
+        int idAndFieldWords = args.Count - idIndex;
+        output.Begin(2 + (recordsMaxLen ? 3 : 0) + idAndFieldWords, "XADD"u8).With(args[1]);
+        if (recordsMaxLen)
             output.With("MAXLEN"u8).With("="u8).With(stream.Count);
 
         output.With(stream.LastId);

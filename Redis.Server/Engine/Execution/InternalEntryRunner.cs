@@ -19,12 +19,12 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
         switch (payload[0])
         {
             case EntryPayload.Tick:
-                break;
+                break; // only its timestamp matters
             case EntryPayload.Unblock:
                 ApplyUnblock(payload);
                 break;
-            case EntryPayload.Claim:
-                runner.BookkeepingEntries++;
+            case EntryPayload.Claim: // a blocked client takes the element that was reserved for it
+                runner.BookkeepingEntries++; // a statistic for INFO
                 ClaimPayload.Apply(payload, context);
                 break;
             case EntryPayload.SessionEnded:

@@ -9,6 +9,14 @@ namespace Redis.Server.Engine.Memory;
 /// <remarks>
 /// The budget has two allowances: heapLeft is what may still be allocated, and dataLeft is how much of that may remain
 /// as data below the hard limit. BytesPerWrite is what any write may add beyond its arguments.
+/// A command's "charge" is the heap that it needs while it runs, including temporary copies. FreeHeap is the heap that
+/// remains beside a given amount of data, regardless of the hard limit. Near that limit, TryAdmit requires:
+/// <code>
+/// this                   must fit into
+/// the largest charge     heapLeft
+/// twice the added data   heapLeft or FreeHeap
+/// new hash tables        dataLeft, or FreeHeap together with twice the added data
+/// </code>
 /// </remarks>
 internal sealed class TransactionAdmission(CommandContext context)
 {
@@ -45,6 +53,7 @@ internal sealed class TransactionAdmission(CommandContext context)
     }
 
     /// <summary>Raises a command's allowances, because TryAdmit has already accepted its transaction.</summary>
+    /// <remarks>requestBytes is this command's charge, and admittedBytes is from TryAdmit.</remarks>
     public (long Heap, long Data) RaiseAllowances(
         long heapLeft, long dataLeft, in CommandArgs args, long requestBytes, long admittedBytes)
     {

@@ -54,6 +54,7 @@ internal abstract class ChunkedEntries<TItem>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     protected ref Entry At(int index) => ref _chunks[index >> ChunkBits][index & (ChunkSize - 1)];
 
+    /// <summary>Allocates the entry at an index, which may be at most one past the last allocated entry.</summary>
     protected void EnsureCapacity(int index)
     {
         int chunk = index >> ChunkBits;
@@ -68,10 +69,12 @@ internal abstract class ChunkedEntries<TItem>
         if (chunk == 0 && index == _nominalCapacity)
             _nominalCapacity = Math.Max(MinCapacity, 2 * index);
 
-        if ((index & (ChunkSize - 1)) == _chunks[chunk].Length)
+        int indexInChunk = index & (ChunkSize - 1);
+        if (indexInChunk == _chunks[chunk].Length)
             Array.Resize(ref _chunks[chunk], Math.Min(ChunkSize, _chunks[chunk].Length + GrowthStep));
     }
 
+    /// <summary>Shortens the arrays of the chunks that are not full. The number of chunks stays.</summary>
     protected void TrimChunks()
     {
         // A chunk with more than one and a half growth steps to spare keeps half a step.
@@ -83,6 +86,7 @@ internal abstract class ChunkedEntries<TItem>
         }
     }
 
+    /// <summary>Lowers the nominal capacity if less than half of it is used.</summary>
     protected void TrimNominalCapacity()
     {
         if (Count < _nominalCapacity / 2)

@@ -21,7 +21,16 @@ internal enum AccessVerdict : byte
 /// </summary>
 /// <remarks>
 /// Raft orders reads and writes, but a node alone refuses a request or answers a LocalCommand, such as AUTH or CONFIG
-/// GET. Without a barrier, a lagging node could reject a password that was just set at another node.
+/// GET. Without a barrier, a lagging node could reject a password that was just set at another node. The cases are:
+/// <code>
+/// request                               what this node may not have applied yet
+/// AUTH, or one that the ACL refuses     a change of users
+/// one that may get OOM                  a deletion, or a higher maxmemory
+/// one that would get READONLY           REPLICAOF NO ONE
+/// CONFIG GET of a group's option        a CONFIG SET
+/// PING of a subscriber                  a write whose message must precede the reply
+/// a LocalCommand that saves the data    any acknowledged write
+/// </code>
 /// </remarks>
 internal readonly struct BarrierRules(PipelineContext node, ClientConnection client, RequestBarrier barrier, Gate gate)
 {

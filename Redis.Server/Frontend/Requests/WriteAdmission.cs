@@ -4,6 +4,16 @@ namespace Redis.Server.Frontend.Requests;
 /// The leader's check of memory and disk space, right before a write enters the log. TryReserve decides whether the
 /// write must wait. If it need not, Check or RefusalOf decides whether it is refused. Called under the consensus lock.
 /// </summary>
+/// <remarks>
+/// It distinguishes three overlapping kinds of writes:
+/// <code>
+/// kind            SET   EVAL   DEL   consequence
+/// NeedsMemory     yes   no     no    refused above maxmemory
+/// MayAddData      yes   yes    no    may wait for eviction; refused if the disk is nearly full
+/// MayChangeData   yes   yes    yes   may wait for a snapshot, which must retain the old values
+/// </code>
+/// capacity.Deferred tracks the waiting writes, and tells eviction how far the data must shrink for them.
+/// </remarks>
 internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext context, Func<RaftReplica> replica)
 {
     /// <summary>Redis uses this error code when it cannot save.</summary>

@@ -5,6 +5,11 @@ namespace Redis.Server.Modules.Backups;
 /// has keys, and its "origins", the groups from whose backups it was once restored. A point-in-time restore needs these
 /// facts to choose among the clusters in a backup store.
 /// </summary>
+/// <remarks>
+/// For example, the store has logs of the groups A, B and C. A wrote last, so it is replayed first. Its table of shards
+/// (Topology) lists B, so these two form one cluster. Their origins include C, which has not written since. C is thus
+/// listed as a second cluster, without a replay.
+/// </remarks>
 /// <param name="history">The store's logs and backups.</param>
 /// <param name="target">The moment to restore.</param>
 /// <param name="tryReplay">Replays a group, given by its short id. Returns null on failure.</param>

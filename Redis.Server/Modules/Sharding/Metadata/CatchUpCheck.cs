@@ -10,6 +10,12 @@ namespace Redis.Server.Modules.Sharding;
 /// fresh if the digest was requested after this group's status last changed. It is exempt if its group is unreachable
 /// and has no slots. A position is a point in the history of the metadata. Its Owner is the coordinator, the group that
 /// orders all changes.
+/// <code>
+/// status           ends when
+/// Fence.Restored   all groups list this one, and none has later slots or metadata
+/// Fence.Joining    this group has the coordinator's changes, and the coordinator knows that it has slots
+/// MayBeStale       as for Restored, and fresh digests show that changes of metadata wait for this group
+/// </code>
 /// </remarks>
 internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<GroupMessenger[]> peers)
 {
@@ -43,7 +49,8 @@ internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<Gr
     public bool HasLaterTable(GroupDigest theirs, ShardTable table) =>
         !node.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
 
-    // Changes wait for the groups with slots. So if this group has slots, the other group must know that.
+    // A change of metadata is acknowledged once the groups with slots have it. So if this group has slots, the other
+    // group must know that.
     private static bool WaitsForThisGroup(GroupDigest theirs, ShardTable table) =>
         table.Own.Ranges.Count == 0 || theirs.GroupsWithSlots.Contains(table.Own.Id);
 
@@ -77,7 +84,7 @@ internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<Gr
     private bool IsAhead(GroupDigest theirs) => theirs.Position?.IsAfter(Coordination.Position) == true;
 
     /// <summary>
-    /// Some groups are not enough after a restore: a slot may have moved to any group since the snapshot, and those
+    /// After a restore, every group must be asked: a slot may have moved to any group since the snapshot, and those
     /// that answer may have been restored too.
     /// </summary>
     private bool HasCaughtUpWithAllGroups(ShardTable table) => peers().All(peer => HasCaughtUpWith(peer, table));

@@ -23,8 +23,10 @@ internal sealed class DepartingKeys(CommandContext context, ShardState state)
 
     public string Lock(List<byte[]> keys) => MarkKeys(keys, key => state.Moving.Lock(key, context.Step.Entry.Id));
 
+    /// <summary>Applies BeginCopy: from now on, the target may have a copy of these keys.</summary>
     public string MarkPossiblyCopied(List<byte[]> keys) => MarkKeys(keys, key => state.Moving.MarkPossiblyCopied(key));
 
+    /// <summary>Applies Moved, provided that the attempt still holds the lock of every key.</summary>
     public string RemoveMoved(EntryId lockEntry, List<byte[]> keys)
     {
         if (!keys.TrueForAll(key => state.Moving.IsLockedBy(key, lockEntry)))
