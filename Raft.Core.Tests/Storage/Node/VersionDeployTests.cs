@@ -344,10 +344,10 @@ internal sealed class VersionDeployTests
         cluster.AddNode(); // it is listed in Members from now on, but never starts
         Deploy(cluster[2], offer: 0);
         Deploy(cluster[1], offer: 0);
-        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.ExpectsImages));
+        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.AllowImagesOrBeginWait()));
 
         cluster.RunFor(2000);
-        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.ExpectsImages), Is.False);
+        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.AllowImagesOrBeginWait()), Is.False);
     }
 
     /// <summary>Starts a cluster in version 1, in which all nodes have applied one payment.</summary>

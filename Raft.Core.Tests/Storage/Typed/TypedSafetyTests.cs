@@ -129,7 +129,7 @@ public sealed class TypedSafetyTests
         await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
             3, node => machines[node] = new(0, (self, _) => ++self.Current),
             options => options.Address == options.Members[2] ? options with { MaxProtocol = protocol } : options);
-        await TestCluster.UntilAsync(() => !cluster[0].Member.Upgrades.ExpectsImages);
+        await TestCluster.UntilAsync(() => !cluster[0].Member.Upgrades.AllowImagesOrBeginWait());
         await cluster.StopAsync(2);
         Tree grown = new();
         grown.Grow();

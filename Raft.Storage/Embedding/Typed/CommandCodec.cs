@@ -7,7 +7,7 @@ namespace Raft.Storage.Typed;
 /// <summary>The first byte of an entry of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>.</summary>
 /// <remarks>
 /// An entry is a command, or a tick that fires a timer. A timer holds a command that Apply has scheduled for later.
-/// Each kind has three generations. All stay readable, and each is proposed only if all members speak its protocol:
+/// Each kind has three generations. All stay readable, and each is proposed only if all nodes speak its protocol:
 /// <code>
 /// generation  release  protocol  first byte                a command's JSON
 /// plain       0.3.0    any       PlainCommand, PlainTick   System.Text.Json with the program's options
@@ -41,7 +41,7 @@ internal static class TypedEntry
 
     public static bool IsTick(ReadOnlySpan<byte> payload) => payload is [PlainTick or Tick or ImageTick];
 
-    /// <summary>The protocol that all members must speak before such an entry is proposed; 0 if it is plain.</summary>
+    /// <summary>The protocol that all nodes must speak before such an entry is proposed; 0 if it is plain.</summary>
     public static int ProtocolOf(ReadOnlySpan<byte> payload) => payload switch
     {
         [ImageCommand or ImageTick, ..] => NodeCodec.ImagesProtocol,
@@ -55,11 +55,15 @@ internal static class TypedEntry
         : PlainTick;
 }
 
-/// <summary>Turns commands into entries that every member reads alike, and back.</summary>
+/// <summary>Turns commands into entries that every node reads alike, and back.</summary>
+/// <remarks>
+/// Images have two forms: the first, of release 0.5.0, and the newest, with additions that 0.5.0 cannot read.
+/// <c>_codec</c> writes the first form while there are older readers. <c>_newestFormCodec</c> never does.
+/// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
-/// <param name="logger">Gets the warnings about members that arrive in another form.</param>
-/// <param name="hasOlderReaders">Whether a member may read only the first form of images, of release 0.5.0.</param>
+/// <param name="logger">Gets the warnings about fields and properties that are not read back as written.</param>
+/// <param name="hasOlderReaders">Whether a node may read only the first form of images, of release 0.5.0.</param>
 internal sealed class CommandCodec<TCommand>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
@@ -77,12 +81,12 @@ internal sealed class CommandCodec<TCommand>(
     public byte[] Encode(TCommand command, NodeMember member)
     {
         ArgumentNullException.ThrowIfNull(command);
-        return UsesJson && member.Upgrades.ExpectsImages
+        return UsesJson && member.Upgrades.AllowImagesOrBeginWait()
             ? _codec.Encode(command) : EncodeForUpgrade(command, member.Protocol.Required);
     }
 
     /// <summary>Encodes a command that is no image: during an upgrade, and always with a custom serializer.</summary>
-    /// <exception cref="SerializationException">A member with this protocol would not read all of it.</exception>
+    /// <exception cref="SerializationException">A node with this protocol would not read all of it.</exception>
     public byte[] EncodeForUpgrade(TCommand command, int protocol)
     {
         bool isPlain = protocol < NodeCodec.TypedProtocol;
@@ -92,9 +96,19 @@ internal sealed class CommandCodec<TCommand>(
     }
 
     /// <summary>
-    /// Serializes a timer's command. All members must come to the same bytes and the same refusals, so the entry that
+    /// Serializes a timer's command. All nodes must come to the same bytes and the same refusals, so the entry that
     /// sets the timer decides the format.
     /// </summary>
+    /// <remarks>
+    /// <code>
+    /// serializer  entry    written by         if the command would not be read back
+    /// custom      plain    the serializer     the timer is set, and the loss is logged
+    /// custom      other    the serializer     the timer is refused
+    /// JSON        plain    EncodeLegacyTimer  the timer is set, and the loss is logged
+    /// JSON        legacy   EncodeLegacyTimer  refused if release 0.4.0 would find the loss; otherwise set and logged
+    /// JSON        image    EncodeImageTimer   refused if the newest form fails too
+    /// </code>
+    /// </remarks>
     /// <param name="name">The timer, for messages.</param>
     /// <param name="command">Its command.</param>
     /// <param name="entry">The entry that is being applied.</param>
@@ -132,8 +146,11 @@ internal sealed class CommandCodec<TCommand>(
         // An image includes the entry's first byte as its marker. Any other command follows that byte.
         if (_codec.IsImage(span))
             return Decode(span, command: entry);
+
+        // No encoder puts an image after these bytes. Reject that here, because the overload below would accept it.
         if (span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(span[1..]))
             return Decode(span, command: entry[1..]);
+
         throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
     }
 
@@ -182,7 +199,7 @@ internal sealed class CommandCodec<TCommand>(
     }
 
     /// <summary>
-    /// Encodes the command for older readers if possible, and otherwise in the newest form. Members learn of an upgrade
+    /// Encodes the command for older readers if possible, and otherwise in the newest form. Nodes learn of an upgrade
     /// at different entries, so a refusal must not depend on whether there are older readers.
     /// </summary>
     private byte[] EncodeImageTimer(TCommand command)

@@ -233,7 +233,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
         try
         {
-            byte[] entry = Node.Member.Upgrades.ExpectsImages
+            byte[] entry = Node.Member.Upgrades.AllowImagesOrBeginWait()
                 ? _values.Encode(value, header)
                 : _values.EncodeLegacy(value, header, Node.Member.Protocol.Required);
             return Node.ProposeEntryAsync(entry, token: null, cancellation);

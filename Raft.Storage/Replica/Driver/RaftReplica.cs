@@ -41,7 +41,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private readonly ReplicaOptions _options;
     private readonly IReplicaHost _host;
     private readonly TickScheduler _ticks;
-    private readonly LeaseRecorder _leases;
+    private readonly LeaseRecorder _leaseRecorder;
     private TimeSpan _stopTimeout;
     private long _housekeepingStartedAt;
     private bool _isStopped;
@@ -53,7 +53,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Loop = loop;
         TimeProvider time = options.TimeProvider;
         _ticks = new TickScheduler(this, host, options);
-        _leases = new LeaseRecorder(time);
+        _leaseRecorder = new LeaseRecorder(time);
         Disk = new DiskBudget(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
         Clocks = new PeerClocks(
             options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
@@ -187,29 +187,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
         RaftLog log = OpenLog();
-        RaftRestart restart = Files!.Restart(snapshot);
-        log.SnapshotTime = snapshot?.Time ?? 0;
-        log.CanRepairDamage = true; // the Scrubber compacts damaged entries away
-        if (snapshot is not null)
-        {
-            Files.Snapshots.ComputeChecksum();
-            Snapshots.Installer.StartFrom(snapshot);
-        }
-
-        Holds?.Open();
-        Files.RecordDurableState();
-
-        TimeSpan readLease = options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero;
-        _leases.Record(Files, previous: restart.GrantedLease, current: readLease);
-        _stopTimeout = options.ElectionTimeout;
-        using (Steps.Lock())
-        {
-            if (_isStopped)
-                return;
-
-            StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
-            OnServerStarted(Steps.Server!, log, snapshot);
-        }
+        RaftRestart restart = CheckAndPrepareFiles(log, snapshot);
+        RecordReadLeaseLength(options, previous: restart.GrantedLease);
+        StartServerUnlessStopped(options, log, restart, snapshot);
     }
 
     /// <summary>Runs an input to Raft as a step. Does nothing while Raft is not running.</summary>
@@ -267,11 +247,11 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             return;
 
         Steps.Step(
-            static (server, frame) =>
+            static (server, args) =>
             {
-                frame.Limping.OnPartialFrame(frame.From, frame.Length);
-                if (!frame.Limping.Ignores(frame.From))
-                    server.Receiving(frame.From, frame.Term);
+                args.Limping.OnPartialFrame(args.From, args.Length);
+                if (!args.Limping.Ignores(args.From))
+                    server.Receiving(args.From, args.Term);
             },
             (Limping, From: from, Term: term, start.Length));
     }
@@ -378,13 +358,53 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Sends the queued messages and signals the apply loop. Called outside the lock.</summary>
     private protected abstract void Flush();
 
+    private RaftRestart CheckAndPrepareFiles(RaftLog log, RaftSnapshot? snapshot)
+    {
+        RaftRestart restart = Files!.Restart(snapshot);
+        log.SnapshotTime = snapshot?.Time ?? 0;
+        log.CanRepairDamage = true; // the Scrubber compacts damaged entries away
+        if (snapshot is not null)
+        {
+            Files.Snapshots.ComputeChecksum();
+            Snapshots.Installer.StartFrom(snapshot);
+        }
+
+        Holds?.Open();
+        Files.RecordDurableState();
+        return restart;
+    }
+
+    /// <summary>Lets the next run know how long a read lease that this member has granted may still be valid.</summary>
+    private void RecordReadLeaseLength(RaftOptions options, TimeSpan previous)
+    {
+        TimeSpan current = options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero;
+        _leaseRecorder.Record(Files!, previous, current);
+    }
+
+    private void StartServerUnlessStopped(RaftOptions options, RaftLog log, RaftRestart restart, RaftSnapshot? snapshot)
+    {
+        _stopTimeout = options.ElectionTimeout;
+        using (Steps.Lock())
+        {
+            if (_isStopped)
+                return;
+
+            StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
+            OnServerStarted(Steps.Server!, log, snapshot);
+        }
+    }
+
     private void OnServerStarted(RaftServer server, RaftLog log, RaftSnapshot? snapshot)
     {
         Holds?.Start(server);
 
         // A member can bootstrap a cluster from imported data, which is then in its snapshot but in no log entry.
         bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
-        Digests.Start(server, isOrigin: mayHoldImport || IsBootstrappingOrAlone(server));
+
+        // The origin is the member from which the cluster's state comes. When the members compare hashes of their
+        // states, its hash counts from the start. Any other member's hash must first match one that counts.
+        bool isOrigin = mayHoldImport || IsBootstrappingOrAlone(server);
+        Digests.Start(server, isOrigin);
         if (mayHoldImport)
             ForceSnapshotForNewMembers(server);
 
@@ -450,7 +470,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private void RunHousekeeping(RaftServer server)
     {
-        _leases.WriteIfDue(Files!, Disk, now: _housekeepingStartedAt);
+        _leaseRecorder.WriteIfDue(Files!, Disk, now: _housekeepingStartedAt);
         Disk.Check(server, Acknowledgers, canSnapshot: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
             Rotation.Decide(server); // chooses the member that may take the next snapshot

@@ -12,6 +12,16 @@ namespace Raft.Storage.Holds;
 /// "position" packs the index of its entry and its ordinal in that entry into one number, which grows in log order.
 /// </para>
 /// <para>
+/// A promise is temporary and acts in Confirm. A skip is final and acts in Begin. EntryHolds makes both. If the leader
+/// decides against the skip, the promise is withdrawn and Confirm returns. Otherwise the command's progress matters:
+/// <code>
+/// not begun              The promise is withdrawn, and Begin will return false.
+/// running or in Confirm  The promise stays, so Confirm blocks, and throws after Close. The host
+///                        restarts the node, which discards the command's effects. The gate undoes nothing.
+/// confirmed              It is too late to call Skip. EntryHolds has the member reload its state.
+/// </code>
+/// </para>
+/// <para>
 /// Confirm and Promise race. Confirm writes <c>_lastConfirmed</c> and then reads <c>_slowPathThrough</c>, without a
 /// barrier. Promise writes <c>_slowPathThrough</c>, issues a process-wide barrier, and reads <c>_lastConfirmed</c>. So
 /// either the command counts as confirmed before the promise, or Confirm takes the lock and sees the promise.
@@ -41,7 +51,10 @@ internal sealed class ApplyGate
 
     public bool IsClosed => _isClosed;
 
-    /// <summary>The position of the last confirmed command. The value is frozen during a promise.</summary>
+    /// <summary>
+    /// The position of the last confirmed command, frozen during a promise. EntryHolds reads it to tell whether a skip
+    /// comes too late for this member, and to report the member's progress to the leader.
+    /// </summary>
     public long Reached
     {
         get
@@ -72,6 +85,7 @@ internal sealed class ApplyGate
     public bool IsSkipped(long index, int ordinal = 0) =>
         index <= Volatile.Read(ref _slowPathThrough) && IsListed(EntryPart.PositionOf(index, ordinal));
 
+    /// <summary>Makes Begin return false for a command or a whole entry. It does not end a promise.</summary>
     public void Skip(EntryPart part)
     {
         lock (_lock)

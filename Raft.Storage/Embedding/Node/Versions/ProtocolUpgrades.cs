@@ -43,14 +43,14 @@ internal sealed class ProtocolUpgrades
     /// <summary>The state machine, if the form of its entries depends on the protocol.</summary>
     public IVersionedEntries? Entries { get; set; }
 
-    /// <summary>
-    /// Whether typed commands should be written as images, the library's JSON form of an object graph: the cluster can
-    /// read them, or proposals wait until it can. Reading this may begin that wait.
-    /// </summary>
-    public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesProtocol
-        || _member.Inspect(BeginOrContinueWait, otherwise: Protocol.Announced >= NodeCodec.ImagesProtocol);
-
     public void Start(ReplicaFiles files) => _cluster.Start(files);
+
+    /// <summary>
+    /// Returns true if typed commands should be written as images, the library's JSON form of an object graph: either
+    /// the cluster can read them, or proposals now wait for the upgrade. The caller itself does not wait for it.
+    /// </summary>
+    public bool AllowImagesOrBeginWait() => Protocol.Required >= NodeCodec.ImagesProtocol
+        || _member.Inspect(BeginOrContinueWait, otherwise: Protocol.Announced >= NodeCodec.ImagesProtocol);
 
     /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
     public void UpdateProtocol() => _member.Step(UpdateProtocol);
@@ -76,15 +76,27 @@ internal sealed class ProtocolUpgrades
     }
 
     /// <summary>Fits a request's entry to the cluster's protocol, by an upgrade, a wait or a conversion.</summary>
+    /// <remarks>
+    /// The first row that matches decides:
+    /// <code>
+    /// the entry is escaped, and the cluster does not allow that yet      AwaitsUpgrade
+    /// all members read the payload, perhaps after an immediate upgrade   Allowed
+    /// an upgrade is expected soon (see BeginOrContinueWait)              AwaitsUpgrade
+    /// the state machine can write the payload in an older form           Converted
+    /// otherwise                                                          Failed
+    /// </code>
+    /// </remarks>
     public EntryFit FitToProtocol(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
     {
         if (Protocol.Required >= NodeCodec.NewestProtocol)
             return EntryFit.Allowed;
 
-        // The state machine's payload follows the header of the idempotency token, if there is one.
+        // An entry is an optional header and the state machine's payload. The header is a magic prefix and an
+        // idempotency token, the id by which a retry is recognized.
         int headerLength = entry.Length - TokenEntry.PayloadLength(entry.Span);
 
-        // A payload that happens to begin like such a header is escaped with an extra one. That has no older form.
+        // A payload that has no token but begins with the magic prefix is "escaped": it gets a header that means "no
+        // token". Older protocols cannot express that, so the entry cannot be converted.
         if (!_cluster.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
             return EntryFit.AwaitsUpgrade;
 
@@ -103,7 +115,11 @@ internal sealed class ProtocolUpgrades
     private bool IsTooNew(ReadOnlyMemory<byte> payload) =>
         Entries is not null && Entries.ProtocolOf(payload.Span) > Protocol.Required;
 
-    /// <summary>Returns true only while an upgrade is imminent, because a waiting entry holds up later ones.</summary>
+    /// <summary>
+    /// Returns true while an upgrade is expected soon: no member is known to be too old, and the cluster is forming,
+    /// has no leader, or is within a short grace period for the leader to announce the upgrade. This call may begin
+    /// that period. Entries wait no longer than that, because they hold up later ones.
+    /// </summary>
     private bool BeginOrContinueWait(RaftServer server) => _wait.BeginOrContinue(server, _cluster.HasUpgraded);
 
     private EntryFit ConvertOrFail(Request request, ReadOnlySpan<byte> header, ReadOnlyMemory<byte> payload)
