@@ -12,6 +12,18 @@ internal readonly record struct BatchPlan(Refusal? WriteRefusal, Refusal? ReadRe
 /// Decides from this node's state whether a connection's batch of parsed ("staged") requests is served here, forwarded
 /// to the leader, or refused. Called under the consensus lock.
 /// </summary>
+/// <remarks>
+/// The first row that matches applies. In the last three, the reads of a READONLY client may still be served here.
+/// <code>
+/// this node                              outcome
+/// is up and leads                        served here
+/// may forward the batch                  forwarded
+/// is not up                              the error for its state, such as LOADING
+/// will forward once it has caught up     LOADING
+/// knows the leader                       MOVED
+/// knows no leader                        Refusal.NoLeader
+/// </code>
+/// </remarks>
 internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> replica, ServerApplyLoop applyLoop,
     ElectionPause pause, NodeStatus nodeStatus, ModuleHooks hooks, CommandTable table, RaftSection options)
 {
@@ -26,9 +38,9 @@ internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> repli
         if (server is not null && MayForward(queue, server))
             return AcceptIfLoginIsValid(queue, forwards: true);
 
-        // The result is an error such as MOVED or LOADING, unless this node leads and has come up just now.
-        bool willForward = isUp && WillForwardOnceCaughtUp(queue, server);
-        Refusal? writeRefusal = group.RefusalUnlessLeader(server, willForward) ?? queue.LoginRefusal;
+        // RefusalUnlessLeader returns null here only if this node leads and has come up just now.
+        bool prefersLoadingToMoved = isUp && WillForwardOnceCaughtUp(queue, server);
+        Refusal? writeRefusal = group.RefusalUnlessLeader(server, prefersLoadingToMoved) ?? queue.LoginRefusal;
         Refusal? readRefusal = queue.AllowsFollowerReads && isUp && server is not null
             ? RefusalOfFollowerRead(queue, server)
             : writeRefusal;
@@ -99,8 +111,18 @@ internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> repli
     /// queued even if no leader is expected, and its ordinary reads and writes then fail soon. This does not apply to
     /// requests that another node has relayed here (IsProxied).
     /// </summary>
-    private static bool WaitsForLeader(RequestQueue queue) => !queue.Client.IsProxied && OutageRules.Waits(
-        OutageEvent.Timeout, queue.PolicyOf(queue.LastPublished + 1, queue.StagedCount), mayCommit: false);
+    private static bool WaitsForLeader(RequestQueue queue)
+    {
+        if (queue.Client.IsProxied)
+            return false;
+
+        // The batch is in no log yet, so it cannot commit.
+        OutagePolicy mostPatientPolicy = queue.PolicyOf(FirstStaged(queue), queue.StagedCount);
+        return OutageRules.Waits(OutageEvent.Timeout, mostPatientPolicy, mayCommit: false);
+    }
+
+    /// <summary>The number of the batch's first request. Earlier batches are "published" to the apply thread.</summary>
+    private static long FirstStaged(RequestQueue queue) => queue.LastPublished + 1;
 
     /// <summary>
     /// Whether a batch that cannot be forwarded yet gets LOADING instead of MOVED, which its client may not understand.
@@ -117,7 +139,7 @@ internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> repli
     /// </summary>
     private static bool HasOnlyPubSubMessages(RequestQueue queue)
     {
-        for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
+        for (long number = FirstStaged(queue); number <= queue.LastStaged; number++)
         {
             if (queue[number] is { Kind: RequestKind.Read or RequestKind.Write } request
                 && request.Command?.Has(CommandTraits.AcceptedByFollowers) != true)

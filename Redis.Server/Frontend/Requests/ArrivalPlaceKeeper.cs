@@ -5,10 +5,16 @@ namespace Redis.Server.Frontend.Requests;
 /// overtaking it while it waits. Network thread only.
 /// </summary>
 /// <remarks>
-/// A connection is always queued while it waits for a pause (CLIENT PAUSE or an election) to end, or for its turn after
-/// the earlier requests of others. While it waits for its own replies or for a read barrier, it "holds" a place only
-/// for certain requests. For example, if SUBSCRIBE waits for the reply to HELLO, another client's later PUBLISH must
-/// wait too. Positions in the input count bytes from the connection's start.
+/// A connection is either outside the queue, or has a place in it (IsQueued) in one of three states:
+/// <code>
+/// state          waits for                           entered by
+/// parked         CLIENT PAUSE or an election to end  QueueForPause
+/// awaiting turn  earlier requests of other clients   TryTakeTurn, if it fails
+/// holding        its own replies, or a read barrier  OnBatchSubmitted or OnReadAhead
+/// </code>
+/// It leaves the queue in OnBatchSubmitted, once none of these applies. It holds a place only for certain requests. For
+/// example, if SUBSCRIBE waits for the reply to HELLO, another client's later PUBLISH must wait too. Positions in the
+/// input count bytes from the connection's start.
 /// </remarks>
 internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection client, RequestPipeline pipeline)
 {
@@ -62,13 +68,13 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
         bool staysQueued = _waitingRequestEnd != NoPosition && !pipeline.IsWindowFull;
         if (staysQueued)
         {
-            // The queue has a ticket for each stretch of input. Those of the submitted requests are used up.
+            // A place consists of tickets, one for each arrival of input. Those of submitted requests are used up.
             order.DropTicketsBefore(client.Place, _waitingRequestEnd);
         }
-        else if (!TryKeepPlace())
+        else if (!TryHoldCurrentPlace())
         {
             LeaveQueue();
-            TryHoldPlace(); // the rest of the input may get a new place, at the end of the queue
+            HoldNewPlaceIfNeeded();
         }
     }
 
@@ -78,18 +84,21 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
         if (client.Place.IsQueued)
             order.OnReceived(client.Place, pipeline.BytesReceived);
         else
-            TryHoldPlace();
+            HoldNewPlaceIfNeeded();
     }
 
     /// <summary>
     /// A place ends with the requests for which it was first held. Otherwise a long pipeline could delay other clients
     /// indefinitely.
     /// </summary>
-    private bool TryKeepPlace()
+    private bool TryHoldCurrentPlace()
     {
         bool hasParsedHeldInput = IsHolding && pipeline.BytesParsed >= _heldInputEnd;
         return client.Place.IsQueued && !hasParsedHeldInput && TryHoldPlace();
     }
+
+    /// <summary>Joins the end of the queue, if the unread input has a request that must not be overtaken.</summary>
+    private void HoldNewPlaceIfNeeded() => _ = TryHoldPlace();
 
     private void LeaveQueue()
     {
@@ -121,7 +130,11 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
     private bool MayHoldPlace()
     {
-        if (client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || client.Socket.Length == 0)
+        if (client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier))
+            return false;
+
+        int unreadBytes = client.Socket.Length;
+        if (unreadBytes == 0)
             return false;
 
         // Other clients wait for a held place. IsBackedUp means that this client is not reading its replies.
@@ -134,8 +147,9 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
     }
 
     /// <summary>
-    /// The length of the unread input through its last request such as SUBSCRIBE; 0 if it has none. Writes count only
-    /// until the connection has used data, because each pipeline of transactions would otherwise delay all clients.
+    /// The length of the unread input through its last request such as SUBSCRIBE; 0 if it has none. A new connection's
+    /// first writes count too, so that a SET that waits behind HELLO is not overtaken. Once it has used data they do
+    /// not, because each pipeline of transactions would delay all clients.
     /// </summary>
     private int MeasureInputToHold()
     {

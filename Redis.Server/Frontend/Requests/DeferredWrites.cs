@@ -24,8 +24,9 @@ internal sealed class DeferredWrites(CommandContext context)
     // Milliseconds without a retry after which a deferred write is presumed abandoned.
     private const int RetryTimeout = 500;
 
-    // A retry is recognized by the hash of this many bytes at the start of its payload.
-    private const int IdentifyingBytes = 256;
+    // A retry is recognized by a hash of its first bytes only, so that retrying a large write is cheap. Writes with the
+    // same hash share a record. That affects waiting and Target, but loses no write, because each stays in its queue.
+    private const int MaxHashedBytes = 256;
 
     private const int NotDeferred = -1;
 
@@ -44,15 +45,6 @@ internal sealed class DeferredWrites(CommandContext context)
     // When a write that had waited for a snapshot was last admitted. That restarts MaxOvertakingTime, so that the
     // writes queued after it can follow.
     private long _snapshotWaitEndedAt = long.MinValue;
-
-    /// <summary>What a write may have to wait for.</summary>
-    private enum Obstacle
-    {
-        None,
-        Snapshot,
-        Eviction,
-        OlderWrites,
-    }
 
     /// <summary>Called when <see cref="Target"/> has fallen.</summary>
     public Action? TargetLowered { get; set; }
@@ -78,13 +70,13 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <param name="size">Its size.</param>
     /// <param name="maxUsed">The largest size of the data at which the write still fits.</param>
     /// <param name="index">The index that its entry would get.</param>
-    /// <param name="queuedPayload">
-    /// Its payload, if the write is in a queue of proposals; a retry is recognized by it. An empty span means that the
-    /// write is not queued yet. It may still have to wait, but is not recorded as deferred, and does not lower Target.
+    /// <param name="retryKey">
+    /// The payload of a write that a queue of proposals will retry. The leader first tries its own clients' writes with
+    /// no key (an empty span), and queues those that must wait. Only a write with a key is recorded as deferred.
     /// </param>
     /// <param name="waitsForSnapshot">Whether it must wait for a snapshot, even if it fits.</param>
     public bool TryAdmit(
-        RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queuedPayload, bool waitsForSnapshot = false)
+        RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> retryKey, bool waitsForSnapshot = false)
     {
         _unapplied.SettleTentative(nextIndex: index);
         bool fits = context.Budget.UsedBytes + _unapplied.Bytes <= maxUsed;
@@ -92,20 +84,32 @@ internal sealed class DeferredWrites(CommandContext context)
         if (fits || hasEvicted)
             ResetStallTimer();
 
-        Obstacle obstacle = FindObstacle(fits, waitsForSnapshot);
-        if (obstacle != Obstacle.None && TryDefer(obstacle, maxUsed, queuedPayload))
-            return false;
+        bool mayHaveToWait = waitsForSnapshot || !fits || _deferred.Count > 0;
+        if (mayHaveToWait)
+        {
+            long now = Platform.TickCount;
+            bool needsOnlyEviction = !fits && !waitsForSnapshot;
+            if (needsOnlyEviction)
+                _stalledSince ??= now;
+
+            DeferredWrite attempt = new(IdOf(retryKey), maxUsed, Since: now, RetriedAt: now, waitsForSnapshot);
+            int position = PositionOf(attempt.Id);
+            bool waits = MustWait(fits, waitsForSnapshot, isOldest: position == 0, now);
+            RecordAttempt(attempt, position, waits, hasRetryKey: !retryKey.IsEmpty);
+            if (waits)
+                return false;
+        }
 
         _unapplied.AddTentative(index, size.DataBytes);
         return true;
     }
 
     /// <summary>Drops any record of the write with this payload, which has nothing to wait for any more.</summary>
-    public void Forget(ReadOnlySpan<byte> queuedPayload)
+    public void Forget(ReadOnlySpan<byte> retryKey)
     {
         if (_deferred.Count == 0)
             return;
-        int position = PositionOf(IdOf(queuedPayload));
+        int position = PositionOf(IdOf(retryKey));
         if (position != NotDeferred)
         {
             _deferred.RemoveAt(position);
@@ -113,8 +117,8 @@ internal sealed class DeferredWrites(CommandContext context)
         }
     }
 
-    private static uint IdOf(ReadOnlySpan<byte> queuedPayload) =>
-        KeyTable.HashOf(queuedPayload[..Math.Min(queuedPayload.Length, IdentifyingBytes)]);
+    private static uint IdOf(ReadOnlySpan<byte> retryKey) =>
+        KeyTable.HashOf(retryKey[..Math.Min(retryKey.Length, MaxHashedBytes)]);
 
     private int PositionOf(uint id)
     {
@@ -127,52 +131,34 @@ internal sealed class DeferredWrites(CommandContext context)
         return NotDeferred;
     }
 
-    private Obstacle FindObstacle(bool fits, bool waitsForSnapshot)
+    private bool MustWait(bool fits, bool waitsForSnapshot, bool isOldest, long now)
     {
         if (waitsForSnapshot)
-            return Obstacle.Snapshot;
+            return true;
         if (!fits)
-            return Obstacle.Eviction;
-        return _deferred.Count > 0 ? Obstacle.OlderWrites : Obstacle.None;
+            return now - _stalledSince <= StallTimeout;
+        return !isOldest && !MayOvertakeOldest(now);
     }
 
-    /// <summary>Makes a write wait and returns true, unless it may pass the obstacle.</summary>
-    private bool TryDefer(Obstacle obstacle, long maxUsed, ReadOnlySpan<byte> queuedPayload)
+    private void RecordAttempt(DeferredWrite attempt, int position, bool waits, bool hasRetryKey)
     {
-        long now = Platform.TickCount;
-        if (obstacle == Obstacle.Eviction)
-            _stalledSince ??= now;
-
-        uint id = IdOf(queuedPayload);
-        int position = PositionOf(id);
         bool wasDeferred = position != NotDeferred;
-        bool isQueued = !queuedPayload.IsEmpty;
-        bool waits = MustWait(obstacle, isOldest: position == 0, now);
         if (wasDeferred && waits)
-            _deferred[position] = _deferred[position] with { MaxUsed = maxUsed, RetriedAt = now };
+            _deferred[position] = _deferred[position] with { MaxUsed = attempt.MaxUsed, RetriedAt = attempt.RetriedAt };
         else if (wasDeferred)
-            EndWait(position, now);
-        else if (waits && isQueued)
-            _deferred.Add(new DeferredWrite(id, maxUsed, Since: now, RetriedAt: now, FirstObstacle: obstacle));
+            EndWait(position, attempt.RetriedAt);
+        else if (waits && hasRetryKey)
+            _deferred.Add(attempt);
 
         UpdateTarget();
-        return waits;
     }
-
-    private bool MustWait(Obstacle obstacle, bool isOldest, long now) => obstacle switch
-    {
-        Obstacle.Snapshot => true,
-        Obstacle.Eviction => now - _stalledSince <= StallTimeout,
-        Obstacle.OlderWrites => !isOldest && !MayOvertakeOldest(now),
-        _ => false,
-    };
 
     private bool MayOvertakeOldest(long now) =>
         now - Math.Max(_deferred[0].Since, _snapshotWaitEndedAt) <= MaxOvertakingTime;
 
     private void EndWait(int position, long now)
     {
-        if (_deferred[position].FirstObstacle == Obstacle.Snapshot)
+        if (_deferred[position].FirstWaitedForSnapshot)
             _snapshotWaitEndedAt = now;
 
         _deferred.RemoveAt(position);
@@ -197,7 +183,7 @@ internal sealed class DeferredWrites(CommandContext context)
     }
 
     private readonly record struct DeferredWrite(
-        uint Id, long MaxUsed, long Since, long RetriedAt, Obstacle FirstObstacle);
+        uint Id, long MaxUsed, long Since, long RetriedAt, bool FirstWaitedForSnapshot);
 
     /// <summary>The admitted writes that are not applied yet, and so are missing from the budget's UsedBytes.</summary>
     private sealed class UnappliedWrites

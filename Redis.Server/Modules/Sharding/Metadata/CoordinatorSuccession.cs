@@ -5,12 +5,17 @@ namespace Redis.Server.Modules.Sharding;
 /// metadata (users, functions and scripts). Runs on the leader's apply thread.
 /// </summary>
 /// <remarks>
-/// A position is a point in the history of those changes. Its Owner is the coordinator, or the group that is about to
-/// become it. Its epoch rises at each takeover, like a Raft term, and it IsOrdered from the first epoch on. Clusters
-/// that were formed independently have different lineages, and the sides of a split cluster have different branches.
+/// <code>
+/// situation                                   entry                      result
+/// no group in the table owns the role         TakeOver                   the best candidate owns it
+/// the others have the first owner's metadata  HandOver to itself         that owner becomes the coordinator
+/// the coordinator serves no slots             HandOver to another group  that group becomes the coordinator
+/// </code>
+/// Owner and Coordinator differ only after a cluster's first takeover: the owner must merge the metadata of all groups
+/// before it orders changes. A later takeover sets both at once.
 /// <para>
-/// Each peer is the connection to another group, and holds the digest in which that group reports its position. A peer
-/// is exempt if its group is unreachable and has no slots.
+/// A position is a point in the history of changes. Each peer is the connection to another group, and its Digest is
+/// that group's latest report.
 /// </para>
 /// </remarks>
 internal sealed class CoordinatorSuccession(Coordination coordination, Func<GroupMessenger[]> peers)
@@ -22,13 +27,14 @@ internal sealed class CoordinatorSuccession(Coordination coordination, Func<Grou
         if (own.Owner != table.Own.Id)
             return TakeOverIfDue(table, own);
 
-        bool awaitsFirstCoordinator = own.Coordinator.Length == 0;
-        if (awaitsFirstCoordinator)
+        bool isFirstOwner = own.Coordinator.Length == 0;
+        if (isFirstOwner)
             return HaveAllReached(own) ? HandOverTo(table.Own.Id) : null;
 
         return table.Own.ServesSlots ? null : HandOverToGroupWithSlots(table, own);
     }
 
+    // A peer is exempt if its group is unreachable and has no slots.
     private bool HaveAllReached(MetadataPosition own) => peers().All(peer => peer.HasReached(own) || peer.IsExempt);
 
     private ShardWriter? HandOverToGroupWithSlots(ShardTable table, MetadataPosition own)
@@ -47,17 +53,21 @@ internal sealed class CoordinatorSuccession(Coordination coordination, Func<Grou
         if (!isCandidate || !peers().All(peer => AllowsTakeOver(peer, own)))
             return null;
 
+        // Each takeover begins a higher epoch, like a Raft term.
         long highestEpoch = peers().Max(peer => peer.Digest?.Position?.Epoch ?? 0);
         return new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own).Number(highestEpoch);
     }
 
-    // A group on another branch is no candidate, because it lacks this group's metadata history.
+    // A group with stable slots (not being migrated) comes first, because no change is acknowledged without it. The
+    // slot and the id break ties, so that groups with the same table choose alike.
     private ShardGroup? BestCandidate(ShardTable table, MetadataPosition own) => table.Groups
         .Where(group => !IsOnOtherBranch(group, own))
         .OrderByDescending(group => group.HasStableSlots)
         .ThenBy(group => LowestServedSlot(group) ?? KeySlot.Count)
         .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
+    // The sides of a split cluster have different branches of the history, and may lack each other's changes. There
+    // are no branches until the first takeover sets IsOrdered.
     private bool IsOnOtherBranch(ShardGroup group, MetadataPosition own) =>
         own.IsOrdered && peers().Any(peer => peer.Group == group.Id && peer.Digest?.Position?.Branch != own.Branch);
 
@@ -70,7 +80,8 @@ internal sealed class CoordinatorSuccession(Coordination coordination, Func<Grou
         if (peer.Digest is not { Position: { } theirs } digest)
             return peer.IsExempt;
 
-        bool isUnrelatedAndEmpty = theirs.Lineage != own.Lineage && !digest.ServesSlots;
-        return !theirs.IsAfter(own) || isUnrelatedAndEmpty;
+        // A group that is ahead prevents the takeover, unless it comes from another cluster and serves no slots.
+        bool isFromOtherCluster = theirs.Lineage != own.Lineage;
+        return !theirs.IsAfter(own) || (isFromOtherCluster && !digest.ServesSlots);
     }
 }
