@@ -4,6 +4,15 @@ namespace Raft.Core;
 /// Sends the leader's commit index ahead of the next heartbeat to the followers whose reads or forwarded proposals wait
 /// for it. A follower that cannot be sent it yet is marked with AwaitsCommitIndex, and is retried after later inputs.
 /// </summary>
+/// <remarks>
+/// A request can commit only entries that the peer has been sent. Suppose that the commit index is 9:
+/// <code>
+/// the peer is being probed or sent a snapshot    it is marked
+/// it was sent the entries through 9              a heartbeat commits 9
+/// it was sent those through 7                    a heartbeat commits 7
+/// the same, but it has a slow disk               it gets 8 and 9 early, and is marked until they are sent
+/// </code>
+/// </remarks>
 internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
 {
     private Leadership Leadership => state.Leadership!;
@@ -34,7 +43,7 @@ internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
 
         peer.AwaitsCommitIndex = false;
 
-        // A request cannot commit beyond the entries that the peer was sent, and a slow disk holds those back.
+        // Further entries normally wait for the peer to acknowledge earlier ones, which a slow disk delays.
         if (peer is { HasSlowDisk: true, IsWitness: false, IsWiped: false })
         {
             SendAheadOfSync(peer);

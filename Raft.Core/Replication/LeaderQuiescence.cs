@@ -4,6 +4,15 @@ namespace Raft.Core;
 /// Lets an idle leader send fewer heartbeats. It requests the longer IdleHeartbeatInterval from each peer that has all
 /// entries. A peer that has agreed is quiescent; until then it gets normal heartbeats.
 /// </summary>
+/// <remarks>
+/// Every idle heartbeat asks anew. Requests carry a round number, which the reply echoes:
+/// <code>
+/// the idle leader sends a heartbeat with a new round, 8    pending      normal interval
+/// the peer echoes round 8                                  quiescent    idle interval
+/// the next heartbeat has round 9                           pending      normal interval
+/// a request is sent after a read or write                  neither      normal interval
+/// </code>
+/// </remarks>
 internal sealed class LeaderQuiescence(RaftState state)
 {
     /// <summary>Whether idle heartbeats are enabled and nothing was read or written for an election timeout.</summary>

@@ -7,6 +7,13 @@ namespace Raft.Storage.Typed;
 /// Captures the digests of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>: hashes of its state, which
 /// nodes compare to detect divergence. A capture is a function that writes the bytes to hash; null means no digest.
 /// </summary>
+/// <remarks>
+/// <code>
+/// CaptureImmutable, CaptureMutable    for running nodes; the state's JSON, to which WithTimers adds the timers
+/// CaptureForTest                      for a test cluster; the timers and the state's public members
+/// CaptureForDeploy                    for a test cluster whose nodes were restarted with another build
+/// </code>
+/// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="states">Serializes the state.</param>
 /// <param name="commands">Serializes the commands of timers.</param>
@@ -21,6 +28,7 @@ internal sealed class TypedDigests<TState, TCommand>(
 
     private string? _loggedReason;
 
+    /// <summary>Whether the serializer is the JSON one, and has no ReferenceHandler.</summary>
     public bool SupportsJson => serializer is JsonRaftSerializer { HasNoReferences: true };
 
     /// <summary>
@@ -68,6 +76,7 @@ internal sealed class TypedDigests<TState, TCommand>(
     public Action<Stream>? CaptureForDeploy(
         TState state, Func<Action<Stream>?> captureProgramDigest, bool coversAllFields)
     {
+        // With JSON, the usual digest serves, unless the caller also wants the private fields compared.
         if (serializer is JsonRaftSerializer)
             return coversAllFields ? states.TryCaptureDigest(state, long.MaxValue) : null;
 

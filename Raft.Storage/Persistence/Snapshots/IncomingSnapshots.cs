@@ -6,6 +6,14 @@ namespace Raft.Storage.Snapshots;
 /// Collects the chunks of the leader's snapshots in temporary files. It holds up to two snapshots, because the next one
 /// may begin to arrive while another thread verifies and installs a complete one.
 /// </summary>
+/// <remarks>
+/// <code>
+/// StoreChunk, for each chunk    fills _receiving
+/// DetachReceived, to verify     moves it to _awaitingInstall
+/// DetachReceived, to install    returns the same snapshot again
+/// DropReceived                  releases it, once it is installed or rejected
+/// </code>
+/// </remarks>
 internal sealed class IncomingSnapshots(SnapshotStore store, DataDirectory directory)
 {
     private readonly Lock _gate = new();

@@ -7,6 +7,14 @@ namespace Raft.Storage.Digests;
 /// Remembers what the comparisons of the members' states have found, and logs each new difference. Updated under the
 /// consensus lock.
 /// </summary>
+/// <remarks>
+/// <code>
+/// Outcome                        Latest      OpenDifference
+/// Equal                          replaced    cleared
+/// MinorityDiffers, NoMajority    replaced    replaced
+/// Inconclusive                   kept        kept if it is a NoMajority, otherwise cleared
+/// </code>
+/// </remarks>
 internal sealed class ComparisonHistory(ILogger logger)
 {
     /// <summary>The latest conclusive comparison; null before the first.</summary>

@@ -32,7 +32,10 @@ internal sealed class FullDiskPolicy(TimeProvider time, ILogger logger)
             _fullMembers.Remove(member);
     }
 
-    /// <summary>Called periodically.</summary>
+    /// <summary>
+    /// Called periodically. Writes count as refused while this member's disk is full, or no majority has space.
+    /// <paramref name="acknowledgers"/> knows which peers answer, and ranks them as successors.
+    /// </summary>
     public void Check(RaftServer server, Acknowledgers acknowledgers, ReplicaFiles files, bool isOwnDiskFull)
     {
         if (server.Role != RaftRole.Leader)

@@ -32,7 +32,10 @@ internal sealed class AppendedProposals<TWaiter>(
             host.OnLost(waiter, ProposalFate.Unknown);
     }
 
-    /// <summary>At the end of a term: moves the proposals that the host still wants, and fails the others.</summary>
+    /// <summary>
+    /// Called at the end of a term. The forwarder, which sends proposals to the next leader, takes over those that the
+    /// host still waits for. The others fail.
+    /// </summary>
     public void MoveTo(ProposalForwarder<TWaiter> forwarder)
     {
         _overdue = 0;
@@ -75,6 +78,8 @@ internal sealed class AppendedProposals<TWaiter>(
     public bool Expire(TimeSpan timeout, bool isPaused, long backlogBytes)
     {
         // The timer numbers the waiters from 1: first the completed ones, then the overdue ones, then all others.
+        // With 10 completed and 5 queued, of which 2 are overdue, it times 13-15. If it returns 14, the oldest 4 in
+        // the queue are past their deadline.
         long lastHandled = _completed + _overdue;
         long newest = _completed + Waiters.Count;
         long lastExpired = _timer.Sample(lastHandled, newest, timeout, isPaused, backlogBytes);

@@ -4,6 +4,11 @@ namespace Raft.Storage.Driver;
 /// Owns a replica's clock, the thread or timer that calls <see cref="RaftReplica.Tick"/>, and decides when each tick is
 /// due.
 /// </summary>
+/// <remarks>
+/// The clock calls PlanNextTick to learn how long to wait, which is normally the TickInterval of the host. In an idle
+/// cluster it may "sleep": it skips ticks until a Raft timer is due (UntilDue), for about a second at most. A step (an
+/// input to Raft) can wake it earlier.
+/// </remarks>
 internal sealed class TickScheduler(RaftReplica replica, IReplicaHost host, ReplicaOptions options) : IDisposable
 {
     private static readonly TimeSpan ShortestTick = TimeSpan.FromMilliseconds(1);

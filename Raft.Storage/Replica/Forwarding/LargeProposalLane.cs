@@ -22,7 +22,7 @@ internal sealed class LargeProposalLane
         if (_connection is { HasEnded: false } && _link == link)
             return true;
 
-        // After a refusal, the main connection carries one large proposal, and the next one tries again.
+        // If the peer never accepted the last connection, this proposal takes the main one. The next tries again.
         bool wasRefused = _link == link && _connection is { WasAccepted: false };
         Close(); // the old connection may lead to a former leader
         _connection = wasRefused ? null : link.OpenLane();

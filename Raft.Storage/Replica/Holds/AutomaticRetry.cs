@@ -9,6 +9,12 @@ namespace Raft.Storage.Holds;
 /// <remarks>
 /// The deaths alone prove little, because a process that is killed is often in some entry too. So the
 /// <see cref="ApplyMark"/> also records evidence against the entry: that it threw, was slow, or was retried before.
+/// <code>
+/// Evidence      A retry is allowed
+/// any           if the member starts with another build or amount of memory (its "environment")
+/// None, Slow    also once the leader has applied the entry
+/// None          also after a delay
+/// </code>
 /// </remarks>
 internal sealed class AutomaticRetry(RaftReplica replica, ReplicaOptions options)
 {

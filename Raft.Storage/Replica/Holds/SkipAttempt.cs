@@ -41,6 +41,14 @@ internal sealed class SkipAttempt(int requester, SkipRequest request, long deadl
         .FirstOrDefault().Part;
 
     /// <summary>Why the part must not be skipped; null if it may be.</summary>
+    /// <remarks>
+    /// A member whose state includes the part would diverge from those that skip it.
+    /// <code>
+    /// a member's present state includes it    always refused
+    /// a member applied it before a restart    refused unless the operator forces the skip
+    /// a member is unreachable                 refused unless the operator forces the skip
+    /// </code>
+    /// </remarks>
     public SkipAnswer? FindRefusal(EntryPart part, int? unreachableMember)
     {
         if (FindMember(report => report.AppliedPosition >= part.Start) is { } appliedBy)
@@ -52,6 +60,7 @@ internal sealed class SkipAttempt(int requester, SkipRequest request, long deadl
         return unreachableMember is { } member ? AnswerWith(SkipOutcome.MemberUnreachable, member) : null;
     }
 
+    /// <summary>The answer to give if FindStuckPart has found nothing to skip.</summary>
     public SkipAnswer RefusalWithoutStuckPart()
     {
         long entryStart = EntryPart.PositionOf(request.Index, ordinal: 0);

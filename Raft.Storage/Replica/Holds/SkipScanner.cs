@@ -17,12 +17,14 @@ internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHo
     private const long BatchBytes = 4 * 1024 * 1024;
     private const int EntryOverhead = 64; // added to each payload's size, so that empty entries count too
 
-    private readonly byte _skipKind = host.SkipEntryKind;
+    private readonly byte _skipKind = host.SkipEntryKind; // distinguishes a skip from the host's own entries
     private long _scannedThrough;
     private long _snapshotsReceived;
 
+    // All entries before the held one are applied, so no command is running that could wait for a later entry.
     private bool IsIdleBeforeHeldEntry => holds.Held is { } held && replica.Loop.AppliedIndex + 1 >= held.Index;
 
+    /// <summary>Reports the entry if it is a skip. Also called for each entry on its way to the apply loop.</summary>
     public void Examine(in LogEntry entry)
     {
         if (entry.Index <= _scannedThrough)

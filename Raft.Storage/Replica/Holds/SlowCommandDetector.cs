@@ -26,7 +26,8 @@ internal sealed class SlowCommandDetector(RaftReplica replica, IHoldHost host)
     {
         // Without a leader, a command may merely be waiting for one. So its timer restarts, unless it is slow already.
         long position = mark.Running;
-        if (position != _running.Position || (server.Leader == 0 && _slow is null))
+        bool mayAwaitLeader = server.Leader == 0 && _slow is null;
+        if (position != _running.Position || mayAwaitLeader)
             _running = (position, Now);
 
         bool isSlow = position != NoPosition && Now - _running.Since >= SlowMilliseconds;
@@ -35,7 +36,7 @@ internal sealed class SlowCommandDetector(RaftReplica replica, IHoldHost host)
             return;
 
         mark.NoteSlow(slowPosition);
-        _slow = EntryPart.At(slowPosition);
+        _slow = EntryPart.At(slowPosition); // null for NoPosition
         host.OnChanged();
     }
 }

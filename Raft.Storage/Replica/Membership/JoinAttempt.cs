@@ -10,6 +10,13 @@ namespace Raft.Storage.Membership;
 /// An operator may have registered a member in advance, at the node's address. The node then claims that member's id.
 /// A new member has no vote until it has caught up. So its Role is what it is meant to be, and IsVoter tells whether it
 /// votes now. Joining nodes parse the beginning of the error texts, so those texts must not change.
+/// <code>
+/// Member at the node's address    Result
+/// none                            the node gets a new id
+/// a disconnected non-voter        the node claims that id, unless it has requested another
+/// a disconnected voter            the node gets a new id, because it lacks that voter's log and vote
+/// a connected member              the node must try again, because it may have joined already
+/// </code>
 /// </remarks>
 internal sealed class JoinAttempt(MembershipContext context, AddressVerifier verifier, MembershipRequest request)
 {

@@ -8,6 +8,7 @@ namespace Raft.Storage.Node;
 /// index through which that list is known to be complete. Nothing is synced.
 /// </summary>
 /// <remarks>
+/// After a restart, the list shows whether the replay of the log refuses the same entries. The file has two parts:
 /// <code>
 /// written as a whole    CRC-32C, id of the data directory (store id), that index, the list
 /// appended later        an index and a check value for each further refusal
@@ -79,6 +80,7 @@ internal sealed class RefusalFile(ReplicaFiles files, ILogger logger)
         Write(bytes, position: 0);
     }
 
+    /// <summary>Clears CanAppend until the next Rewrite, because the stored list is no longer valid.</summary>
     public void MarkOutdated() => _fileLength = 0;
 
     private static long LongAt(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);

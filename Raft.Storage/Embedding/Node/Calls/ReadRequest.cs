@@ -12,6 +12,16 @@ internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
 /// A read: a function that runs against the state machine between two entries. Instead of the inherited Task, the
 /// caller awaits a ValueTask that this object backs, so it is reused only once the caller has taken the result.
 /// </summary>
+/// <remarks>
+/// The base class keeps the first answer, and delivers it later. A successful read goes through these steps:
+/// <code>
+/// Prepare      the caller gets its ValueTask
+/// TryRead      the function runs, and its value is stored as the answer
+/// SetResult    the request leaves its Queue of unanswered calls, and the ValueTask completes
+/// GetResult    the caller takes the value, and the request is recycled
+/// </code>
+/// Only one of TryBegin and TryWithdraw can succeed, so a read that was withdrawn never runs.
+/// </remarks>
 internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
 {
     private ManualResetValueTaskSourceCore<T> _completion;
@@ -44,6 +54,7 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
             base.AnswerUnknown();
     }
 
+    /// <summary>Runs the function. Returns whether its value must still be delivered to a caller.</summary>
     public override bool TryRead()
     {
         try
@@ -53,7 +64,8 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
 
             T value = _read!(_argument!);
             bool isAnswered = TrySetValue(value);
-            return isAnswered && Queue is not null;
+            bool hasCaller = Queue is not null;
+            return isAnswered && hasCaller;
         }
         catch (Exception exception)
         {

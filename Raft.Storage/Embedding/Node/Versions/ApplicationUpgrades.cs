@@ -11,6 +11,11 @@ namespace Raft.Storage.Node;
 /// replayed their logs, the leader appends an entry that makes it active. A node that starts with a new offer defers
 /// its calls (reads and proposals), so that they see the new version. It releases them early if it turns out that it
 /// will not raise the version soon.
+/// <code>
+/// this node has replayed its log    OnStepCompleted reports its offer to the members
+/// a report arrives, or a tick       on the leader, RaiseVersion appends the version if all are ready
+/// another node turns out to lead    OnStepCompleted releases the calls
+/// </code>
 /// </remarks>
 /// <param name="member">This node.</param>
 /// <param name="protocol">Upgrades the library's own formats, which are numbered separately.</param>
@@ -43,7 +48,7 @@ internal sealed class ApplicationUpgrades(NodeMember member, ProtocolUpgrades pr
         if (server.Role != RaftRole.Leader || member.IsBootstrapping)
             return;
 
-        // Members must learn of the protocol before the entry, which an earlier release would take for a command.
+        // Upgrade the protocol first: an earlier release of the library would take the version entry for a command.
         protocol.UpdateAfterBootstrap(server);
         int next = coordinator.ChooseOrPostpone(server, member.Protocol.Required, isNewCluster);
         if (next > VersionCoordinator.NoVersion)
@@ -62,7 +67,7 @@ internal sealed class ApplicationUpgrades(NodeMember member, ProtocolUpgrades pr
         VersionReports reports = coordinator.Reports;
         if (!reports.Own.HasReplayed && member.DetectEndOfReplay(server))
         {
-            reports.Own = reports.Own with { Replayed = ownOffer };
+            reports.Own = reports.Own with { Replayed = ownOffer }; // Replayed holds a version, and was 0 until now
             ReportAndRaiseVersion(server);
         }
     }

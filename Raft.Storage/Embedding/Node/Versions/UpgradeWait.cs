@@ -6,11 +6,20 @@ namespace Raft.Storage.Node;
 /// Decides whether proposals wait for an upgrade of the cluster's protocol, instead of being written in an older format
 /// that all members can read. They wait only while the upgrade seems imminent. Used under the consensus lock.
 /// </summary>
+/// <remarks>
+/// A protocol is a version of the library's formats. The first case that applies decides:
+/// <code>
+/// this node or a peer is known to lack the awaited protocol    do not wait
+/// there is no leader, or the cluster is still forming          wait
+/// a peer is not connected, after an earlier upgrade            do not wait
+/// otherwise                                                    wait until the grace period ends
+/// </code>
+/// </remarks>
 internal sealed class UpgradeWait(NodeMember node, RaftNodeOptions options)
 {
     // The latest protocol that has changed the format of commands.
     private const int AwaitedProtocol = NodeCodec.ContentProtocol;
-    private const int Unknown = 0; // the network's answer for a member that is not connected
+    private const int NotConnected = 0; // returned by ProtocolOf instead of a protocol
 
     // How long a leader may take to connect to all members, and to announce the upgrade.
     private static readonly TimeSpan GracePeriod = TimeSpan.FromSeconds(1);
@@ -49,7 +58,7 @@ internal sealed class UpgradeWait(NodeMember node, RaftNodeOptions options)
             return true;
 
         // A member that is down prevents the upgrade. Before the first upgrade, it gets the grace period to connect.
-        if (hasUpgradedBefore && peers.Any(peer => node.Network.ProtocolOf(peer.Id) == Unknown))
+        if (hasUpgradedBefore && peers.Any(peer => node.Network.ProtocolOf(peer.Id) == NotConnected))
             return false;
 
         _gracePeriodBegan ??= Platform.Time.GetTimestamp();
@@ -67,7 +76,7 @@ internal sealed class UpgradeWait(NodeMember node, RaftNodeOptions options)
     private void RecordProtocolOf(Member member)
     {
         int spoken = node.Network.ProtocolOf(member.Id);
-        if (spoken > Unknown)
+        if (spoken > NotConnected)
             _lastSpoken[member.Id] = spoken;
     }
 

@@ -10,6 +10,7 @@ internal sealed class ApplyStallTimer
     /// <summary>Called periodically. Returns the milliseconds without progress.</summary>
     public long Sample(ApplyLoop loop, long commitIndex)
     {
+        // RunningItem identifies the current work item. Like AppliedIndex, it is only watched for a change.
         long applied = loop.AppliedIndex;
 
         // An entry with several commands reports progress after each. Adding the count of these reports makes both sums
