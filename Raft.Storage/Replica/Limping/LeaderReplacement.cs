@@ -27,7 +27,7 @@ internal sealed class LeaderReplacement(ILogger logger)
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
-    // IsForcedElectionPending is cleared this long after the last verdict against the leader.
+    // IsForcedElectionPending is cleared by a winner, or this long after the last verdict against the leader.
     private static readonly TimeSpan ForcedElectionMemory = TimeSpan.FromSeconds(10);
 
     // The backoff is reset this long after the last verdict against the leader.
@@ -74,9 +74,9 @@ internal sealed class LeaderReplacement(ILogger logger)
     public bool IsWaitingOrAttempting => _stage != Stage.Idle;
 
     /// <summary>
-    /// Whether an election was forced, and this member has not learned of a winner. The slow leader may report
-    /// as unready while this is true. It can outlast the stage ForcedElection. Without a winner, it is cleared once
-    /// the attempt has ended and no verdict has been adverse for ForcedElectionMemory.
+    /// Whether an election was forced, and this member has not learned of a winner. It has no effect on the stages,
+    /// and only allows the slow leader to report as unready. It stays true between attempts, because a leader that is
+    /// cut off by its backlog learns of the winner late, and should get no new clients meanwhile.
     /// </summary>
     public bool IsForcedElectionPending { get; private set; }
 

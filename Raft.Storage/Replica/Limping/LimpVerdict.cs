@@ -19,7 +19,7 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Whether a majority or this member finds the leader slow. If the leader changes soon afterwards, this member
-    /// concludes that it was replaced for being slow, and watches whether its successor does better (Probation).
+    /// concludes that it was replaced for being slow, and watches whether its successor does better (LoadShiftCheck).
     /// </summary>
     public bool IsLeaderSuspected { get; init; }
 

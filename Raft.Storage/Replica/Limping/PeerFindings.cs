@@ -7,7 +7,14 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
 /// the most is late most often, although it is no worse than the others. Therefore, the more packets the links to the
-/// other voters lose, the more often the peer must be late before it is blamed.
+/// other voters lose, the more often the peer must be late before it is blamed:
+/// <code>
+/// loss to the others   besides being late clearly more often than they are, the peer must be
+/// None                 nothing more
+/// Light                MostlyLate or starved, to be found Slow; nothing more, to be found OftenLate
+/// Heavy                NearlyAlwaysLate
+/// Extreme              (it is not blamed at all)
+/// </code>
 /// </remarks>
 internal static class PeerFindings
 {
@@ -62,7 +69,7 @@ internal static class PeerFindings
         if (other.HasStoppedAnswering || otherLoss == PacketLoss.Extreme)
             return false;
 
-        // The peer's link may share a heavy loss, so the peer must be late more often than such a loss explains.
+        // The peer's link may have the same heavy loss, so the peer must be late more often than that explains.
         double share = peer.Late.ShareOf(echoes);
         if (otherLoss == PacketLoss.Heavy && share < Thresholds.NearlyAlwaysLate)
             return false;

@@ -18,13 +18,13 @@ internal enum CooldownCause
 /// for each cause, so an overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// For example, leader A is suspected of being slow, and B leads soon afterwards. B is now on <see cref="Probation"/>.
-/// If it fails that by becoming slow too, the cooldown begins. How long it lasts depends on what follows:
+/// For example, leader A is suspected of being slow, and B leads soon afterwards. If B turns slow in its place
+/// (<see cref="LoadShiftCheck"/>), the cooldown begins. How long it lasts depends on what follows:
 /// <code>
 /// the leader is                  the cooldown   because
 /// fast for a whole hour          ends           the overload is over
 /// slow for a whole hour          ends           it may have a lasting fault, which is worth another try
-/// slow from time to time         goes on        that looks like a recurring load, such as an hourly job
+/// slow from time to time         goes on        that looks like a recurring load, such as a periodic job
 /// </code>
 /// Every member keeps track of this in memory, so the others still observe the cooldown when one has restarted.
 /// </remarks>
@@ -46,25 +46,23 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
-        // This member's suspicion is enough for a probation, but a cooldown needs the majority's finding (Slow).
         bool hasThisCause = verdict.CooldownCause == cause;
         _successors.Update(leader, isSuspected: hasThisCause && verdict.IsLeaderSuspected, now);
         EndCooldownIfDue(now);
 
-        // A leader that is slow during a cooldown only affects how long that lasts. It cannot begin another.
-        bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (isLeaderSlow && _cooldown is { } running)
+        // A leader that is slow during a cooldown only affects how long that lasts. There is nothing left to check.
+        bool majorityFindsLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
+        if (majorityFindsLeaderSlow && _cooldown is { } running)
         {
             RecordSlowness(running, now);
             return;
         }
 
-        if (_successors.ProbationOf(leader) is not { } probation)
+        if (_successors.CheckOf(leader) is not { } check)
             return;
 
-        probation.WatchFormerLeader(verdict, now);
-        bool isExcused = probation.FormerLeaderSeemsFaulty(verdict, now);
-        if (isLeaderSlow && !isExcused)
+        check.Update(verdict, now);
+        if (check.HasLoadShifted(isSuccessorSlow: majorityFindsLeaderSlow))
             BeginCooldown(leader, now);
     }
 

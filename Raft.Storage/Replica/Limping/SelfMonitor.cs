@@ -108,7 +108,7 @@ internal sealed class SelfMonitor(
 
     /// <summary>
     /// If leader-only work slows the leader, replacing it is useless, because the work moves to the successor. So a
-    /// leader or former leader with recent work vetoes the replacement, unless it sees that its network is the cause.
+    /// member that has run such work lately does not agree, unless it sees that its network is the cause.
     /// </summary>
     private bool VetoesReplacement(bool seesNetworkDelay, TimeSpan now)
     {

@@ -1,8 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Notices that a slow leader has been replaced, and puts its successor on <see cref="Probation"/>. No message says why
-/// a leader has changed, so this is inferred from the timing. This class has no clock.
+/// Notices that a slow leader has been replaced, and begins a <see cref="LoadShiftCheck"/> of its successor. No message
+/// says why a leader has changed, so this is inferred from the timing. This class has no clock.
 /// </summary>
 internal sealed class SuccessorTracker
 {
@@ -10,10 +10,10 @@ internal sealed class SuccessorTracker
     private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(10);
 
     private (int Leader, TimeSpan At)? _lastSuspicion;
-    private Probation? _probation;
+    private LoadShiftCheck? _check;
 
     /// <summary>Null if no slow leader has been replaced lately, or if that same member leads again.</summary>
-    public Probation? ProbationOf(int leader) => leader == _probation?.FormerLeader ? null : _probation;
+    public LoadShiftCheck? CheckOf(int leader) => leader == _check?.FormerLeader ? null : _check;
 
     /// <param name="leader">The latest known leader.</param>
     /// <param name="isSuspected">
@@ -23,21 +23,21 @@ internal sealed class SuccessorTracker
     /// <param name="now">The time.</param>
     public void Update(int leader, bool isSuspected, TimeSpan now)
     {
-        if (_probation is not null && now >= _probation.EndsAt)
-            _probation = null;
+        if (_check is not null && _check.HasExpired(now))
+            _check = null;
 
-        BeginProbationIfReplaced(leader, now);
+        BeginCheckIfReplaced(leader, now);
         if (isSuspected)
             _lastSuspicion = (leader, now);
     }
 
-    private void BeginProbationIfReplaced(int leader, TimeSpan now)
+    private void BeginCheckIfReplaced(int leader, TimeSpan now)
     {
         if (_lastSuspicion is not { } suspicion || suspicion.Leader == leader)
             return;
 
         _lastSuspicion = null;
         if (now - suspicion.At < ElectionTime)
-            _probation = new Probation(suspicion.Leader, beganAt: now);
+            _check = new LoadShiftCheck(suspicion.Leader, replacedAt: now);
     }
 }
