@@ -26,10 +26,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     /// </summary>
     public const string OwnDefault = "\0";
 
-    /// <summary>
-    /// The node id under which the initial configuration is stored. No member has this id. A leader of release 0.5.0 or
-    /// earlier replaces that configuration with its own.
-    /// </summary>
+    /// <summary>The node id under which the initial configuration is stored. No member has this id.</summary>
     public const int InitialId = 0;
 
     private const string Field = "raft-group-options";
@@ -51,11 +48,13 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     public bool IsEmpty => _configurations.Count == 0 && Overrides.IsEmpty;
 
     /// <summary>
-    /// Whether a member that restarts without an earlier announcement may have an edited file. It may be an old member,
-    /// because a node announces nothing while it has only defaults, is alone, or the group version is too old. From
-    /// StableOptions on, an initial configuration rules that out: the member is then new, and has merely restarted
-    /// before announcing the file with which it joined.
+    /// Whether a member may have run for long without an announcement, so that its first one may contain edits.
     /// </summary>
+    /// <remarks>
+    /// A node announces nothing while it has only defaults, is alone, or the group version is too old. Once the group
+    /// has both version StableOptions and an initial configuration, a member without an announcement counts as new:
+    /// its file is the one with which it joined, and has no edits.
+    /// </remarks>
     private bool MayHaveUnannouncedOldMembers =>
         context.Version < GroupVersion.StableOptions || ConfigurationOf(InitialId) is null;
 
@@ -118,17 +117,17 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         OptionValues configuration = ReadValues(ref reader);
         OptionValues fromConfigSet = ReadValues(ref reader);
         OptionValues defaults = ReadValues(ref reader);
-        OptionValues previous = ConfigurationOf(node) ?? configuration;
-        foreach ((string name, string value) in Overrides)
+        OptionValues previous = ConfigurationOf(node) ?? configuration; // a first announcement has no edits
+        foreach ((string name, string overrideValue) in Overrides)
         {
+            string? configured = configuration.GetValueOrDefault(name);
+            bool isEdited = configured != previous.GetValueOrDefault(name);
+
             // Keep the override if the file now has the same value. CONFIG REWRITE has saved that value, perhaps on
             // this node only.
-            string? configured = configuration.GetValueOrDefault(name);
-            if (configured != previous.GetValueOrDefault(name)
-                && (configured ?? defaults.GetValueOrDefault(name)) != value)
-            {
+            bool fileMatchesOverride = (configured ?? defaults.GetValueOrDefault(name)) == overrideValue;
+            if (isEdited && !fileMatchesOverride)
                 Overrides = Overrides.Remove(name);
-            }
         }
 
         Record(node, isInitial, configuration, fromConfigSet);
@@ -216,6 +215,8 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     {
         Overrides = Overrides.SetItems(fromConfigSet);
         _configurations[node] = configuration;
+
+        // There may be an initial configuration already: a leader of release 0.5.0 or earlier replaces it with its own.
         if (isInitial)
             _configurations[InitialId] = configuration;
 

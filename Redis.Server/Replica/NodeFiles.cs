@@ -4,7 +4,12 @@ using Redis.Server.Tools;
 
 namespace Redis.Server.Replica;
 
-/// <summary>Opens the files that a node's options name, also in a <see cref="SharedDirectory"/>.</summary>
+/// <summary>Opens a node's log and snapshot files.</summary>
+/// <remarks>
+/// Several nodes may have the same <c>dir</c>. The first to start locks it, keeps its files there, and records their
+/// names and its port in an <see cref="OwnerNote"/> file. A later node that sets both raft.log-filename and dbfilename
+/// gets a subdirectory if those names and its port differ from the other nodes' (<see cref="SharedDirectory"/>).
+/// </remarks>
 internal static class NodeFiles
 {
     private static readonly TimeSpan OwnerTimeout = TimeSpan.FromSeconds(5);
@@ -19,13 +24,14 @@ internal static class NodeFiles
         long began = Platform.Timestamp;
         while (true)
         {
-            // Only a node that sets both raft.log-filename and dbfilename can get a subdirectory.
-            bool mayWait = SharedDirectory.SetsBothNames(options) && OwnerNote.Read(options.Directory) is null;
+            // A retry helps only if an OwnerNote may still appear and send this node to a subdirectory.
+            bool canUseSubdirectory = SharedDirectory.SetsBothNames(options);
+            bool awaitsOwnerNote = canUseSubdirectory && OwnerNote.Read(options.Directory) is null;
             try
             {
                 return OpenAt(SharedDirectory.Choose(options), options);
             }
-            catch (DataDirectoryLockedException) when (mayWait && Platform.ElapsedSince(began) < OwnerTimeout)
+            catch (DataDirectoryLockedException) when (awaitsOwnerNote && Platform.ElapsedSince(began) < OwnerTimeout)
             {
                 // A node that has started at the same moment holds the lock, and is about to write its OwnerNote. That
                 // file shows whether this node must use a subdirectory instead.
@@ -63,7 +69,8 @@ internal static class NodeFiles
             return;
 
         using DataDirectory target = DataDirectory.Open(subdirectory, new PosixDisk());
-        if (LogTool.LogsIn(subdirectory).Length == 0 && !File.Exists(target.PathOf(name)))
+        bool isNewNode = LogTool.LogsIn(subdirectory).Length == 0 && !File.Exists(target.PathOf(name));
+        if (isNewNode)
             File.Move(source, target.PathOf(name));
     }
 }

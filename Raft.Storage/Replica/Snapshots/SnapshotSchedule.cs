@@ -25,6 +25,18 @@ internal enum SnapshotUrgency
 /// The server takes a snapshot when the log exceeds a size. RaftNode sets a SnapshotInterval instead, and takes one
 /// whenever the log has grown by that many bytes. A "reader" is a consumer of the log outside the cluster, such as an
 /// archiver, which loses the entries that are compacted before it has read them.
+/// Unless a failure or a check at the top of GetUrgency rules a snapshot out, the first matching row applies:
+/// <code>
+/// mode       condition                                                      urgency
+/// by size    the log is over its hard limit, at most 4 times its limit      Immediate
+/// by size    it is over its limit, during a transfer or a reader's lag      None
+/// by size    it is 50% over its limit, or over its share of the disk        Immediate
+/// by size    it is over its limit                                           InTurn
+/// by growth  it is over its limit, has grown by over a quarter of that,
+///            and has grown by the interval or is on a small disk            Immediate
+/// by growth  it has grown by the interval                                   InTurn
+/// both       replay is too slow or the host asks, unless MustOptionalWait   Optional
+/// </code>
 /// </remarks>
 internal sealed class SnapshotSchedule(
     RaftReplica replica, ApplyLoop loop, ISnapshotFormat format, ReplicaOptions options)
@@ -46,7 +58,8 @@ internal sealed class SnapshotSchedule(
     private long _retryAt = long.MinValue;
     private long _stateSizeAtFailure;
 
-    // The log size from which growth is measured: the smallest since the latest capture, because compaction follows it.
+    // The log size from which growth is measured. A capture sets it to the current size, UrgencyByGrowth lowers it when
+    // the log has shrunk, and the failure of an optional snapshot restores its value from before the capture.
     private long _growthBaseline;
     private long _previousGrowthBaseline;
 
@@ -201,14 +214,16 @@ internal sealed class SnapshotSchedule(
         otherwise: false);
 
     /// <summary>
-    /// Under the consensus lock: whether a reader needs more entries than compaction is likely to keep. The exact bound
-    /// is in bytes: half of the log's limit (<see cref="SnapshotManager.RetainAfter"/>). This method only counts
-    /// entries, and uses a third of those now in the log as a rough estimate of that bound.
+    /// Under the consensus lock: whether a reader still needs more than a third of the log's entries. That is a rough
+    /// sign that compaction would drop some of them, because it keeps a reader's entries only up to half of the log's
+    /// limit in bytes (<see cref="SnapshotManager.RetainAfter"/>).
     /// </summary>
     private bool IsReaderLagging()
     {
         RaftLog log = replica.Files!.Log!;
-        return replica.Snapshots.RetainedCount(log.Last.Index) > (log.Last.Index - log.Base.Index) / 3;
+        long neededByReader = replica.Snapshots.RetainedCount(log.Last.Index);
+        long entriesInLog = log.Last.Index - log.Base.Index;
+        return neededByReader > entriesInLog / 3;
     }
 
     private void SetLatest(SnapshotId id)

@@ -14,12 +14,13 @@ namespace Redis.Server.Engine.Memory;
 /// <see cref="MemoryRules"/> has the arithmetic.
 /// </summary>
 /// <remarks>
-/// <para>
-/// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once before each request, and the request
-/// may then exceed it. While the eviction policy has keys to evict, maxmemory refuses nothing, and the leader proposes
-/// their deletion instead. <see cref="HardLimit"/> is checked before each command or transaction, and bounds the
-/// results that commands store. Even temporary allocations must fit into the heap beside the data.
-/// </para>
+/// The limits, in rising order:
+/// <list type="number">
+/// <item><see cref="MaxMemory"/> works as in Redis: it is checked once before each request, which may then exceed it.
+/// While the eviction policy has keys to evict, it refuses nothing, and the leader proposes their deletion.</item>
+/// <item><see cref="HardLimit"/> is checked before each command or transaction, and bounds what they store.</item>
+/// <item><see cref="UsableHeap"/> bounds data and buffers together.</item>
+/// </list>
 /// <para>
 /// Run gives each command two allowances: the heap that it may allocate, and the part of that which may remain as data.
 /// To "charge" is to deduct from them, and to throw if they do not suffice, which Run turns into an OOM reply. Run
@@ -116,7 +117,10 @@ internal sealed class MemoryBudget(CommandContext context)
         return IsHeapUnknown ? Unlimited : MeasureAllowances(addsData: false).Heap / MemoryRules.BufferCopies;
     }
 
-    /// <summary>Announces that a buffer grows to this length. Returns false if that exceeds the limit.</summary>
+    /// <summary>
+    /// Returns whether a buffer may grow to this length, given a limit from <see cref="MeasureBufferLimit"/>. If so, it
+    /// lets this node free real memory for the buffer (<see cref="Announce"/>). It charges nothing.
+    /// </summary>
     public bool TryAnnounceBuffer(long length, long limit)
     {
         if (length > limit)
@@ -196,7 +200,10 @@ internal sealed class MemoryBudget(CommandContext context)
         bool addsData = AddsData(command, args);
         long requestBytes = addsData ? RequestBytes(command, args) : 0;
         (long heapLeft, long dataLeft) = MeasureAllowances(addsData);
-        if (addsData && admittedBytes > 0)
+
+        // TryAdmit has accepted all arguments of the transaction. Refusing some now would make it fail halfway.
+        bool isInAdmittedTransaction = admittedBytes > 0;
+        if (addsData && isInAdmittedTransaction)
             (heapLeft, dataLeft) = _transactions.RaiseAllowances(heapLeft, dataLeft, args, requestBytes, admittedBytes);
 
         bool isAtHardLimit = dataLeft < 0;
@@ -212,6 +219,8 @@ internal sealed class MemoryBudget(CommandContext context)
         int replyAt = context.Reply.Length;
         try
         {
+            // The arguments are charged to the heap only, and the check above ensures that they fit. Whatever the
+            // command stores of them counts in UsedBytes afterwards.
             ChargeTemporary(requestBytes);
             context.Run(command, args);
         }

@@ -13,8 +13,23 @@ namespace Redis.Server.Engine.Values;
 /// <code>
 /// | gap of a removed node | sealed node | sealed node | last node, still growing | free |
 /// </code>
-/// Gaps are never filled. Instead, the remaining nodes of a block with many gaps are copied to arrays of their own, so
-/// that the whole block can be dropped or reused. In all methods, streamBytes is the size of all the stream's nodes.
+/// The first matching row decides what a new node gets:
+/// <code>
+/// mode          size                    allocation
+/// any           first entry over 4 KB   its own array, grown on demand
+/// ReusesNodes   any                     a removed node's array, or a new one of 4 KB
+/// SavesMemory   stream under 32 KB      its own array, grown on demand
+/// SavesMemory   stream under 2 MB       its own array of 4 KB
+/// neither       stream under 128 KB     its own array of 4 KB
+/// otherwise                             a slice of a block
+/// </code>
+/// Gaps are never filled. Instead, a block is "vacated": its nodes are copied to arrays of their own, in two ways.
+/// <list type="bullet">
+/// <item>OnNodeRemoved vacates the removed node's block if it is nearly empty, and may keep it for reuse.</item>
+/// <item>TrimExcess vacates and drops every block that is over a tenth unused, if the total unused space exceeds an
+/// eighth of the stream.</item>
+/// </list>
+/// In all methods, streamBytes is the size of all the stream's nodes.
 /// </remarks>
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
