@@ -10,6 +10,10 @@ namespace Redis.Server.Replica;
 /// forwards. All reads share one read index. To "publish" a request is to hand it to the apply thread. Called on
 /// network threads.
 /// </summary>
+/// <remarks>
+/// A "forwarded" write goes to the leader as a proposal, and this node answers it when it applies the entry. A
+/// "relayed" request has come from another node, which acts as a client here and passes the reply on.
+/// </remarks>
 internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> replica, ServerApplyLoop applyLoop,
     ElectionPause pause, WriteBackpressure backpressure, ProxyCounters counters, NodeStatus nodeStatus,
     NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options, RaftTracing tracing)
@@ -127,6 +131,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
     {
+        // Only a leader judges expiry by its clock. Other nodes use cluster time, the last applied entry's timestamp.
         read.UsesClusterTime = server.Role != RaftRole.Leader;
         read.MarkReady();
     }
@@ -142,10 +147,14 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
 
         // A leader also uses the forwarding queue for a write that must wait for eviction or a snapshot.
+        // TryReserve may count the write's size as used memory until it is applied. A write that gets no entry needs no
+        // release: its reservation lapses with the next one, or once the index that it would have had is applied.
         bool mustQueue = isFollower || followsForwardedWrites
             || !capacity.Admission.TryReserve(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
 
-        if (run.First.Watches is { AbortsExec: true })
+        // A watched key has changed, or a WATCH is not known to have succeeded.
+        bool isExecAbortedByWatch = run.First.Watches is { AbortsExec: true };
+        if (isExecAbortedByWatch)
             Resolve(run, queue.NullReply, refusal: null);
         else if (RefusalOfAnyWrite(queue) is { } refusal)
             Resolve(run, refusal.Reply, refusal);

@@ -156,7 +156,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>The number of blocked commands of all nodes. Thread-safe.</summary>
     public int WaiterCount => _context.Databases.Blocked.Count + _context.Databases.Blocked.Reservations.Count;
 
-    /// <summary>Whether a script has stopped halfway, so that only a snapshot can repair the state.</summary>
+    /// <summary>Whether a script has stopped halfway. The state is then "stale" until a snapshot replaces it.</summary>
     private bool HasAbandonedScript => ScriptAnswers.IsStale;
 
     /// <summary>Queues work, which runs after the next <see cref="ApplyLoop.Signal"/>.</summary>
@@ -233,13 +233,16 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     {
         Observers.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
         _runner.BookkeepingEntries = JoinedRequests = 0;
-        ScriptAnswers.Resume(isStateComplete: true);
+        ScriptAnswers.Resume(isStateComplete: true); // clears HasAbandonedScript
         _context.Observe(snapshot.Configuration); // tells the engine the members and voters
         _discardedPops.ForEach(EndMissedWrite);
         _discardedPops.Clear();
     }
 
-    /// <summary>Ends a write whose entry is in the snapshot that has just been loaded. Apply thread only.</summary>
+    /// <summary>
+    /// Answers a write that this node never ran, because its entry is in the snapshot that has just been loaded. A pop
+    /// gets its reply if the snapshot has kept it. For any other write, the reply is lost. Apply thread only.
+    /// </summary>
     public void EndMissedWrite(MissedWrite write)
     {
         RequestQueue queue = write.Queue;
@@ -257,8 +260,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Called when a received snapshot was rejected. Throws if a script was abandoned for it, because the state is then
-    /// unusable. Apply thread only.
+    /// Called when a received snapshot was rejected. If a script was abandoned for it, the state stays incomplete, with
+    /// only part of the script's writes, so Resume throws. Apply thread only.
     /// </summary>
     public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !HasAbandonedScript);
 
@@ -463,6 +466,18 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// Runs one request in the engine. From BeginCommand to EndCommand or CancelCommand, the base class attributes a
     /// crash to this request, so that an operator can skip it.
     /// </summary>
+    /// <remarks>
+    /// <code>
+    /// BeginCommand     returns false if the request is already skipped
+    /// Prepare          parses it; PrepareSkipped substitutes an error reply
+    /// BeginApply       runs the whole command (in RunCommand)
+    /// ConfirmCommand   records that it has run, and blocks while the group decides whether to skip it
+    /// EndApply         shows its changes to blocked commands and Redis replicas
+    /// EndCommand       ends the request; CancelCommand does so if it has not run, or was abandoned
+    /// </code>
+    /// ConfirmCommand returns normally after a skip, and undoes nothing. If the command had already run, a later work
+    /// item sets DiscardsEntries, and the node reloads its state.
+    /// </remarks>
     private RequestOutcome ApplyRequest(
         in Work work, in LogEntry entry, ClientRequest? request, int ordinal, bool isInline)
     {
@@ -491,8 +506,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (injectsFault)
             Faults!.Raise(entry.Payload.Span);
 
-        // An operator may skip a request even while it runs, until ConfirmCommand. Only after that may EndApply show
-        // its changes to blocked commands and Redis replicas.
         ConfirmCommand(entry.Index, ordinal);
         bool hasBlocked = _context.State.Waiting.IsWaiting;
         if (hasBlocked)

@@ -23,8 +23,16 @@ namespace Redis.Server.Frontend.Requests;
 /// </para>
 /// <para>
 /// A RequestQueue stands for one client. Its requests are numbered, and a blocked one is its Head, with the number
-/// LastAnswered + 1. BlockedEntry is that request's entry while it waits. A leader also notes the entry when it
-/// proposes the command, so that CLIENT UNBLOCK finds it before it is applied, and ForgetProposed drops that note.
+/// LastAnswered + 1. No request is submitted after a blocking command, so that is also the newest, LastPublished. The
+/// two numbers differ only before the command blocks, while earlier requests are unanswered.
+/// <code>
+/// Client's state   In _clients   In _heldReplies   BlockedEntry
+/// proposed         no            no                null
+/// waiting          yes           no                its command's entry
+/// reply held       yes           yes               null
+/// </code>
+/// A leader also notes the entry when it proposes the command, so that CLIENT UNBLOCK finds it before it is applied.
+/// ForgetProposed drops that note.
 /// </para>
 /// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
@@ -70,7 +78,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     public int Count => _clients.Count - _heldReplies.Count;
 
     /// <summary>
-    /// While this node expects its removal from the cluster, it claims no reservation before this Platform.TickCount.
+    /// The Platform.TickCount until which this node claims no reservation. It is set before the node is removed from
+    /// the cluster, because a removed node would not learn whether its claim has committed.
     /// </summary>
     public long ClaimsResumeAt { get; set; }
 
@@ -107,10 +116,11 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (queue.Blocking.IsWithdrawn)
             return UnblockReason.TimedOut;
 
-        (long number, UnblockReason reason) = queue.Blocking.RequestedUnblock;
+        // A CLIENT UNBLOCK counts only if it was meant for the blocked request, and not for an earlier one.
+        (long targetNumber, UnblockReason reason) = queue.Blocking.RequestedUnblock;
         if (!queue.Lifecycle.IsGone)
         {
-            bool isTargetOfClientUnblock = number == queue.LastAnswered + 1;
+            bool isTargetOfClientUnblock = targetNumber == queue.LastAnswered + 1;
             return isTargetOfClientUnblock ? reason : null;
         }
 
@@ -126,8 +136,11 @@ internal sealed class BlockedRequests : IWaiterReplies
     public bool Unblock(RequestQueue queue, UnblockReason reason)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_heldReplies.Count > 0)
-            Reconciler.ClaimSoon(); // releases the reservation of a client that has left
+
+        // This client may have left while its reply is held. ClaimSoon then releases its reservation.
+        bool hasUnclaimedReservations = _heldReplies.Count > 0;
+        if (hasUnclaimedReservations)
+            Reconciler.ClaimSoon();
 
         return reason == UnblockReason.Disconnected ? UnblockDisconnected(queue) : UnblockOnRequest(queue, reason);
     }
@@ -194,6 +207,8 @@ internal sealed class BlockedRequests : IWaiterReplies
         Affinity.Require(ThreadRole.Apply);
         if (_servedClient is not { } queue)
         {
+            // IncarnationId names the node, and the run of its process, that proposed the command. If that is this
+            // node, the client is gone, and the reconciler cleans up. Other nodes' waiters are ignored.
             Reconciler.OnWaiterWithoutClient(waiter.IncarnationId);
             return;
         }
@@ -379,7 +394,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Proposes a blocking command again, after its waiter was interrupted.</summary>
     private void ProposeAgain(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
-        // Other nodes may have to keep the reply to a pop for this node, so its header names the RESP version.
+        // If this node gets a snapshot instead of the entry, it takes a pop's reply from that snapshot. HeaderOfPop
+        // tells the other nodes in which RESP version to write that reply.
         byte[]? header = request.ReplyHoldsRemovedData
             ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
@@ -415,7 +431,8 @@ internal sealed class BlockedRequests : IWaiterReplies
 
             queue.Lifecycle.CloseIfGone();
 
-            // An empty reply stands for the error that no leader was reached.
+            // A client that has left gets the reply of a timeout. For any other, Resolve takes the empty reply to mean
+            // that the command has reached no leader.
             queue.Resolve(request.Number, queue.Lifecycle.IsGone ? queue.NullReply : []);
             _responder.Advance(queue, isInline: false);
         }
