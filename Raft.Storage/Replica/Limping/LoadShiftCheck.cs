@@ -1,49 +1,56 @@
 namespace Raft.Storage.Limping;
 
+/// <summary>Whether replacing a slow leader has only moved the slowness to its successor.</summary>
+internal enum LoadShift
+{
+    NotSeen,
+    Seen,
+}
+
 /// <summary>
-/// Checks whether replacing a slow leader has only shifted the clients' load to its successor. The sign of that is a
-/// successor that turns slow soon afterwards. <see cref="ReplacementCooldown"/> then pauses further replacements,
-/// because they would not help either. This class has no clock.
+/// Checks whether replacing a slow leader has only shifted the clients' load to its successor. The sign of that is that
+/// the successor turns slow soon after the former leader is relieved. <see cref="ReplacementCooldown"/> then pauses
+/// further replacements, because they would not help either. This class has no clock.
 /// </summary>
-/// <remarks>
-/// What counts as "soon afterwards" depends on the former leader:
-/// <list type="bullet">
-/// <item>If it recovers once it no longer leads, load was the likely cause. So a loose match is enough: the successor
-/// turns slow within five minutes of the replacement.</item>
-/// <item>If it is slow even as a follower, a fault of its own is the likely cause. So only a close match points to
-/// load: the former leader recovers, and the successor is slow within ten seconds of that.</item>
-/// </list>
-/// </remarks>
 internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 {
-    private static readonly TimeSpan LooseMatch = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan CloseMatch = TimeSpan.FromSeconds(10);
-
-    // Any former leader may need this long to work off its queues. Until then, its slowness is no sign of a fault.
+    // Any former leader may need this long to work off its queues, so it is not judged until then.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
+    private static readonly TimeSpan LongWindow = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan ShortWindow = TimeSpan.FromSeconds(10);
+
     private TimeSpan? _lastSlowAsFollowerAt;
-    private bool _isSlowAsFollower;
 
     public int FormerLeader { get; } = formerLeader;
 
-    /// <summary>Records what the latest verdict says about the former leader.</summary>
-    public void Update(LimpVerdict verdict, TimeSpan now)
+    /// <summary>Advances with the latest verdict, which arrives several times a second.</summary>
+    public LoadShift Advance(LimpVerdict verdict, bool isSuccessorSlow, TimeSpan now)
     {
-        _isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
-        if (_isSlowAsFollower)
+        // A successor that turns slow this late has a new problem.
+        if (now >= EndOfWindow())
+            return LoadShift.NotSeen;
+
+        // The slowness has not left the former leader, so it cannot have moved yet.
+        bool isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
+        if (isSlowAsFollower)
+        {
             _lastSlowAsFollowerAt = now;
+            return LoadShift.NotSeen;
+        }
+
+        return isSuccessorSlow ? LoadShift.Seen : LoadShift.NotSeen;
     }
 
-    /// <summary>While the former leader is slow as a follower, the slowness has not left it.</summary>
-    public bool HasLoadShifted(bool isSuccessorSlow) => isSuccessorSlow && !_isSlowAsFollower;
-
-    /// <summary>Whether it is too late for a match. The caller then discards this check.</summary>
-    public bool HasExpired(TimeSpan now)
+    /// <summary>Until when a slow successor counts. The likelier load is as the cause, the longer the window.</summary>
+    private TimeSpan EndOfWindow()
     {
-        if (_lastSlowAsFollowerAt is { } lastSlowAt)
-            return now >= lastSlowAt + CloseMatch;
+        // The former leader was slow only while it led, so load is the likely cause.
+        if (_lastSlowAsFollowerAt is not { } lastSlowAt)
+            return replacedAt + LongWindow;
 
-        return now >= replacedAt + LooseMatch;
+        // It was slow as a follower too, so a fault of its own is likelier. Only a close coincidence points to load.
+        // For example, if it recovers 60 seconds after the replacement, the successor must be slow by second 70.
+        return lastSlowAt + ShortWindow;
     }
 }

@@ -35,7 +35,8 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
 
     private static readonly TimeSpan CooldownTime = TimeSpan.FromHours(1);
 
-    private readonly SuccessorTracker _successors = new();
+    private readonly CooldownCause _cause = cause;
+    private readonly SuccessorTracker _successors = new(cause);
 
     // Null while slow leaders are replaced.
     private Cooldown? _cooldown;
@@ -46,23 +47,19 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
-        bool hasThisCause = verdict.CooldownCause == cause;
-        _successors.Update(leader, isSuspected: hasThisCause && verdict.IsLeaderSuspected, now);
         EndCooldownIfDue(now);
+        _successors.TrackLeader(verdict, leader, now);
 
-        // A leader that is slow during a cooldown only affects how long that lasts. There is nothing left to check.
-        bool majorityFindsLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (majorityFindsLeaderSlow && _cooldown is { } running)
+        // A slow leader either continues the running cooldown, or may begin one. A fast leader does neither.
+        bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
+        if (isLeaderSlow && _cooldown is { } running)
         {
             RecordSlowness(running, now);
             return;
         }
 
-        if (_successors.CheckOf(leader) is not { } check)
-            return;
-
-        check.Update(verdict, now);
-        if (check.HasLoadShifted(isSuccessorSlow: majorityFindsLeaderSlow))
+        LoadShift shift = _successors.AdvanceCheck(verdict, leader, isLeaderSlow, now);
+        if (shift == LoadShift.Seen)
             BeginCooldown(leader, now);
     }
 
@@ -79,7 +76,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         _cooldown = new Cooldown(SlowSince: now, LastSlowAt: now);
         logger.LogWarning(
             "The change of leader has not helped, because node {NodeId} is slow too. For at least an hour, no leader "
-            + "is replaced for a slow {Cause}", leader, cause == CooldownCause.Network ? "network" : "processor");
+            + "is replaced for a slow {Cause}", leader, _cause == CooldownCause.Network ? "network" : "processor");
     }
 
     private void EndCooldownIfDue(TimeSpan now)

@@ -4,7 +4,8 @@ namespace Raft.Storage.Limping;
 /// Notices that a slow leader has been replaced, and begins a <see cref="LoadShiftCheck"/> of its successor. No message
 /// says why a leader has changed, so this is inferred from the timing. This class has no clock.
 /// </summary>
-internal sealed class SuccessorTracker
+/// <param name="cause">Only the leaders that were slow for this cause count.</param>
+internal sealed class SuccessorTracker(CooldownCause cause)
 {
     // If the leader changes within this time of being suspected, it is assumed to have been replaced for being slow.
     private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(10);
@@ -12,23 +13,24 @@ internal sealed class SuccessorTracker
     private (int Leader, TimeSpan At)? _lastSuspicion;
     private LoadShiftCheck? _check;
 
-    /// <summary>Null if no slow leader has been replaced lately, or if that same member leads again.</summary>
-    public LoadShiftCheck? CheckOf(int leader) => leader == _check?.FormerLeader ? null : _check;
-
-    /// <param name="leader">The latest known leader.</param>
-    /// <param name="isSuspected">
-    /// Whether this member or a majority finds it slow. This member's view is enough, because the leader may hand over
-    /// before the others' reports arrive here.
-    /// </param>
-    /// <param name="now">The time.</param>
-    public void Update(int leader, bool isSuspected, TimeSpan now)
+    /// <summary>Follows the latest known leader, and begins a check if it has replaced a suspected one.</summary>
+    public void TrackLeader(LimpVerdict verdict, int leader, TimeSpan now)
     {
-        if (_check is not null && _check.HasExpired(now))
-            _check = null;
-
         BeginCheckIfReplaced(leader, now);
-        if (isSuspected)
+
+        // A suspicion needs no majority, because the leader may hand over before the others' reports arrive here.
+        if (verdict.IsLeaderSuspected && verdict.CooldownCause == cause)
             _lastSuspicion = (leader, now);
+    }
+
+    /// <summary>Advances the check of the latest replacement. A shift is seen only if the leader is slow.</summary>
+    public LoadShift AdvanceCheck(LimpVerdict verdict, int leader, bool isLeaderSlow, TimeSpan now)
+    {
+        // The leader is no successor if no slow leader has been replaced, or if that same member leads again.
+        if (_check is null || leader == _check.FormerLeader)
+            return LoadShift.NotSeen;
+
+        return _check.Advance(verdict, isSuccessorSlow: isLeaderSlow, now);
     }
 
     private void BeginCheckIfReplaced(int leader, TimeSpan now)
