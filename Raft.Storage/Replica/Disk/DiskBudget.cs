@@ -21,8 +21,12 @@ namespace Raft.Storage.LowLevel;
 /// MinFreeForEntries     all entries are refused
 /// MinFreeForLogWrites   the log's own writes fail
 /// </code>
-/// The next snapshot is assumed to be no larger than the latest one plus the log. Methods and properties need the
-/// consensus lock unless they are documented as thread-safe.
+/// The disk counts as full according to this estimate:
+/// <code>
+/// next snapshot     = min(latest snapshot + log, maxSnapshotBytes), doubled if the last attempt failed
+/// RequiredFreeBytes = Reserve + next snapshot + the log's growth since the estimate - snapshot bytes already written
+/// </code>
+/// Methods and properties need the consensus lock unless they are documented as thread-safe.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -108,7 +112,7 @@ public sealed class DiskBudget
 
     private long MinLogLimit => Reserve / 2;
 
-    /// <summary>The reserve, plus the part of the next snapshot that is not written yet.</summary>
+    /// <summary>The free space below which the disk is full. The class's remarks give the formula.</summary>
     private long RequiredFreeBytes => ReserveAndNextSnapshot - _files!.Snapshots.UnfinishedBytes;
 
     /// <summary>The result of EstimateRequiredSpace, plus what the log has grown by since.</summary>
@@ -173,7 +177,10 @@ public sealed class DiskBudget
     /// </summary>
     /// <param name="server">This member's server.</param>
     /// <param name="acknowledgers">Knows which members could take over.</param>
-    /// <param name="canSnapshot">Whether the last attempt to take a snapshot succeeded.</param>
+    /// <param name="canSnapshot">
+    /// False if the last attempt to take a snapshot failed. This forbids no snapshot, but doubles the space kept for
+    /// it.
+    /// </param>
     internal void Check(RaftServer server, Acknowledgers acknowledgers, bool canSnapshot)
     {
         _hasLastSnapshotSucceeded = canSnapshot;
@@ -212,6 +219,9 @@ public sealed class DiskBudget
         long limit = LogLimit;
         long forFollowers = keepsTail ? CapToBytes(options.KeptEntries, limit / 4) : 0;
         long forOutsideReader = CapToBytes(retained, limit / 2);
+
+        // Raft keeps only what fits both limits. The byte limit is lifted for an outside reader, because it could drop
+        // entries that the reader needs. Both counts above already fit on the disk.
         return options with
         {
             KeptEntries = int.CreateSaturating(Math.Max(forFollowers, forOutsideReader)),
@@ -232,7 +242,11 @@ public sealed class DiskBudget
         return besideLatestSnapshot - forSecondSnapshot - Reserve;
     }
 
-    /// <summary>A little more than a snapshot's size, but at most twice the log's configured limit.</summary>
+    /// <summary>
+    /// The space that an operator should provide for the log: a little more than a snapshot's size, but at most twice
+    /// the configured limit. It is only advice, whereas SpaceForLog is what the disk allows now, and triggers
+    /// snapshots.
+    /// </summary>
     private long WantedSpaceForLog(SnapshotStore snapshots)
     {
         long margin = Math.Min(_diskSize / 16, 4 * Reserve);

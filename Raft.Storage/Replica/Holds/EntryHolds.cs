@@ -33,10 +33,14 @@ namespace Raft.Storage.LowLevel;
 /// while it was stopped, and a promise. Only the first two make it <c>Held</c>.
 /// </para>
 /// <para>
-/// An entry can contain several commands. An <c>EntryPart</c> is one of them or all, and a "position" packs the
-/// entry's index and a command's ordinal into one number. A part covers the positions from its <c>Start</c> through its
-/// <c>Position</c>: both are 513 for command 1 of entry 2, and they are 512 and 767 for that whole entry. The index or
-/// position 0 stands for none.
+/// An entry can contain several commands. An "index" identifies an entry, an "ordinal" a command within it, and a
+/// "position" both: position = index * 256 + ordinal. The index or position 0 stands for none. An <c>EntryPart</c> is
+/// one command or a whole entry, and covers the positions from its <c>Start</c> through its <c>Position</c>:
+/// <code>
+/// part                   Start         Position
+/// command 1 of entry 2   2 * 256 + 1   2 * 256 + 1
+/// all of entry 2         2 * 256 + 0   2 * 256 + 255 (EntryPart.Whole)
+/// </code>
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -285,6 +289,9 @@ public sealed class EntryHolds
         _lastPoll = (poll.Term, poll.Round);
         _leaderApplied = poll.Applied;
         SetPromiseFrom(poll);
+
+        // The first update brings _held up to date for the condition below. Allowing a retry changes only the mark, so
+        // it takes a second update to release the member.
         UpdateHold(server);
         if (HasLeaderAppliedHeldEntry && !IsSkipUnderWay && _automaticRetry.TryAllowAfterLeaderApplied())
             UpdateHold(server);
@@ -416,13 +423,16 @@ public sealed class EntryHolds
             server.HoldAt(holdAt);
     }
 
+    /// <summary>Leaves MustReload, and requests a snapshot to replace the data that a skip has made wrong.</summary>
     private void ReplaceWrongState(RaftServer server, EntryPart? held)
     {
+        // The state is set here because SetHeldCommand does nothing if the held command is unchanged.
         _state = StateFor(held);
         SetHeldCommand(held);
         _replica.Digests.Reload(server);
     }
 
+    /// <summary>If the hold has begun, moved or ended, updates the state and notifies the host.</summary>
     private void SetHeldCommand(EntryPart? held)
     {
         if (held?.Position == _held?.Position)
@@ -437,7 +447,10 @@ public sealed class EntryHolds
 
     private static HoldState StateFor(EntryPart? held) => held is null ? HoldState.Applying : HoldState.Held;
 
-    /// <summary>A suspect or a request to skip stops holding this member once it is applied or skipped.</summary>
+    /// <summary>
+    /// Removes each reason for a hold whose command has been applied or skipped. The reasons are the suspect (the
+    /// command in which the process has died) and the stored request to skip.
+    /// </summary>
     private void ReleaseAppliedOrSkipped(long applied)
     {
         if (EntryPart.At(Mark.Suspect) is { } suspect)
@@ -445,7 +458,7 @@ public sealed class EntryHolds
             if (suspect.Index <= applied)
                 Mark.ClearSuspect();
             else if (IsSkipped(suspect))
-                Mark.AllowRetry();
+                Mark.AllowRetry(); // ends the hold; the entry is then applied without the skipped command
         }
 
         if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
@@ -465,15 +478,16 @@ public sealed class EntryHolds
     /// <summary>Skips a command that has not been applied here; otherwise the state must be reloaded.</summary>
     private void CarryOutSkip(EntryPart part, long loggedAt)
     {
-        // A member that was not polled has made no promise, and its apply loop may be anywhere. A temporary promise
-        // keeps the loop from passing the entry while its position is examined.
+        // There are two promises: _file.Promise is the durable one given to the leader, and _gate.Promise sets the one
+        // that the apply loop obeys. Normally they agree. But a member that was not polled has promised nothing, so the
+        // gate gets a temporary promise, which keeps the loop from passing the entry while its position is examined.
         _gate.Promise(part.Index);
         if (AppliedPosition >= part.Start)
             OnAppliedCommandSkipped(part);
         else
             RecordSkip(part, loggedAt);
 
-        // The temporary promise stays if the loop is stuck in the skipped command.
+        // The gate returns to the durable promise, unless the loop is stuck in the skipped command.
         if (_state == HoldState.AwaitingRestart)
             _host.OnRunningCommandSkipped(part);
         else

@@ -9,6 +9,15 @@ namespace Redis.Server.Frontend.Commands;
 /// SUBSCRIBE, UNSUBSCRIBE and their variants, which work on any node.
 /// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
+/// <remarks>
+/// Pipelined requests wait together, as one SubscriptionChange. For "SUBSCRIBE a" followed by "SUBSCRIBE b":
+/// <code>
+/// 1. OnSubscribe(a)   PassedFor is null, so TryDefer queues one change for both requests. Nothing is sent yet.
+/// 2. the barrier      proposes an entry with the new numbers of subscribers, and waits until it is applied.
+/// 3. OnSubscribe(a)   runs again. PassedFor returns the change, so it subscribes and confirms.
+/// 4. OnSubscribe(b)   runs for the first time. PassedFor returns the same change, so it does not wait.
+/// </code>
+/// </remarks>
 internal sealed class SubscribeCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
     UserDirectory users, SubscriptionBarrier barrier)
 {
@@ -62,8 +71,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
             && client.Session.ModulePort is null)
         {
-            // Client libraries ignore the error of a subscription, and subscribe again only on a new connection. So the
-            // connection is ended.
+            // Client libraries ignore the error of a subscription, and subscribe again only on a new connection. So
+            // GiveUp ends the connection, unless replies are muted, as after CLIENT REPLY OFF.
             if (!reply.IsMuted)
                 client.Lifecycle.GiveUp();
 
@@ -148,7 +157,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     }
 
     /// <summary>
-    /// Records for each name whether the client will be subscribed to it after the change (its intent).
+    /// Records an intent for each name: true if the client will be subscribed to it after the change, and false if it
+    /// will have unsubscribed. The barrier needs these to report the numbers of subscribers before the requests run.
     /// </summary>
     private static void AddIntents(SubscriptionChange change, byte[][] names, SubscriptionKind kind, bool subscribes)
     {
@@ -194,6 +204,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     private LocalResult OnUnsubscribe(
         ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind, bool mayWait)
     {
+        // Unsubscribing normally waits at the barrier too, so that PUBLISH stops counting the client first. It does not
+        // wait inside MULTI or on its second run (mayWait is false), or if it has passed with an earlier request.
         bool mustWait = mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null;
         if (mustWait && TryDefer(client, writer => OnUnsubscribe(client, names, writer, kind, mayWait: false)))
             return LocalResult.Deferred;

@@ -10,6 +10,15 @@ namespace Redis.Server.Frontend.Requests;
 /// What has become of a request's idempotency token after "RAFT.ONCE token command" was unwrapped. The default means
 /// that there is no token.
 /// </summary>
+/// <remarks>
+/// <code>
+/// after "RAFT.ONCE token"        where the token travels
+/// a data command                 in the request's bytes, into the log (IsInFrame)
+/// ACL SETUSER or DELUSER         beside the request (AclChangeToken)
+/// nothing                        with the transaction (client.Transaction.Token), not in this struct
+/// another local command          nowhere: it is dropped, as for an invalid or ignored command
+/// </code>
+/// </remarks>
 /// <param name="IsInFrame">
 /// Whether the request's RESP bytes (its frame) still include the token, and go into the log as they are.
 /// </param>
@@ -30,6 +39,12 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclC
 /// A request may have to wait at two points. Before the checks, the pipeline asks whether a pause or other connections
 /// hold it back (MustWaitForPause, OrderingOf). During the checks, it may stop at a barrier, because this node's state
 /// could be stale. It is then checked again from the start.
+/// <code>
+/// Waits            before the checks   decides whether a pause or other connections hold the request back
+/// BarrierRules     during the checks   decides whether the request must wait at Barrier
+/// Barrier          during the checks   waits until this node has caught up with the leader
+/// UnblockBarrier   during the checks   waits for another client's requests; only for CLIENT UNBLOCK
+/// </code>
 /// <para>
 /// A LocalCommand, such as PING or CONFIG, is handled by this node itself; the others are "data commands".
 /// OnceCommand.Row and PeerHandshake.Row are the command table's rows for RAFT.ONCE and RAFT.PEER. A session has a
@@ -88,8 +103,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
 
     /// <summary>
-    /// Whether data commands get LOADING. If a running node loads a snapshot, they first wait as they would for an
-    /// election (ElectionPause), and get the error when that pause ends.
+    /// Whether this node is loading data and tells clients so with LOADING. At startup it does so at once. A node that
+    /// has started and then loads a snapshot first makes requests wait, as in an election (ElectionPause), so this is
+    /// false until that pause ends.
     /// </summary>
     private bool IsLoading => node.Status.State == NodeState.Loading
         && !(node.Status.HasStarted && node.Submitter.ElectionPause.IsActive);
@@ -334,8 +350,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
-        // What remains is BUSY. A long script needs the leader's permission to continue, so it stalls while the node
-        // cannot commit (an outage). Requests that must get no error from an outage are then spared BUSY too.
+        // The last check is BUSY, which has an exemption. While the node cannot commit (an outage), a long script
+        // stalls, because it needs the leader's permission to continue. BUSY would then be an error caused by the
+        // outage, so the requests that such an error would harm are accepted instead.
         if (node.Group.CannotCommit && GetsNoErrorInOutage(command, args))
             return null;
 

@@ -32,23 +32,25 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
     {
         long now = Platform.UtcNow.ToUnixTimeSeconds();
         Statistics = (Statistics.Count + 1, Math.Max(Statistics.Longest, microseconds), Statistics.Sum + microseconds);
-        // An internal log command (one with a Form) is shown as the client command that it stands for. For such a
-        // command, and for one that arrives without arguments, the client's spelling of the name is not known. Use
-        // lower case if the client's last MULTI or EXEC was in lower case, and for an internal command of another node.
-        bool isLowerCase = client is { SentLowerCaseMultiExec: true };
+
+        // The slow log shows a command's name as the client spelled it. If the name is not in args, its case is guessed
+        // from the client's last MULTI or EXEC.
+        bool prefersLowerCase = client is { SentLowerCaseMultiExec: true };
         IReadOnlyList<byte[]> words;
         if (command.Form is { } form)
         {
+            // This is an internal command, whose Form gives the client command to show instead. An entry that another
+            // node proposed has no client here, and is shown in lower case.
             words =
             [
-                .. NamesOf(form.ClientCommand, isLowerCase || client is null),
+                .. NamesOf(form.ClientCommand, prefersLowerCase || client is null),
                 .. args.Count > 0 ? form.Arguments(args) : [], // a relayed request arrives without arguments
             ];
         }
         else
         {
-            // MULTI and DISCARD arrive here without arguments.
-            words = args.Count > 0 ? Shorten(command, args) : [command.FullNameIn(isLowerCase)];
+            // Normally args includes the name. For MULTI and DISCARD it is empty, so the name is supplied.
+            words = args.Count > 0 ? Shorten(command, args) : [command.FullNameIn(prefersLowerCase)];
         }
 
         _entries.AddFirst(

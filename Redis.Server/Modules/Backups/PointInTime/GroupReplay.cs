@@ -61,18 +61,23 @@ internal sealed class GroupReplay(
             WarnIfImportIsMissing(start);
 
         using ReplayNode node = new(context, directory, groupId, start.Id, history.FindSkips(group), stop);
+
+        // The log is read lazily, so the list of problems fills as the entries are consumed.
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems, target).GetEnumerator();
         (LogPoint last, long? nextEntryTime) = AppendUpToTarget(node, entries, start);
-        bool logContinues = nextEntryTime is not null;
-        if (logContinues)
+
+        // An entry after the target proves that the target was reached, and AppendScriptAnswers reads on from that
+        // entry. Without one, the log may have ended too early.
+        bool hasEntryAfterTarget = nextEntryTime is not null;
+        if (hasEntryAfterTarget)
             AppendScriptAnswers(node, entries, last);
         else if (!ReachesTarget(last.Index, last.Time, history.FindEnd(group, last.Index)))
             throw Unreachable(last.Index, last.Time, problems);
 
         if (target.IsLatest)
         {
-            // Fail if a newer file, such as a backup, could not be fetched.
+            // The replayed state is not the latest if a file with later writes (hence + 1) could not be fetched.
             history.ThrowIfDownloadFailedSince(group, last.Time + 1);
             problems.ForEach(problem => context.Report($"warning: skipping {problem}"));
         }
@@ -222,8 +227,9 @@ internal sealed class GroupReplay(
         if (target.IsReachedBy(index, time))
             return true;
 
-        // The log ends before the target. An archive may lack entries that were not uploaded yet. But the log in a
-        // node's directory may end before a target time because the group was idle, unless another file continues it.
+        // The last entry is before the target. That suffices only for a target time until which the group was idle. An
+        // archive cannot show this, because later entries may not be uploaded yet. The log in a node's directory can,
+        // if it was read to its end and no other file has later entries.
         bool endsNodeLog = end is { IsNodeLog: true } && end.Last == index;
         if (target.IsIndex || !endsNodeLog)
             return false;
@@ -248,7 +254,8 @@ internal sealed class GroupReplay(
         else
             reason = $"ends with {end}. If its leader is running, try again in a minute";
 
-        // Another cluster may be chosen at another time, so the advice names this one.
+        // With other groups in the store, a different --until could select another cluster. So the suggested options
+        // include --cluster.
         string cluster = history.Ranges.Any(range => range.Group != group) ? $" --cluster {group}" : "";
         string until = history.HasEntriesAfter(group, index, time) ? LogPoint.Format(time) : "latest";
         return new IOException(

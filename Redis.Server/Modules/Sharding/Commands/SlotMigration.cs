@@ -19,15 +19,17 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
     }
 
     /// <summary>
-    /// RAFT.SHARDGROUP TOKENS slots group-id: copies the slots' stored replies to the group that serves these slots
-    /// while their migration is reverted.
+    /// RAFT.SHARDGROUP TOKENS slots group-id: copies the slots' RAFT.ONCE tokens and their stored replies to the given
+    /// group, and moves no keys. It is used when a migration is reverted, so that a request that is retried at that
+    /// group gets its stored reply instead of running twice.
     /// </summary>
     public LocalResult CopyTokens(ClientConnection client, string slots, string group, RespWriter reply)
     {
         if (!SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges))
             return reply.Fail("ERR couldn't parse slots");
 
-        // If the group is unknown here, no key has moved to it, so there is nothing to copy.
+        // The task's result is an error, or null for success. If the group is unknown here, no key has moved to it, so
+        // the command succeeds without copying.
         return ShardCommands.Defer(client, sharding.State.Table?.Find(group) is { } target
             ? CopyTokensAsync(ranges, target) : Task.FromResult<string?>(null));
     }
@@ -50,6 +52,9 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
             (List<KeyBatch> batches, string? failure) = await FindAsync(ranges).ConfigureAwait(false);
             int count = batches.Sum(batch => batch.Keys.Count);
             failure ??= await sharding.Migration.RunAsync(batches, login: null).ConfigureAwait(false);
+
+            // Once a scan finds no key, the slots' stored replies follow the keys. NextMigratingSlots returns slots
+            // with one target group, so the first slot identifies that group.
             bool hasMovedAllKeys = failure is null && count == 0;
             if (hasMovedAllKeys
                 && sharding.State.Table is { } table
@@ -86,7 +91,10 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         }
     }
 
-    /// <summary>Returns null if the scan must be repeated, because the slot index is still being built.</summary>
+    /// <summary>
+    /// Returns the next keys to move, no keys if none is left, or a failure. Returns null if the scan stopped early
+    /// without a key, as it does while the slot index is being built. The caller then scans again.
+    /// </summary>
     private FoundKeys? TryScan(List<SlotRange> ranges)
     {
         ShardState state = sharding.State;
@@ -96,10 +104,12 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         if (state.Table is not { } table || NextMigratingSlots(table, ranges) is not [_, ..] slots)
             return FoundKeys.Failed(ShardState.NotMigratingError);
 
+        // Moved keys are deleted here, so every scan starts from the beginning. As in SCAN, a next cursor of 0 is the
+        // end.
         SlotScan scan = new(state, databases[0], slots, options.Sharding.ScanSize);
         long nextCursor = scan.Next(cursor: 0);
-        bool isComplete = nextCursor == 0;
-        if (!isComplete && scan.Found.Count == 0)
+        bool hasReachedEnd = nextCursor == 0;
+        if (!hasReachedEnd && scan.Found.Count == 0)
             return null;
 
         return new FoundKeys(sharding.Migration.Batches(scan.Found), Failure: null);
