@@ -38,7 +38,10 @@ internal sealed class EchoPeer(Member member)
 
     public PeerDistance Distance { get; } = new();
 
-    /// <summary>The most by which a recent round trip has exceeded what the distance explains.</summary>
+    /// <summary>
+    /// The most by which a recent round trip has exceeded what the distance explains. SelfMonitor uses it to judge
+    /// whether this member's own network is slow.
+    /// </summary>
     public RecentMaximum LongestDelay { get; } = new(Thresholds.DelayMemory);
 
     public CatchUpTracker CatchUp { get; } = new();

@@ -1,12 +1,5 @@
 namespace Raft.Storage.Limping;
 
-/// <summary>Whether replacing a slow leader has only moved the slowness to its successor.</summary>
-internal enum LoadShift
-{
-    NotSeen,
-    Seen,
-}
-
 /// <summary>
 /// Checks whether replacing a slow leader has only shifted the clients' load to its successor. The sign of that is that
 /// the successor turns slow soon after the former leader is relieved. <see cref="ReplacementCooldown"/> then pauses
@@ -14,7 +7,7 @@ internal enum LoadShift
 /// </summary>
 internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 {
-    // Any former leader may need this long to work off its queues, so it is not judged until then.
+    // Any former leader may need this long to work off its queues, so until then its slowness proves nothing.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan LongWindow = TimeSpan.FromMinutes(5);
@@ -24,25 +17,31 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 
     public int FormerLeader { get; } = formerLeader;
 
-    /// <summary>Advances with the latest verdict, which arrives several times a second.</summary>
-    public LoadShift Advance(LimpVerdict verdict, bool isSuccessorSlow, TimeSpan now)
+    /// <summary>Whether shifted load is the presumed reason why the successor is slow now.</summary>
+    public bool ExplainsSlowSuccessor(LimpVerdict verdict, TimeSpan now)
     {
         // A successor that turns slow this late has a new problem.
         if (now >= EndOfWindow())
-            return LoadShift.NotSeen;
+            return false;
 
-        // The slowness has not left the former leader, so it cannot have moved yet.
-        bool isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
-        if (isSlowAsFollower)
-        {
-            _lastSlowAsFollowerAt = now;
-            return LoadShift.NotSeen;
-        }
-
-        return isSuccessorSlow ? LoadShift.Seen : LoadShift.NotSeen;
+        // Otherwise presume a shift, unless the slowness has evidently stayed with the former leader.
+        return !IsSlowAsFollower(verdict, now);
     }
 
-    /// <summary>Until when a slow successor counts. The likelier load is as the cause, the longer the window.</summary>
+    /// <summary>Records what <see cref="EndOfWindow"/> needs. A window that has ended is not reopened.</summary>
+    public void ObserveFormerLeader(LimpVerdict verdict, TimeSpan now)
+    {
+        if (now < EndOfWindow() && IsSlowAsFollower(verdict, now))
+            _lastSlowAsFollowerAt = now;
+    }
+
+    private bool IsSlowAsFollower(LimpVerdict verdict, TimeSpan now) =>
+        now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
+
+    /// <summary>
+    /// The window ends five minutes after the replacement. But if the former leader is slow as a follower, it instead
+    /// ends ten seconds after that stops, whether this is sooner or later.
+    /// </summary>
     private TimeSpan EndOfWindow()
     {
         // The former leader was slow only while it led, so load is the likely cause.

@@ -50,7 +50,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         EndCooldownIfDue(now);
         _successors.TrackLeader(verdict, leader, now);
 
-        // A slow leader either continues the running cooldown, or may begin one. A fast leader does neither.
+        // Slowness during a cooldown only decides how long that lasts.
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
@@ -58,8 +58,12 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
             return;
         }
 
-        LoadShift shift = _successors.AdvanceCheck(verdict, leader, isLeaderSlow, now);
-        if (shift == LoadShift.Seen)
+        if (_successors.CheckOf(leader) is not { } loadShift)
+            return;
+
+        // The check gathers evidence while the successor is fast too, in case that turns slow later.
+        loadShift.ObserveFormerLeader(verdict, now);
+        if (isLeaderSlow && loadShift.ExplainsSlowSuccessor(verdict, now))
             BeginCooldown(leader, now);
     }
 

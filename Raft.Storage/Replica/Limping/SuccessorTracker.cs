@@ -23,15 +23,8 @@ internal sealed class SuccessorTracker(CooldownCause cause)
             _lastSuspicion = (leader, now);
     }
 
-    /// <summary>Advances the check of the latest replacement. A shift is seen only if the leader is slow.</summary>
-    public LoadShift AdvanceCheck(LimpVerdict verdict, int leader, bool isLeaderSlow, TimeSpan now)
-    {
-        // The leader is no successor if no slow leader has been replaced, or if that same member leads again.
-        if (_check is null || leader == _check.FormerLeader)
-            return LoadShift.NotSeen;
-
-        return _check.Advance(verdict, isSuccessorSlow: isLeaderSlow, now);
-    }
+    /// <summary>Null if the leader is no successor: none has been replaced, or the same member leads again.</summary>
+    public LoadShiftCheck? CheckOf(int leader) => leader == _check?.FormerLeader ? null : _check;
 
     private void BeginCheckIfReplaced(int leader, TimeSpan now)
     {
