@@ -10,6 +10,12 @@ namespace Redis.Server.Replica;
 /// The group derives one memory limit from these records, so that all members refuse the same writes. Releases up to
 /// 0.6.0 take a smaller heap (EarlierBytes) from the same container. That earlier heap counts until an upgrade from
 /// them has raised the group version, because the node may still be rolled back.
+/// <code>
+/// Heap.Bytes          this node's real heap; decides whether it reports itself as too small
+/// Heap.EarlierBytes   its heap after a rollback; announced together with Heap.Bytes
+/// OwnMemory           whichever of the two the group should have on record now
+/// Members.Effective   the one size, derived from all records, that sets the group's limit
+/// </code>
 /// </remarks>
 internal sealed class MemoryAnnouncer(
     ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, NodeStatus status,
@@ -33,6 +39,8 @@ internal sealed class MemoryAnnouncer(
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
+        // Each tick of an upgrade restarts the grace period, so it ends two election timeouts after the upgrade. The
+        // warnings pause only between the end of the upgrade and that time.
         bool isUpgrading = OwnMemory != options.Heap.Bytes;
         if (isUpgrading)
             _graceEndsAt = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
@@ -94,6 +102,8 @@ internal sealed class MemoryAnnouncer(
         {
             long memory = node == self.NodeId ? options.Heap.Bytes : recorded;
             long capacity = context.Budget.Rules.MaxMemory(memory);
+
+            // Having clearly less than Members.Effective is harmless if maxmemory is so low that the data still fits.
             if (Members.IsTooSmall(memory) && capacity < limit)
             {
                 small.Add($"node {node} has memory for {capacity >> 20} MB of data, but the group accepts "

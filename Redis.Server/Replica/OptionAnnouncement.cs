@@ -2,6 +2,14 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 
 namespace Redis.Server.Replica;
 
+// Some options are shared by the whole group, but each node has its own configuration file. Each node therefore
+// announces its values in a log entry. OptionAnnouncement, below its input types, decides what to announce and when:
+// - A group is founded: the leader's values become the group's initial configuration.
+// - A node joins: its values are recorded, but do not change those of the group.
+// - A node restarts with an edited file: the edited values become those of the group.
+// "Version" is always the group version. Edits count from OptionChanges (6) on. From StableOptions (7) on, a change of
+// leader changes no option, and the option "databases" is announced too.
+
 /// <summary>How this run of a node has become a member.</summary>
 internal enum MemberOrigin
 {
@@ -46,8 +54,7 @@ internal readonly record struct RecordedOptions(
     bool HasState, OptionValues? Initial = null, OptionValues? Own = null, int EditedDatabases = 0);
 
 /// <summary>
-/// The next announcement of a node, and whether it is due. An announcement is a log entry with the node's configured
-/// values of the options that the whole group shares. Immutable.
+/// The next announcement of a node, and whether it is due. Immutable.
 /// </summary>
 /// <remarks>
 /// After a restart, a value that differs from the node's previous announcement is an edit by the operator, and becomes
@@ -87,6 +94,9 @@ internal sealed class OptionAnnouncement
         bool hasUncommittedConfigSet = !own.Uncommitted.IsEmpty;
         bool needsSecondAnnouncement = !Configuration.SequenceEqual(inFile);
         IsDueAsFollower = hasUncommittedConfigSet || needsSecondAnnouncement || !IsRecorded;
+
+        // A leader also announces in order to set the initial configuration. This tests maySetInitial, and not
+        // SetsInitialAsLeader, because a leader with AwaitsDefaults must record one too: the empty one.
         IsDueAsLeader = IsDueAsFollower || (maySetInitial && !MatchesConfiguration(group.Initial));
     }
 

@@ -191,9 +191,11 @@ internal sealed class ProxyLink : IPeerReceiver
     /// <summary>Records a request as in flight and adds it to _sending, unless it is an EXEC that must abort.</summary>
     private void AddToSession(ProxySession session, in ProxyCandidate candidate)
     {
+        // WatchesOfExec is set for an EXEC that follows a WATCH. The other group's leader checks the watched keys.
         if (candidate.WatchesOfExec is { } watchedByClient)
         {
-            // The other group could miss a conflict if a WATCH has failed, or was sent in another session.
+            // That leader could miss a conflict if a WATCH has failed, or was sent in another session. The EXEC is then
+            // answered here with null, as if a watched key had changed.
             WatchSet? watchedByOtherGroup = session.EndWatch();
             if (watchedByClient != watchedByOtherGroup || watchedByClient.HasUnconfirmedWatch)
             {
@@ -207,6 +209,7 @@ internal sealed class ProxyLink : IPeerReceiver
         if (candidate.MayBlock)
             traits |= ProxyTraits.MayBlock;
 
+        // For a WATCH, the session remembers the set for the check above, and flags a transaction's first WATCH.
         if (candidate.WatchesToExtend is { } watching)
             traits |= session.Watch(watching);
 
@@ -314,7 +317,10 @@ internal sealed class ProxyLink : IPeerReceiver
         {
             _isBroken = true;
 
-            // TryAbandon succeeds if nothing was sent yet, and prevents later sends.
+            // TryAbandon succeeds if nothing was sent yet, and prevents later sends. There are three cases:
+            // - Nothing was sent: the requests fail with NotRelayed, and can safely be retried.
+            // - Sending began, but the peer refused the handshake: none has run, and they fail with NoReply.
+            // - Otherwise they may have run: they fail with NoReply, and clients other than subscribers are dropped.
             bool hasSent = !_transport.TryAbandon();
             bool mayHaveRun = !_transport.WasRefused && hasSent;
             Refusal refusal = hasSent ? Refusal.NoReply : Refusal.NotRelayed;

@@ -200,8 +200,8 @@ internal sealed class Reshard
             _groups[batch.To].RefreshNodes();
             _groups[batch.From].RefreshNodes();
 
-            // A target that missed the end of its last move must first learn that it has no slots. Otherwise it could
-            // take the import for a reversal of that move, and serve before it has the latest users and functions.
+            // The target reports slots, but has none in the plan: it has missed that its last slots have moved away.
+            // Tell it first, so that it treats the import as a join, and waits for the latest users and functions.
             if (_groups[batch.To].Group.ServesSlots && _plan.RangesOf(batch.To, _session).Count == 0)
                 SendTable(batch.To);
 
@@ -219,9 +219,14 @@ internal sealed class Reshard
     }
 
     /// <summary>
-    /// Turns an unfinished migration around, so that its source becomes the importing group. The source refuses this
-    /// while the target may hold outdated copies of some keys. In that case all keys are first migrated to the target,
-    /// and the reversal is tried again.
+    /// Turns an unfinished migration from A (batch.From) to B (batch.To) around. The caller then moves the keys back.
+    /// <code>
+    /// 1. Copy A's stored RAFT.ONCE replies to B.
+    /// 2. Send A the reversed table, in which it imports the slots.
+    /// 3. If A refuses because B may hold outdated copies of keys, migrate all keys to B, and return to step 1.
+    /// 4. Send B the reversed table.
+    /// 5. Copy the replies again, unless step 1 has failed.
+    /// </code>
     /// </summary>
     private void ReverseDirection(SlotBatch batch)
     {
@@ -258,6 +263,8 @@ internal sealed class Reshard
         string[] request =
             ["RAFT.SHARDGROUP", "TOKENS", string.Join(',', SlotText.Format(batch.Slots)), _groups[batch.To].Group.Id];
         long start = Platform.Timestamp;
+
+        // Skipping an unreachable group is not a failure: CompleteUnfinishedMoves has already reported that group.
         if (_groups[batch.To].IsUnreachable || _groups[batch.From].IsUnreachable)
             return true; // nothing can be copied
 

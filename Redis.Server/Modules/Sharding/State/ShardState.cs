@@ -279,8 +279,9 @@ internal sealed class ShardState : ISnapshotPart
         TableOrAllSlots(ownId).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
     /// <summary>
-    /// Replaces the slot table. An operator's REPLACE is forced, and clears <see cref="Fence"/>. The reshard tool's
-    /// REPLACEIF does neither.
+    /// Replaces the slot table. In a current cluster, an operator's REPLACE goes to SetForcedTable, which lifts the
+    /// fence, and the reshard tool's REPLACEIF goes to SetRequestedTable, which obeys it. Both call SetTable, which
+    /// validates the table and stores it with InstallTable.
     /// </summary>
     private string Replace(ref ShardReader reader, bool isForced)
     {
@@ -306,6 +307,7 @@ internal sealed class ShardState : ISnapshotPart
         ? VersionStamp.FromClock(highest, _context.Now, ownId)
         : VersionStamp.Next(highest, ownId);
 
+    // Used only before GroupVersion.OrderedMetadata, where REPLACEIF lifts the fence just as REPLACE does.
     private string SetTableAndLiftFence(ShardTable next)
     {
         string error = SetTable(next);
@@ -319,8 +321,8 @@ internal sealed class ShardState : ISnapshotPart
         if (!SupportsAllFences)
             return SetTableAndLiftFence(versioned);
 
-        // A group that leaves its cluster takes the given table, which has no slot versions. If it kept the versions,
-        // it would never learn the slots' owners again.
+        // A table that lists only this group, without slots, takes it out of its cluster. That table is stored without
+        // slot versions. Otherwise its unowned slots would win later merges, and hide the real owners.
         bool leavesCluster = given.Groups is [{ Ranges.Count: 0 }];
         ShardTable next = leavesCluster ? given : versioned;
         string error = SetTable(next);
@@ -360,8 +362,9 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     /// <summary>
-    /// Whether this group may have missed changes of metadata, which need not wait for a group without slots. It had
-    /// none in the known table, or only migrating ones whose migration may have ended without its knowledge.
+    /// Whether the other groups may have seen this one without slots, and so changed metadata without waiting for it.
+    /// For example, A migrates its last slots to B, and the reshard tool stops after telling only B that the move is
+    /// done. A still lists the slots as migrating, but for B it has none.
     /// </summary>
     private bool MayHaveHadNoSlots(ShardTable known, ShardTable next, long highestVersion)
     {
@@ -399,9 +402,11 @@ internal sealed class ShardState : ISnapshotPart
     {
         if (id == known.Own.Id && HasOthers)
         {
-            // Delete leftover keys of other groups' slots. If such a slot has moved back to this group since the
-            // snapshot, the outdated keys would otherwise be served.
+            // This group is the restored one, so its table may be outdated.
             Fence = Fence.Restored;
+
+            // Delete leftover keys of slots that the snapshot assigns to other groups. While catching up, this group
+            // may learn that such a slot is now its own, and would then serve those outdated keys.
             _keys.RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
             if (SupportsAllFences)
                 Moving.Clear(); // a migration cannot be reverted while keys are marked as possibly copied to the target
