@@ -13,7 +13,7 @@ internal sealed class LateEchoes
     /// <summary>How many echoes are remembered one by one.</summary>
     public const int WindowLength = 128;
 
-    // The moving averages reach back about this many echoes, which is half a minute.
+    // The moving averages reach back about this many echoes, which is half a minute at ten echoes a second.
     private const int AverageLength = 300;
 
     private UInt128 _window; // a set bit is a late answer, and bit 0 is the newest

@@ -31,7 +31,8 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Whether a majority wants another leader, a member of that majority could lead, and the leader does not veto. It
-    /// vetoes if replacing is turned off or paused, or if it may be slowed by work that would move to its successor.
+    /// vetoes if replacing is turned off or paused, or if it may be slowed by work that would move to its successor
+    /// (see <see cref="SelfMonitor"/>).
     /// </summary>
     public bool ShouldReplaceLeader { get; init; }
 
@@ -97,7 +98,8 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
-    /// explain. That is stricter than the guess for the warning, because this cause decides which cooldown applies.
+    /// explain. That is stricter than the guess for the warning, because wrongly blaming the network would let an
+    /// overloaded leader be deposed despite the processor's cooldown.
     /// </summary>
     private static CooldownCause FindCooldownCause(Evidence evidence)
     {
@@ -137,7 +139,7 @@ internal readonly record struct LimpVerdict
                 return false;
         }
 
-        // The slow leader casts no vote against itself. It accepts the followers' decision.
+        // The slow leader casts no vote against itself. It accepts the followers' decision, and may turn unready.
         if (evidence.Self.Id == evidence.Leader)
             return true;
 

@@ -1,55 +1,78 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Checks whether replacing a slow leader has only shifted the clients' load to its successor. The sign of that is that
-/// the successor turns slow soon after the former leader is relieved. <see cref="ReplacementCooldown"/> then pauses
-/// further replacements, because they would not help either. This class has no clock.
+/// Watches a leader that was replaced for being slow, to tell when its clients' load may have shifted to its successor.
+/// If the successor is slow at such a time, the replacement has not helped, and <see cref="ReplacementCooldown"/>
+/// pauses further ones. This class has no clock.
 /// </summary>
+/// <remarks>
+/// The stages describe the former leader:
+/// <code>
+/// from            to              when
+/// JustReplaced    Ended           five minutes have passed; this is the usual course
+/// JustReplaced    StillSlow       it is slow even as a follower
+/// StillSlow       JustRecovered   it is no longer slow
+/// StillSlow       Ended           there was no update for ten seconds, as in an idle cluster
+/// JustRecovered   StillSlow       it is slow again
+/// JustRecovered   Ended           it has not been slow for ten seconds
+/// </code>
+/// </remarks>
 internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 {
-    // Any former leader may need this long to work off its queues, so until then its slowness proves nothing.
+    // A load that builds up gradually may take minutes to slow the successor.
+    private static readonly TimeSpan TimeoutAfterReplacement = TimeSpan.FromMinutes(5);
+
+    // A load that has slowed even a follower is heavy, so it would slow the successor within seconds.
+    private static readonly TimeSpan TimeoutAfterSlowness = TimeSpan.FromSeconds(10);
+
+    // Any former leader may need this long to work off its queues, so until then its slowness is ignored.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    private static readonly TimeSpan LongWindow = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan ShortWindow = TimeSpan.FromSeconds(10);
+    private Stage _stage = Stage.JustReplaced;
+    private TimeSpan _lastSlowAt;
 
-    private TimeSpan? _lastSlowAsFollowerAt;
+    private enum Stage
+    {
+        /// <summary>Its load may have moved with the leadership.</summary>
+        JustReplaced,
+
+        /// <summary>Nothing has moved: it has a fault of its own, or its clients have not left it yet.</summary>
+        StillSlow,
+
+        /// <summary>Either its fault is over, or its clients have now reconnected to the successor.</summary>
+        JustRecovered,
+
+        /// <summary>A successor that turns slow this late has a new problem.</summary>
+        Ended,
+    }
 
     public int FormerLeader { get; } = formerLeader;
 
-    /// <summary>Whether shifted load is the presumed reason why the successor is slow now.</summary>
-    public bool ExplainsSlowSuccessor(LimpVerdict verdict, TimeSpan now)
-    {
-        // A successor that turns slow this late has a new problem.
-        if (now >= EndOfWindow())
-            return false;
+    public bool MayHaveShifted => _stage is Stage.JustReplaced or Stage.JustRecovered;
 
-        // Otherwise presume a shift, unless the slowness has evidently stayed with the former leader.
-        return !IsSlowAsFollower(verdict, now);
+    /// <summary>Advances with the latest verdict, which arrives several times a second.</summary>
+    public void Update(LimpVerdict verdict, TimeSpan now)
+    {
+        if (_stage == Stage.Ended)
+            return;
+
+        bool isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
+        if (HasTimedOut(now))
+        {
+            _stage = Stage.Ended;
+        }
+        else if (isSlowAsFollower)
+        {
+            _stage = Stage.StillSlow;
+            _lastSlowAt = now;
+        }
+        else if (_stage == Stage.StillSlow)
+        {
+            _stage = Stage.JustRecovered;
+        }
     }
 
-    /// <summary>Records what <see cref="EndOfWindow"/> needs. A window that has ended is not reopened.</summary>
-    public void ObserveFormerLeader(LimpVerdict verdict, TimeSpan now)
-    {
-        if (now < EndOfWindow() && IsSlowAsFollower(verdict, now))
-            _lastSlowAsFollowerAt = now;
-    }
-
-    private bool IsSlowAsFollower(LimpVerdict verdict, TimeSpan now) =>
-        now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
-
-    /// <summary>
-    /// The window ends five minutes after the replacement. But if the former leader is slow as a follower, it instead
-    /// ends ten seconds after that stops, whether this is sooner or later.
-    /// </summary>
-    private TimeSpan EndOfWindow()
-    {
-        // The former leader was slow only while it led, so load is the likely cause.
-        if (_lastSlowAsFollowerAt is not { } lastSlowAt)
-            return replacedAt + LongWindow;
-
-        // It was slow as a follower too, so a fault of its own is likelier. Only a close coincidence points to load.
-        // For example, if it recovers 60 seconds after the replacement, the successor must be slow by second 70.
-        return lastSlowAt + ShortWindow;
-    }
+    private bool HasTimedOut(TimeSpan now) => _stage == Stage.JustReplaced
+        ? now >= replacedAt + TimeoutAfterReplacement
+        : now >= _lastSlowAt + TimeoutAfterSlowness;
 }

@@ -7,13 +7,14 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
 /// the most is late most often, although it is no worse than the others. Therefore, the more packets the links to the
-/// other voters lose, the more often the peer must be late before it is blamed:
+/// other voters lose, the more often the peer must be late before it is blamed. Its share of late answers must
+/// always be four times the others' share, and at least this:
 /// <code>
-/// loss to the others   besides being late clearly more often than they are, the peer must be
-/// None                 nothing more
-/// Light                MostlyLate or starved, to be found Slow; nothing more, to be found OftenLate
-/// Heavy                NearlyAlwaysLate
-/// Extreme              (it is not blamed at all)
+/// others' loss   for OftenLate   for Slow                       tested in
+/// None           no minimum      no minimum
+/// Light          no minimum      two thirds, unless starved     IsLightLossRuledOut
+/// Heavy          95 %            95 %                           IsWorseThan
+/// Extreme        never blamed    never blamed                   IsWorseThan
 /// </code>
 /// </remarks>
 internal static class PeerFindings

@@ -50,20 +50,21 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         EndCooldownIfDue(now);
         _successors.TrackLeader(verdict, leader, now);
 
-        // Slowness during a cooldown only decides how long that lasts.
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
+            // The check below only serves to begin a cooldown, and this slow leader already has one.
             RecordSlowness(running, now);
             return;
         }
 
+        // Only the successor of a slow leader can begin a cooldown.
         if (_successors.CheckOf(leader) is not { } loadShift)
             return;
 
         // The check gathers evidence while the successor is fast too, in case that turns slow later.
-        loadShift.ObserveFormerLeader(verdict, now);
-        if (isLeaderSlow && loadShift.ExplainsSlowSuccessor(verdict, now))
+        loadShift.Update(verdict, now);
+        if (isLeaderSlow && loadShift.MayHaveShifted)
             BeginCooldown(leader, now);
     }
 
