@@ -19,7 +19,7 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Whether a majority or this member finds the leader slow. If the leader changes soon afterwards, this member
-    /// concludes that it was replaced for being slow, and watches whether its successor does better (LoadShiftCheck).
+    /// concludes that it was replaced for being slow, and watches whether that has helped (LoadShiftCheck).
     /// </summary>
     public bool IsLeaderSuspected { get; init; }
 
@@ -98,8 +98,8 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
-    /// explain. That is stricter than the guess for the warning, because wrongly blaming the network would let an
-    /// overloaded leader be deposed despite the processor's cooldown.
+    /// explain. Each cause has its own cooldown, so an overloaded leader whose network is wrongly blamed would lose its
+    /// protection. The warning in FindLimping has no such effect, and can afford to guess.
     /// </summary>
     private static CooldownCause FindCooldownCause(Evidence evidence)
     {
@@ -139,7 +139,8 @@ internal readonly record struct LimpVerdict
                 return false;
         }
 
-        // The slow leader casts no vote against itself. It accepts the followers' decision, and may turn unready.
+        // The slow leader casts no vote against itself. It forces nothing either, but accepting lets it follow the
+        // others' stages, and so know when to report as unready.
         if (evidence.Self.Id == evidence.Leader)
             return true;
 

@@ -1,9 +1,9 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Watches a leader that was replaced for being slow, to tell when its clients' load may have shifted to its successor.
-/// If the successor is slow at such a time, the replacement has not helped, and <see cref="ReplacementCooldown"/>
-/// pauses further ones. This class has no clock.
+/// When a slow leader has been replaced and its successor is slow too, the clients' load is presumed to have shifted
+/// from one to the other, and <see cref="ReplacementCooldown"/> pauses further replacements. There are two exceptions:
+/// the former leader is still slow, or too much time has passed. This class watches for those. It has no clock.
 /// </summary>
 /// <remarks>
 /// The stages describe the former leader:
@@ -48,6 +48,7 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 
     public int FormerLeader { get; } = formerLeader;
 
+    /// <summary>Whether neither exception applies, so that a slow successor is blamed on the load.</summary>
     public bool MayHaveShifted => _stage is Stage.JustReplaced or Stage.JustRecovered;
 
     /// <summary>Advances with the latest verdict, which arrives several times a second.</summary>

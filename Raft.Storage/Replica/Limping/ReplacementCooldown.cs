@@ -53,16 +53,16 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
-            // The check below only serves to begin a cooldown, and this slow leader already has one.
+            // This leader is already protected, so there is no need to ask whether the load has shifted to it.
             RecordSlowness(running, now);
             return;
         }
 
-        // Only the successor of a slow leader can begin a cooldown.
+        // A cooldown can begin only if this leader has replaced a slow one. Each such change has a LoadShiftCheck.
         if (_successors.CheckOf(leader) is not { } loadShift)
             return;
 
-        // The check gathers evidence while the successor is fast too, in case that turns slow later.
+        // Follow whether the former leader has recovered, even while this one is fast, in case it turns slow later.
         loadShift.Update(verdict, now);
         if (isLeaderSlow && loadShift.MayHaveShifted)
             BeginCooldown(leader, now);

@@ -1,7 +1,7 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Notices that a slow leader has been replaced, and begins a <see cref="LoadShiftCheck"/> of its successor. No message
+/// Notices that a slow leader has been replaced, and begins a <see cref="LoadShiftCheck"/> for that change. No message
 /// says why a leader has changed, so this is inferred from the timing. This class has no clock.
 /// </summary>
 /// <param name="cause">Only the leaders that were slow for this cause count.</param>
