@@ -131,7 +131,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
     {
-        // Only a leader judges expiry by its clock. Other nodes use cluster time, the last applied entry's timestamp.
+        // In a stale read, only a leader judges expiry by its clock. Others use the last applied entry's timestamp.
         read.UsesClusterTime = server.Role != RaftRole.Leader;
         read.MarkReady();
     }

@@ -36,7 +36,10 @@ internal readonly record struct LimpVerdict
     /// </summary>
     public bool ShouldReplaceLeader { get; init; }
 
-    /// <summary>Whether this member agrees to force an election if the leader does not hand over in time.</summary>
+    /// <summary>
+    /// Whether this member goes along with an election if the leader does not hand over in time. A follower then
+    /// ignores the leader, and the leader itself may tell load balancers that it is unready.
+    /// </summary>
     public bool AcceptsForcedElection { get; init; }
 
     /// <inheritdoc cref="EchoReport.TimeToEndLeaderWork"/>
@@ -98,8 +101,7 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
-    /// explain. Each cause has its own cooldown, so an overloaded leader whose network is wrongly blamed would lose its
-    /// protection. The warning in FindLimping has no such effect, and can afford to guess.
+    /// explain. This needs more proof than the warning does, because it affects whether the leader is replaced.
     /// </summary>
     private static CooldownCause FindCooldownCause(Evidence evidence)
     {
@@ -109,6 +111,7 @@ internal readonly record struct LimpVerdict
         return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? CooldownCause.Network : CooldownCause.Processor;
     }
 
+    /// <summary>Votes must be current. The slow leader's reports arrive late, so its last one counts.</summary>
     private static bool IsReplacementAgreed(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || !leader.Report.Has(EchoFlags.AgreesToReplacement))
@@ -139,8 +142,7 @@ internal readonly record struct LimpVerdict
                 return false;
         }
 
-        // The slow leader casts no vote against itself. It forces nothing either, but accepting lets it follow the
-        // others' stages, and so know when to report as unready.
+        // The slow leader casts no vote against itself. It accepts the followers' decision.
         if (evidence.Self.Id == evidence.Leader)
             return true;
 

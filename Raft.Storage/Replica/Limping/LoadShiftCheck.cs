@@ -1,31 +1,34 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// When a slow leader has been replaced and its successor is slow too, the clients' load is presumed to have shifted
-/// from one to the other, and <see cref="ReplacementCooldown"/> pauses further replacements. There are two exceptions:
-/// the former leader is still slow, or too much time has passed. This class watches for those. It has no clock.
+/// Leader A was slow, and B has replaced it. If B is slow now, could that be because A's clients have moved to B? This
+/// class answers that question (<see cref="MayHaveShifted"/>), by watching A. If so, replacing B would not help either,
+/// and the caller lets it stay. This class has no clock.
 /// </summary>
 /// <remarks>
-/// The stages describe the former leader:
+/// Clients move at one of two moments, and the answer is yes for a while after each. Most move with the leadership.
+/// Others stay connected to A and keep it slow, so that their move shows only as A's recovery. Two examples:
 /// <code>
-/// from            to              when
-/// JustReplaced    Ended           five minutes have passed; this is the usual course
-/// JustReplaced    StillSlow       it is slow even as a follower
-/// StillSlow       JustRecovered   it is no longer slow
-/// StillSlow       Ended           there was no update for ten seconds, as in an idle cluster
-/// JustRecovered   StillSlow       it is slow again
-/// JustRecovered   Ended           it has not been slow for ten seconds
+/// second   event                        stage           MayHaveShifted
+///   0      B replaces A                 JustReplaced    yes
+/// 300      A has been fast meanwhile    Ended           no
+///
+///   0      B replaces A                 JustReplaced    yes
+///  10      A is slow even as follower   StillSlow       no
+///  60      A recovers                   JustRecovered   yes
+///  70      A has been fast meanwhile    Ended           no
 /// </code>
 /// </remarks>
 internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 {
-    // A load that builds up gradually may take minutes to slow the successor.
+    // A load that builds up gradually may take minutes to slow B.
     private static readonly TimeSpan TimeoutAfterReplacement = TimeSpan.FromMinutes(5);
 
-    // A load that has slowed even a follower is heavy, so it would slow the successor within seconds.
+    // This is short, because a recovery is weak evidence: it may just be the end of a fault in A's machine. Only a B
+    // that turns slow at almost the same moment points to the clients.
     private static readonly TimeSpan TimeoutAfterSlowness = TimeSpan.FromSeconds(10);
 
-    // Any former leader may need this long to work off its queues, so until then its slowness is ignored.
+    // Even without clients, A may need this long to work off its queues, so until then its slowness is ignored.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
     private Stage _stage = Stage.JustReplaced;
@@ -33,22 +36,21 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 
     private enum Stage
     {
-        /// <summary>Its load may have moved with the leadership.</summary>
+        /// <summary>The clients may have moved with the leadership.</summary>
         JustReplaced,
 
-        /// <summary>Nothing has moved: it has a fault of its own, or its clients have not left it yet.</summary>
+        /// <summary>Whatever slows A is still there, so it has not moved to B.</summary>
         StillSlow,
 
-        /// <summary>Either its fault is over, or its clients have now reconnected to the successor.</summary>
+        /// <summary>Whatever slowed A has just left it, and may have moved to B.</summary>
         JustRecovered,
 
-        /// <summary>A successor that turns slow this late has a new problem.</summary>
+        /// <summary>If B turns slow this late, it has a new problem.</summary>
         Ended,
     }
 
     public int FormerLeader { get; } = formerLeader;
 
-    /// <summary>Whether neither exception applies, so that a slow successor is blamed on the load.</summary>
     public bool MayHaveShifted => _stage is Stage.JustReplaced or Stage.JustRecovered;
 
     /// <summary>Advances with the latest verdict, which arrives several times a second.</summary>
@@ -73,6 +75,7 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
         }
     }
 
+    /// <summary>While A is slow, each update renews _lastSlowAt, so that timeout runs from its recovery.</summary>
     private bool HasTimedOut(TimeSpan now) => _stage == Stage.JustReplaced
         ? now >= replacedAt + TimeoutAfterReplacement
         : now >= _lastSlowAt + TimeoutAfterSlowness;

@@ -4,8 +4,8 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// The peers that have limped, and have not answered well for long enough since. They are measured more often, and
-/// the operator's preferred leader does not get the leadership back while it is among them. This counts echoes instead
-/// of time, because an idle period proves nothing.
+/// the operator's preferred leader does not get the leadership back while it is among them. This counts rounds of
+/// echoes instead of time, because an idle period proves nothing.
 /// </summary>
 internal sealed class RecoveringPeers
 {

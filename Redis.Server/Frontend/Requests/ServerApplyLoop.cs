@@ -473,7 +473,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// BeginApply       runs the whole command (in RunCommand)
     /// ConfirmCommand   records that it has run, and blocks while the group decides whether to skip it
     /// EndApply         shows its changes to blocked commands and Redis replicas
-    /// EndCommand       ends the request; CancelCommand does so if it has not run, or was abandoned
+    /// EndCommand       ends the request; CancelCommand does so if it is postponed or abandoned
     /// </code>
     /// ConfirmCommand returns normally after a skip, and undoes nothing. If the command had already run, a later work
     /// item sets DiscardsEntries, and the node reloads its state.
