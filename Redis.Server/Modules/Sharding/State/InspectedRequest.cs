@@ -62,11 +62,10 @@ internal sealed class InspectedRequest(CommandContext context, ShardState state)
         IsAsking |= command.Has(CommandFlags.Asking);
         Writes |= command.IsWrite;
         _kinds |= KindOf(command);
-        _keyPositions.Clear();
-        if (!KeyFinder.TryFind(command, args, _keyPositions, context.Version))
+        if (FindKeys(command, args) is not { } positions)
             return; // the command reports the syntax error itself
 
-        foreach (KeyPosition position in _keyPositions)
+        foreach (KeyPosition position in positions)
         {
             ReadOnlySpan<byte> key = args[position.Position];
             int slot = KeySlot.Of(key);
@@ -75,6 +74,13 @@ internal sealed class InspectedRequest(CommandContext context, ShardState state)
             if (state.Table!.PlaceOf(slot) == SlotPlace.Migrating)
                 InspectMigratingKey(command, key, position.Flags);
         }
+    }
+
+    /// <summary>Returns null for a syntax error. The list is valid until the next call.</summary>
+    public List<KeyPosition>? FindKeys(Command command, CommandArgs args)
+    {
+        _keyPositions.Clear();
+        return KeyFinder.TryFind(command, args, _keyPositions, context.Version) ? _keyPositions : null;
     }
 
     public bool HasAny(CommandKinds kinds) => (_kinds & kinds) != 0;

@@ -29,7 +29,6 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         + "changed in the coordinator's shard group, so they need a transaction of their own";
 
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private readonly List<KeyPosition> _keyPositions = [];
     private readonly InspectedRequest _request = new(context, state);
 
     public byte[] LastRefusal { get; private set; } = [];
@@ -112,11 +111,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     /// </summary>
     public string? RefusalInScript(Command command, CommandArgs args)
     {
-        _keyPositions.Clear();
-        if (!KeyFinder.TryFind(command, args, _keyPositions, context.Version))
+        if (_request.FindKeys(command, args) is not { } positions)
             return null;
 
-        foreach (KeyPosition position in _keyPositions)
+        foreach (KeyPosition position in positions)
         {
             if (!MayScriptAccess(command, args[position.Position]))
                 return "ERR Script attempted to access a non local key in a cluster node";
