@@ -53,18 +53,14 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
-            // This leader is already protected, so there is no need to ask whether the load has shifted to it.
+            // This leader stays in any case, so the former leader is of no interest.
             RecordSlowness(running, now);
             return;
         }
 
-        // A cooldown can begin only if this leader has replaced a slow one. Each such change has a LoadShiftCheck.
-        if (_successors.CheckOf(leader) is not { } loadShift)
-            return;
-
-        // Follow whether the former leader has recovered, even while this one is fast, in case it turns slow later.
-        loadShift.Update(verdict, now);
-        if (isLeaderSlow && loadShift.MayHaveShifted)
+        // If a slow leader has only inherited the former leader's load, the replacement has not helped.
+        _successors.WatchFormerLeader(verdict, leader, now);
+        if (isLeaderSlow && _successors.MayHaveInheritedLoad(leader))
             BeginCooldown(leader, now);
     }
 

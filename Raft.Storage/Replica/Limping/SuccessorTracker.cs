@@ -11,7 +11,7 @@ internal sealed class SuccessorTracker(CooldownCause cause)
     private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(10);
 
     private (int Leader, TimeSpan At)? _lastSuspicion;
-    private LoadShiftCheck? _check;
+    private LoadShiftCheck? _check; // for the latest replacement; null before the first
 
     /// <summary>Follows the latest known leader, and begins a check if it has replaced a suspected one.</summary>
     public void TrackLeader(LimpVerdict verdict, int leader, TimeSpan now)
@@ -23,8 +23,16 @@ internal sealed class SuccessorTracker(CooldownCause cause)
             _lastSuspicion = (leader, now);
     }
 
-    /// <summary>Null if the leader is no successor: none has been replaced, or the same member leads again.</summary>
-    public LoadShiftCheck? CheckOf(int leader) => leader == _check?.FormerLeader ? null : _check;
+    public void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
+    {
+        // A former leader that has been elected again is no follower, and has no successor.
+        if (_check is not null && leader != _check.FormerLeader)
+            _check.Update(verdict, now);
+    }
+
+    /// <summary>Whether this leader has replaced a slow one, whose clients may have moved to it.</summary>
+    public bool MayHaveInheritedLoad(int leader) =>
+        _check is { MayHaveShifted: true } && leader != _check.FormerLeader;
 
     private void BeginCheckIfReplaced(int leader, TimeSpan now)
     {
