@@ -6,6 +6,15 @@ namespace Raft.Storage.Limping;
 /// What this member has measured of one peer, and what that peer has last reported. It measures with echoes, which are
 /// pings between members. Some echoes ask for a padded reply, whose extra bytes reveal the peer's bandwidth.
 /// </summary>
+/// <remarks>
+/// Its distance is its shortest recent round trip. Three tests tell a peer that is down from one that is slow, and from
+/// a broken link:
+/// <code>
+/// IsUp                     frames of any kind arrive from it, so it may be slow, but is not down
+/// HasStoppedAnswering      it answers no echoes, for whatever reason
+/// UnansweredWhileRunning   it answers no echoes although it is known to run, so the link is suspected
+/// </code>
+/// </remarks>
 internal sealed class EchoPeer(Member member)
 {
     /// <summary>How many echoes can be in flight. Each has a slot in a ring, which is the same for all peers.</summary>

@@ -18,8 +18,8 @@ internal enum CooldownCause
 /// for each cause, so an overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// For example, leader A is suspected of being slow, and B leads soon afterwards. If B turns slow in its place
-/// (<see cref="LoadShiftCheck"/>), the cooldown begins. How long it lasts depends on what follows:
+/// For example, leader A is slow, and B replaces it. If A recovers and B turns slow, B has probably inherited A's load.
+/// SuccessorTracker detects that, and the cooldown begins. How long it lasts depends on what follows:
 /// <code>
 /// the leader is                  the cooldown   because
 /// fast for a whole hour          ends           the overload is over
@@ -38,7 +38,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     private readonly CooldownCause _cause = cause;
     private readonly SuccessorTracker _successors = new(cause);
 
-    // Null while slow leaders are replaced.
+    // Null if no cooldown is running.
     private Cooldown? _cooldown;
 
     /// <summary>Whether a leader that is slow for this cause stays.</summary>
@@ -48,17 +48,21 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
         EndCooldownIfDue(now);
+
+        // 1. Notice if a slow leader A has just been replaced by B.
         _successors.TrackLeader(verdict, leader, now);
 
+        // 2. Continue a running cooldown.
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
-            // This leader stays in any case, so the former leader is of no interest.
+            // Skipping step 3 matters: it lets the evidence about A expire. So if B is slow for the whole hour, that
+            // old evidence cannot protect it for another one.
             RecordSlowness(running, now);
             return;
         }
 
-        // If a slow leader has only inherited the former leader's load, the replacement has not helped.
+        // 3. Record whether A has recovered, and begin a cooldown if B is slow in its place.
         _successors.WatchFormerLeader(verdict, leader, now);
         if (isLeaderSlow && _successors.MayHaveInheritedLoad(leader))
             BeginCooldown(leader, now);

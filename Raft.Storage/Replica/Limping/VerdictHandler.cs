@@ -99,6 +99,7 @@ internal sealed class VerdictHandler(
             waits.OnVerdict(verdict.WaitsTooLong, now);
 
         // A load balancer may know only the leader, so a slow leader stays ready until an election is forced.
+        // WaitComparison has the same rule, but the history may hold waits from before this member became leader.
         bool mustStayReady = server.Role == RaftRole.Leader && !replacement.IsForcedElectionPending;
         _isUnready = waits.HasLastingWaits && !mustStayReady;
     }

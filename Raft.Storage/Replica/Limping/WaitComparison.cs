@@ -5,7 +5,8 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// The part of the <see cref="LimpVerdict"/> on readiness: whether this member's clients would be better off at another
-/// member. A wait that all members share makes no healthy member unready.
+/// member. If so, it reports as unready, and load balancers send it no clients. Each member reports its own wait to the
+/// others. If all wait equally long, moving clients would not help, so a healthy member stays ready.
 /// </summary>
 /// <remarks>
 /// <code>
@@ -19,7 +20,8 @@ internal static class WaitComparison
 {
     public static bool WaitsTooLong(Evidence evidence)
     {
-        // A load balancer may know only the leader, so the leader's wait counts only once an election is forced.
+        // A load balancer may know only the leader, and would have no target if that were unready. So the leader's wait
+        // counts only once the followers are electing another.
         bool waitsLong = WaitsAtLeast(evidence, Thresholds.LongWait);
         if (evidence.Self.Id == evidence.Leader)
             return waitsLong && evidence.IsForcedElectionPending;
