@@ -21,6 +21,12 @@ namespace Redis.Server.Replica;
 /// </code>
 /// Options that affect data, such as encoding thresholds, take effect through a separate "data entry", which
 /// DataOptionsProposer builds from the table. So does the option "databases", which cannot be set at run time.
+/// <para>
+/// The first announcement after a start has the values from startup, and only it can contain edits. A second one
+/// follows if the file differs from the first. For example, a node restarts with maxmemory edited to 2gb, and CONFIG
+/// REWRITE writes 3gb before it has announced. It announces 2gb as an edit, and then 3gb, so that the next restart does
+/// not mistake 3gb for an edit.
+/// </para>
 /// </remarks>
 internal sealed class GroupOptions
 {
@@ -60,7 +66,9 @@ internal sealed class GroupOptions
         _own = new OwnOptions(AtStartup: started, InFile: started, Uncommitted: GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
 
-        // A node that joins a group which runs on defaults must not impose its own values before it has adopted those.
+        // AwaitsDefaults means that this node has joined with values of its own, while the group has no initial
+        // configuration and so runs on defaults. Until the node has adopted those, its table must not become a data
+        // entry.
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;

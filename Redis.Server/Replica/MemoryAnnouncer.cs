@@ -10,12 +10,15 @@ namespace Redis.Server.Replica;
 /// The group derives one memory limit from these records, so that all members refuse the same writes. Releases up to
 /// 0.6.0 take a smaller heap (EarlierBytes) from the same container. That earlier heap counts until an upgrade from
 /// them has raised the group version, because the node may still be rolled back.
+/// For example, three nodes each get a heap of 850 MB (Heap.Bytes) where the earlier release got 750 MB
+/// (Heap.EarlierBytes). An announcement carries both sizes, and the group version decides which one is recorded:
 /// <code>
-/// Heap.Bytes          this node's real heap; decides whether it reports itself as too small
-/// Heap.EarlierBytes   its heap after a rollback; announced together with Heap.Bytes
-/// OwnMemory           whichever of the two the group should have on record now
-/// Members.Effective   the one size, derived from all records, that sets the group's limit
+///                              OwnMemory   the records     Members.Effective (sets the limit)
+/// during the upgrade           750         750, 750, 750   750
+/// the version is raised        850         750, 750, 750   750
+/// two have announced again     850         850, 850, 750   850
 /// </code>
+/// A node judges whether it is itself too small by Heap.Bytes, and judges the others by their records.
 /// </remarks>
 internal sealed class MemoryAnnouncer(
     ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, NodeStatus status,

@@ -95,7 +95,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public ServerApplyLoop ApplyLoop => Consensus.ApplyLoop;
 
-    /// <summary>Submits requests to the replica, and queues committed entries for the apply loop.</summary>
+    /// <summary>
+    /// Submits requests to the replica, and queues committed entries for the apply loop. Consensus.Step merely calls
+    /// Replica.Step, so both run an input to Raft under the consensus lock.
+    /// </summary>
     public Consensus Consensus { get; }
 
     public IGroupView Group => Consensus.Group;
@@ -150,7 +153,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     /// <summary>While this is false, unapplied entries may hold newer options or a newer group version.</summary>
     private bool HasAppliedEntryOfCurrentTerm => ApplyLoop.LastApplied.Term == Consensus.State.Term;
 
-    /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer.</summary>
+    /// <summary>
+    /// Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer. With formsAlone, a node
+    /// that has no cluster, and was not removed from one, bootstraps a cluster with itself as the only member.
+    /// </summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open(bool formsAlone)
     {
@@ -194,8 +200,12 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     /// <summary>Visits consecutive entries of the log, beginning at the given index.</summary>
     /// <returns>
-    /// True if the log has the first entry, false if it does not, and null if Raft is not running. While a large first
-    /// entry is being loaded from disk, the result is true but nothing is visited, so the caller must call again.
+    /// <code>
+    /// true, entries visited   the log has the first entry; continue after the last one visited
+    /// true, nothing visited   a large first entry is being loaded from disk; call again with the same index
+    /// false                   the log does not have the first entry, for example because it was compacted
+    /// null                    Raft is not running
+    /// </code>
     /// </returns>
     public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit)
     {

@@ -61,11 +61,17 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     private bool KnewLeaderRecently =>
         Platform.TickCount - Volatile.Read(ref _leaderKnownAt) < options.Raft.ProxyResponseTimeout.TotalMilliseconds;
 
-    /// <summary>Whether to report this node as a replica of the Raft leader.</summary>
+    /// <summary>
+    /// Whether to report this node as a replica of the Raft leader. Under REPLICAOF (HasUpstream), the cluster is
+    /// itself a replica, so a follower never poses as a master.
+    /// </summary>
     public bool AppearsAsFollower(ClientSession session, RoleQuery query) =>
         group.IsFollower && (HasUpstream || !ActsAsMaster(session, query));
 
-    /// <summary>Like <see cref="AppearsAsFollower"/>, but also records the role. Apply thread only.</summary>
+    /// <summary>
+    /// Returns the same as <see cref="AppearsAsFollower"/>, and records the result of ActsAsMaster in the session. The
+    /// record disregards REPLICAOF, because MustReconnect later compares it with ActsAsMaster. Apply thread only.
+    /// </summary>
     public bool RecordWhetherFollower(ClientSession session, RoleQuery query)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -74,6 +80,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         if (isMaster)
             return group.IsFollower && HasUpstream;
 
+        // Only a follower gets here. If it serves no writes now, OnTick must check this client again once it does.
         if (!ServesWrites)
             _hasReportedOutage = true;
 

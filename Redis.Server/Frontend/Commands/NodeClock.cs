@@ -3,11 +3,18 @@ using Redis.Server.Frontend.Cluster;
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
-/// The clock of a plain TIME command, which this node answers without a log entry. It is the wall clock, but never
-/// earlier than cluster time, so a client that derives an expiry time from it gets no key that has expired already.
-/// Scripts get their TIME from cluster time, with generated microseconds, and this clock does not fall behind those
-/// values either. Apply thread only.
+/// What does a plain TIME command reply? This node answers it without a log entry, from its wall clock, raised to four
+/// lower bounds. Cluster time is the clock that stamps log entries and expires keys. Apply thread only.
 /// </summary>
+/// <remarks>
+/// <code>
+/// lower bound                      what a client could see without it
+/// cluster time                     a key that is set to expire at TIME + 1 s has expired already
+/// the last logged script's TIME    TIME goes back after a script, whose microseconds are generated, not measured
+/// the last reading script's TIME   the same, after a script that has no log entry
+/// the previous reply, plus 1       two TIME commands get equal or decreasing values
+/// </code>
+/// </remarks>
 internal sealed class NodeClock(CommandContext context, IGroupView group)
 {
     // If the time goes back by less than this, Next counts on from its last value. A longer step means that the clock
@@ -24,8 +31,8 @@ internal sealed class NodeClock(CommandContext context, IGroupView group)
         long afterLoggedScripts = context.State.ScriptClock.LatestAt(clusterMilliseconds) + 1;
         long now = Math.Max(wall, Math.Max(clusterMilliseconds * 1000, afterLoggedScripts));
 
-        // A script that runs as a read has no log entry, so ScriptClock does not record the TIME that it got. That
-        // value is a lower bound too, unless it lies ahead of cluster time.
+        // ScriptClock does not record the TIME of a script that runs as a read. That value can lie ahead of cluster
+        // time, as when the clock has since been set back. It is then ignored, or it would hold TIME at the old time.
         long seenByRead = context.Step.MicrosecondsOfLastRead;
         if (seenByRead / 1000 <= clusterMilliseconds)
             now = Math.Max(now, seenByRead);

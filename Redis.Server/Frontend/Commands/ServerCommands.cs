@@ -65,10 +65,13 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     {
         HashSet<string> sections = SectionsIn(args);
         ClientSession session = client.Session;
+
+        // The sequence of a client's INFO calls can identify it as StackExchange.Redis, which affects the role below.
         session.OnInfo(sections);
-        // Client libraries read a node's role from INFO replication, and send no writes to a replica. To receive their
-        // writes, a follower may present itself as a master. The role that INFO replication reports is recorded, so
-        // that the client can be disconnected if that role becomes wrong.
+
+        // Client libraries read INFO replication (a Routing query), and send no writes to a replica. So a follower that
+        // forwards writes may call itself a master. That answer is recorded, so that the client can be disconnected if
+        // it becomes wrong. Any other INFO counts as monitoring (a Topology query), and its answer is not recorded.
         bool isFollower = sections.Contains("replication")
             ? role.RecordWhetherFollower(session, RoleQuery.Routing)
             : role.AppearsAsFollower(session, RoleQuery.Topology);
@@ -134,6 +137,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     {
         if (saves && group.IsStarted)
         {
+            // Keep the end of the log for lagging followers. If a snapshot is in progress, wait instead of failing.
             string? failure = await control.Snapshots.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false);
             if (failure is not null && !isForced)
             {

@@ -42,8 +42,10 @@ internal sealed class DeferredWrites(CommandContext context)
     private long _target = MemoryBudget.Unlimited;
     private volatile bool _isDeferring;
 
-    // When a write that had waited for a snapshot was last admitted. That restarts MaxOvertakingTime, so that the
-    // writes queued after it can follow.
+    // When a write that had waited for a snapshot was last admitted. That restarts MaxOvertakingTime. A snapshot holds
+    // back even writes that fit, so the other nodes' writes may be past that time too, and the writes queued after this
+    // one could not follow it. A wait for eviction restarts nothing: there, overtaking writes take the freed space that
+    // the oldest one needs.
     private long _snapshotWaitEndedAt = long.MinValue;
 
     /// <summary>Called when <see cref="Target"/> has fallen.</summary>

@@ -65,10 +65,17 @@ internal sealed class NodeCapacity
         }
     }
 
-    /// <summary>Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. Thread-safe.</summary>
+    /// <summary>
+    /// Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. This only states the fact.
+    /// IsOutOfMemoryFor decides what it means for an arriving write, and RefusesBeforeLog for one that is about to
+    /// enter the log. Thread-safe.
+    /// </summary>
     public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
 
-    /// <summary>Whether writes that need memory are refused before they enter the log. Thread-safe.</summary>
+    /// <summary>
+    /// Whether writes that need memory are refused before they enter the log. This covers what the final check cannot:
+    /// a full heap on this node, and IsOutOfMemory in a group too old to have that check. Thread-safe.
+    /// </summary>
     public bool RefusesBeforeLog
     {
         get
@@ -121,7 +128,10 @@ internal sealed class NodeCapacity
         return Math.Max(limit - used, Math.Clamp(shareOfHeap, limit / MinQueueShareDivisor, limit));
     }
 
-    /// <summary>Whether a client's next write is refused on arrival for lack of memory. Network thread only.</summary>
+    /// <summary>
+    /// Whether a client's next write is refused on arrival, because IsOutOfMemory holds. A lone SET is refused here,
+    /// but one that is pipelined after an unanswered DEL is left to the final check, if any. Network thread only.
+    /// </summary>
     public bool IsOutOfMemoryFor(RequestQueue client)
     {
         if (!IsOutOfMemory || !MayJudgeOnArrival(client))

@@ -60,6 +60,8 @@ internal static class OnceRules
             return false;
         if (command.IsWrite || local.Role == LocalRole.Unblock || local.MayChangeCluster)
             return true;
+
+        // RAFT.CONFIG is exempt, because it only reads and sets this node's options. Its token is accepted and dropped.
         bool administersRaft = command.Has(CommandFlags.Admin) && command.TopLevelName.StartsWith("raft."u8);
         return administersRaft && command.Name != "raft.config";
     }
@@ -76,6 +78,8 @@ internal static class OnceRules
         Command? local = queue.Frames.FirstOrDefault(static queued => HasLocalReply(queued.Command)).Command;
         return local is null ? null : TokenNotAllowedError(local);
 
+        // Handler is the code that every node runs. A local command without one, such as INFO, runs only on the
+        // client's node. SELECT is local but has one, so it is allowed.
         static bool HasLocalReply(Command command) =>
             command is LocalCommand { Handler: null } || command.Has(CommandTraits.NodeLocalReply);
     }
@@ -112,9 +116,11 @@ internal static class OnceRules
     }
 
     /// <summary>
-    /// Marks the payload as out of memory if this node exceeds maxmemory. The request is not refused at once, because
-    /// it may be a retry. When the entry is applied, a retry gets its stored reply, and a new request gets the OOM
-    /// error. The mark is a flag in the header of ScriptLimits, even if the command is not a script.
+    /// Marks the payload as out of memory where a write without a token would be refused (RefusesBeforeLog): this
+    /// node's heap is full, or the data exceeds maxmemory in a group too old to check that when it applies an entry.
+    /// The request is not refused at once, because it may be a retry. When the entry is applied, a retry gets its
+    /// stored reply, and a new request gets the OOM error. The mark is a flag in the header of ScriptLimits, even if
+    /// the command is not a script.
     /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
         ReadOnlyMemory<byte> payload) =>

@@ -44,8 +44,13 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. For "RAFT.ONCE token command ...", the command and args are those
-    /// of the inner command. The frame then still has that prefix (token.IsInFrame), except for a change of users,
-    /// whose idempotency token comes separately (token.AclChangeToken).
+    /// of the inner command. The idempotency token takes one of these routes:
+    /// <code>
+    /// RAFT.ONCE t SET k v         stays in the frame, and enters the log with it (token.IsInFrame)
+    /// RAFT.ONCE t ACL SETUSER u   comes in token.AclChangeToken; StageUserChange adds it to the rewritten frame
+    /// RAFT.ONCE t INFO            was dropped by the Gate, because the command has no log entry
+    /// RAFT.ONCE t, within MULTI   does not come here; the transaction keeps it until EXEC
+    /// </code>
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {

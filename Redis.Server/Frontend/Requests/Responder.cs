@@ -11,6 +11,7 @@ namespace Redis.Server.Frontend.Requests;
 /// Most replies are written to the main reply writer, between BeginReply and EndReply. A request is "relayed" if this
 /// node has sent it to another shard group. A client is "proxied" if it stands for another node that relays requests
 /// here. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
+/// A request's Command is null if it is a whole transaction (EXEC) or comes from a proxied client, and for some errors.
 /// </remarks>
 internal sealed class Responder
 {
@@ -163,7 +164,8 @@ internal sealed class Responder
         Affinity.Require(ThreadRole.Apply);
 
         // A null reply tells the client that its blocking command has timed out. The engine also writes it for a wait
-        // that was cancelled, where it would mislead the client.
+        // that was cancelled. For example, if this node stops during BLPOP k 0, the client would see a timeout although
+        // it asked to wait forever. A BLPOP that has popped an element keeps its reply.
         bool isBlocking = request.MayBlock || request.State == RequestState.Blocked;
         if (isBlocking && IsWaitCancelled(queue) && reply.Head.SequenceEqual(queue.NullReply))
             ReplaceFalseTimeout(queue, reply);

@@ -12,7 +12,8 @@ namespace Redis.Server.Frontend.Requests;
 /// MayAddData      yes   yes    no    may wait for eviction; refused if the disk is nearly full
 /// MayChangeData   yes   yes    yes   may wait for a snapshot, which must retain the old values
 /// </code>
-/// capacity.Deferred tracks the waiting writes, and tells eviction how far the data must shrink for them.
+/// A write that must wait stays in the queue of proposals on its client's node. That node retries it, and the client
+/// sees only a delay. capacity.Deferred tracks these writes, and tells eviction how far the data must shrink for them.
 /// </remarks>
 internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext context, Func<RaftReplica> replica)
 {
@@ -32,6 +33,8 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
     /// <param name="isQueued">Whether the write is in a queue of proposals, which retries it.</param>
     public bool TryReserve(long lastIndex, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
+        // The queue is the one that forwards writes. It needs proposal ids, which entries may carry from OldestPeer on.
+        // A group is below that version only if it is new or has opened old data, until a leader raises it.
         bool hasProposalQueue = context.Version >= GroupVersion.OldestPeer;
         bool waitsForSlowDisk = hasProposalQueue && replica().Steps.Backlog.IsFull;
         if (waitsForSlowDisk)
@@ -104,7 +107,10 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
 
     private static bool MayAddData(Command command) => NeedsMemory(command) || command is ScriptCommand;
 
-    /// <summary>The size to which eviction must reduce the data before an entry is admitted.</summary>
+    /// <summary>
+    /// The size to which eviction must reduce the data before an entry is admitted. For example, if a write may start
+    /// with 1000 KB in use, an entry of pipelined writes that add up to 10 KB gets a target of 990 KB.
+    /// </summary>
     private long EvictionTarget(RequestSize size, int firstRequestLength, int entryLength)
     {
         long maxUsed = Math.Min(context.Budget.MaxUsedFor(size), capacity.Heap.DataLimit);
@@ -122,6 +128,9 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
     {
         if (!FitsOnDisk(firstRequest, length))
             return ProposalRefusal.DiskIsFull;
+
+        // RefusesBeforeLog means that this node's heap is full and eviction cannot help, or that the data exceeds
+        // maxmemory in a group too old to check that when it applies an entry.
         if ((capacity.RefusesBeforeLog && NeedsMemory(firstRequest)) || !context.Budget.CanReplicate(length))
             return ProposalRefusal.OutOfMemory;
         return ProposalRefusal.None;
