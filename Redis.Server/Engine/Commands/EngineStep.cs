@@ -14,7 +14,8 @@ namespace Redis.Server.Engine.Commands;
 /// alone, its reply is discarded, an entry advances cluster time, and the read is repeated without that check. A stale
 /// read on a follower, and a transaction that must not run twice, skip the check on their first run too.
 /// </para>
-/// Four properties present these two times, in milliseconds:
+/// Four properties present these two times, in milliseconds. BeginApply and BeginRead set Databases.Now, which
+/// context.Now returns. CommandRunner sets Clock and RerunCutoff before a read, and resets them to 0 after it.
 /// <code>
 ///                         in an entry     in a read                       used for
 /// context.Now             its timestamp   the last entry's timestamp      expiring keys (cluster time)
@@ -83,7 +84,8 @@ internal sealed class EngineStep(CommandContext context)
     public bool WillRunAgain => context.Reply.ExceedsInlineLimit
         || (IsFirstRunOfRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
 
-    // False in an entry, and in a read that skips the check for expired keys (see the table above).
+    // True in a read that may still be repeated for an expired key or a write-back. It is false in an entry, in a
+    // repeated read, and even in the first run of a stale read or of a transaction that must not run twice.
     private bool IsFirstRunOfRead => _databases.RerunCutoff > 0;
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
@@ -117,6 +119,7 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>
     /// Starts one step of an entry. Its commands see the given time, and random numbers seeded from its position.
     /// <paramref name="ordinal"/> is the request's place in the entry, from 0. An entry without a request is one step.
+    /// Despite their names, the BeginEntry and EndEntry methods that this class calls run once per step.
     /// </summary>
     public void BeginApply(EntryPosition entry, long time, int ordinal = 0)
     {

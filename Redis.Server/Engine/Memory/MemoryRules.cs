@@ -102,10 +102,12 @@ internal class MemoryRules
     /// </summary>
     public static long ScriptMemory(long heap, long used) => Math.Max(LeastScript.Of(heap), Script.Of(heap - used));
 
-    /// <summary>The memory for a command that adds no data, however little is free below its limit.</summary>
+    /// <summary>
+    /// The memory for a command that adds no data, however full the node is. The limit is as in Space.
+    /// </summary>
     public static long WorkingMemory(long limit) => limit / WorkingDivisor;
 
-    /// <summary>How far eviction goes below a limit.</summary>
+    /// <summary>How far eviction goes below its limit, which is maxmemory or a lower target.</summary>
     public static long EvictionSlack(long limit) => Math.Min(limit / EvictionSlackDivisor, MaxEvictionSlack);
 
     /// <summary>The most data for a heap: the highest maxmemory. The rest is for garbage and buffers.</summary>
@@ -122,7 +124,7 @@ internal class MemoryRules
     /// <summary>What a command may allocate, and how much of that may remain as data.</summary>
     /// <param name="heap">The group's heap.</param>
     /// <param name="used">The counted data.</param>
-    /// <param name="limit">The limit of the data.</param>
+    /// <param name="limit">HardLimit, or UsableHeap for a command from an upstream Redis.</param>
     /// <param name="captured">The length of the reply that is being recorded for retries (RAFT.ONCE).</param>
     public virtual (long Heap, long Data) Space(long heap, long used, long limit, long captured)
     {
@@ -131,11 +133,16 @@ internal class MemoryRules
     }
 
     /// <summary>The size down to which a cache must evict its data before this request runs.</summary>
+    /// <remarks>
+    /// At version 8, with a heap of 1,024 MB and a maxmemory of 704 MB, this is about 715 MB for a short SET, and 621
+    /// MB for a SET of 50 MB. One of 200 MB would leave only 96 MB of the cache, so the result is 715 MB again.
+    /// </remarks>
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
 
-        // This bound applies to every request, however short.
+        // This bound applies to every request, however short. MemoryBudget deducts one BytesPerWrite from a write's
+        // allowance, so subtracting two leaves the write the whole reserve and one BytesPerWrite more.
         long forShortRequests = Math.Max(UsedWithoutWaiting(maxMemory),
             hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 
@@ -201,7 +208,8 @@ internal class MemoryRules
         private static readonly Share LargerData = new(3, 4);
         private static readonly Share MostData = new(11, 16);
 
-        // Data may take 1.3 times its count, and must then still fit beside PermanentBytes.
+        // Data may take 1.3 times its counted size. A count of 3/4 of the heap beside PermanentBytes still fits there,
+        // because 1.3 * 3/4 = 0.975.
         private static readonly Share MostStored = new(3, 4);
         private static readonly Share MoreUsableBriefly = new(31, 32);
 

@@ -9,8 +9,9 @@ namespace Redis.Server.Engine.Values;
 /// entries, called chunks, so that growing never copies all of them.
 /// </summary>
 /// <remarks>
-/// MEMORY USAGE reports a "nominal" capacity instead of the allocated one. The rules for it must not change, because a
-/// script in a log entry before GroupVersion.AgreedLocalReplies may store the reply of its own node.
+/// MEMORY USAGE reports a "nominal" capacity instead of the allocated one. The rules for it must not change. Before
+/// GroupVersion.AgreedLocalReplies, a script could store its own node's reply in a key. A node that replays such a log
+/// entry runs the script again, and would store another number if the rules had changed.
 /// <code>
 /// allocated                 4, 12, 20, ...   (see GrowthStep)
 /// nominal, one chunk        4, 8, 16, ...
@@ -74,7 +75,10 @@ internal abstract class ChunkedEntries<TItem>
             Array.Resize(ref _chunks[chunk], Math.Min(ChunkSize, _chunks[chunk].Length + GrowthStep));
     }
 
-    /// <summary>Shortens the arrays of the chunks that are not full. The number of chunks stays.</summary>
+    /// <summary>
+    /// Shortens the arrays of the chunks that are not full. The number of chunks stays. HashTable.TrimExcess calls this
+    /// after a value was modified or loaded, or keys were deleted, from GroupVersion.MemoryBudget on.
+    /// </summary>
     protected void TrimChunks()
     {
         // A chunk with more than one and a half growth steps to spare keeps half a step.
@@ -86,7 +90,7 @@ internal abstract class ChunkedEntries<TItem>
         }
     }
 
-    /// <summary>Lowers the nominal capacity if less than half of it is used.</summary>
+    /// <summary>Lowers the nominal capacity if less than half of it is used. Runs after each TrimChunks.</summary>
     protected void TrimNominalCapacity()
     {
         if (Count < _nominalCapacity / 2)
@@ -124,6 +128,7 @@ internal abstract class ChunkedEntries<TItem>
             At(indexes[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
     }
 
+    /// <summary>Frees the last chunk if enough others are spare. Runs after each removal of an entry.</summary>
     protected void ReleaseSpareChunk()
     {
         // Keep one empty chunk, so that a count that oscillates around a chunk boundary does not keep allocating.

@@ -46,7 +46,10 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     }
 
     /// <summary>Restores a backup. Nothing is changed until the backup and all nodes have been checked.</summary>
-    /// <exception cref="IOException">Nothing was restored; the message says why.</exception>
+    /// <exception cref="IOException">
+    /// The restore has failed. Before the switchover, all groups keep their data, but groups may have been formed and
+    /// slots reassigned. If the switchover itself fails, some or all groups may already have the backup's data.
+    /// </exception>
     public void Run(IBackupStore store, string name)
     {
         Output($"restoring {name}");

@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Redis's command flags, plus <see cref="Logged"/> and <see cref="Local"/>.</summary>
+/// <summary>Redis's command flags, plus NoBarrier, <see cref="Logged"/> and <see cref="Local"/>.</summary>
 [Flags]
 internal enum CommandFlags
 {

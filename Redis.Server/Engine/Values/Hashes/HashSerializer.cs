@@ -3,6 +3,10 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>Serializes hashes: in RDB format, as HSET commands, and into a Redis-compatible content digest.</summary>
+/// <remarks>
+/// A hash has one of three forms. A small one is a listpack, as in Redis, and only then is Packed set. A large one is a
+/// table. Between them, a flat hash is stored as a listpack, but serialized as a table.
+/// </remarks>
 internal sealed class HashSerializer : ValueSerializer<HashValue>
 {
     public static HashSerializer Instance { get; } = new();
@@ -15,7 +19,9 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         : RdbType.Hash;
 
     /// <summary>
-    /// Writes a listpack at once and returns null. Otherwise returns an enumeration that writes one field per step.
+    /// Returns null if the hash is already written in full: it is flat, or a listpack with no expiries to write.
+    /// Otherwise returns an enumeration that writes one field per step. The hash must not change meanwhile, so a
+    /// snapshot passes a frozen (copy-on-write) copy.
     /// </summary>
     protected override IEnumerable<bool>? Write(HashValue value, RdbDialect dialect, RdbOutput output)
     {
@@ -31,13 +37,14 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         }
 
         output.Length((ulong)value.Count);
-        // A flat hash is a small table stored as a listpack. It never has expiries, and is written at once.
+        // A flat hash never has expiries.
         return value.TryWriteFlat(output) ? null : WriteFields(value, times, output);
     }
 
     /// <summary>
-    /// Returns an enumeration whose steps write HSET commands that recreate the hash. Returns null for a listpack or a
-    /// hash with field expiries, which are not written this way.
+    /// Returns an enumeration whose steps write HSET commands that recreate the hash. It reads a frozen copy, so
+    /// clients may change the hash between steps. Here null means that nothing is written: a listpack or a hash with
+    /// field expiries must be sent in another way.
     /// </summary>
     protected override IEnumerable<bool>? Rebuild(HashValue value, byte[] key, RespWriter output)
     {

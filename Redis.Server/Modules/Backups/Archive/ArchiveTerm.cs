@@ -144,8 +144,8 @@ internal sealed class ArchiveTerm : IDisposable
         if (IsInspectionDue)
             Inspect();
 
-        // This checkpoint's own entry is archived below. Its timestamp proves that the archive is complete up to now,
-        // even if the group is idle.
+        // Propose a checkpoint even if Position has not moved. That appends a log entry with the present time, which
+        // the loop below archives. A restore can then tell an idle group from an archive that ends early.
         if (HasElapsed(_uploadedAt, intervals: 1))
             _checkpoints.Advance(Position);
 
@@ -248,8 +248,8 @@ internal sealed class ArchiveTerm : IDisposable
         }
         else if (IsFirstUpload || !IsBackupRunning)
         {
-            // The store lacks archived entries, so store them again. After this term's first upload, that is deferred
-            // during a backup, which may have deleted them to make space.
+            // The store lacks archived entries, so store them again. A running backup may have deleted them to make
+            // space, so they then wait for a later inspection. Only this term's first upload never waits.
             Volatile.Write(ref _lackedFilesAt, _node.Group.Time);
             MoveTo(replayEnd.Index, replayEnd.Time);
         }
@@ -325,6 +325,7 @@ internal sealed class ArchiveTerm : IDisposable
             throw new IOException("it cannot keep up with the writes, and has another gap");
 
         LogPoint before = Position;
+        // Uploads will continue after the snapshot, so have compaction keep those entries while the base is stored.
         Volatile.Write(ref _retainAfter, _node.Control.Snapshots.Latest.Last.Index);
         _writer.MoveTo(WriteBase(after: before.Index));
         _gapBridgedAt = Platform.Timestamp;

@@ -7,6 +7,14 @@ namespace Redis.Server.Modules.Backups;
 /// Replicates the log archive's checkpoint, from which the next leader continues. The checkpoint records the last
 /// archived entry and the latest gap, a span of time whose entries the archive lacks.
 /// </summary>
+/// <remarks>
+/// It proposes three forms of RAFT.BACKUP. Each proposal blocks the calling thread for up to 10 seconds.
+/// <code>
+/// ARCHIVED term index time   advances the checkpoint to this entry
+/// GAP term index time        does the same, and records a gap from the old checkpoint to the new one
+/// MISSING from to            only records a gap between two times
+/// </code>
+/// </remarks>
 /// <param name="node">The leader.</param>
 /// <param name="logger">Receives a warning for each gap.</param>
 /// <param name="isCurrent">Whether this node still leads in the same term, and archives to the same store.</param>
@@ -61,16 +69,9 @@ internal sealed class CheckpointProposer(ModuleContext node, ILogger logger, Fun
     private void CommitCheckpoint(string kind, LogPoint last) => Commit(kind, last.Id.Term, last.Index, last.Time);
 
     /// <summary>
-    /// Proposes RAFT.BACKUP and waits for it. A failure is ignored: it only makes the next leader archive some entries
-    /// twice, or find the gap again.
+    /// Proposes RAFT.BACKUP, and blocks until it is resolved or CommitTimeout has passed. A failure is ignored: it only
+    /// makes the next leader archive some entries twice, or find the gap again.
     /// </summary>
-    /// <remarks>
-    /// <code>
-    /// ARCHIVED term index time   advances the checkpoint to this entry
-    /// GAP term index time        does the same, and records a gap from the old checkpoint to the new one
-    /// MISSING from to            only records a gap between two times
-    /// </code>
-    /// </remarks>
     private void Commit(string kind, params long[] numbers)
     {
         string[] words = Array.ConvertAll(numbers, number => number.ToString(CultureInfo.InvariantCulture));

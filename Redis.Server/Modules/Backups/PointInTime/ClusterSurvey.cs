@@ -9,6 +9,10 @@ namespace Redis.Server.Modules.Backups;
 /// For example, the store has logs of the groups A, B and C. A wrote last, so it is replayed first. Its table of shards
 /// (Topology) lists B, so these two form one cluster. Their origins include C, which has not written since. C is thus
 /// listed as a second cluster, without a replay.
+/// <para>
+/// MayHaveKeys starts as true, and becomes false only if neither the replay nor the backups suggest any key.
+/// ClusterChoice then prefers the other clusters, because this may be a new, empty one that awaits the restore.
+/// </para>
 /// </remarks>
 /// <param name="history">The store's logs and backups.</param>
 /// <param name="target">The moment to restore.</param>

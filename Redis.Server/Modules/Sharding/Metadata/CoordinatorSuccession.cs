@@ -5,14 +5,14 @@ namespace Redis.Server.Modules.Sharding;
 /// metadata (users, functions and scripts). Runs on the leader's apply thread.
 /// </summary>
 /// <remarks>
+/// The role's owner is the coordinator, or the group that is about to become it. The two differ only after a cluster's
+/// first takeover, when the owner must merge the metadata of all groups before it orders changes.
 /// <code>
 /// situation                                   entry                      result
 /// no group in the table owns the role         TakeOver                   the best candidate owns it
 /// the others have the first owner's metadata  HandOver to itself         that owner becomes the coordinator
 /// the coordinator serves no slots             HandOver to another group  that group becomes the coordinator
 /// </code>
-/// Owner and Coordinator differ only after a cluster's first takeover: the owner must merge the metadata of all groups
-/// before it orders changes. A later takeover sets both at once.
 /// <para>
 /// A position is a point in the history of changes. Each peer is the connection to another group, and its Digest is
 /// that group's latest report.
@@ -53,7 +53,8 @@ internal sealed class CoordinatorSuccession(Coordination coordination, Func<Grou
         if (!isCandidate || !peers().All(peer => AllowsTakeOver(peer, own)))
             return null;
 
-        // Each takeover begins a higher epoch, like a Raft term.
+        // An epoch is like a Raft term. The entry carries the highest that the peers report. When it is applied,
+        // Coordination.BeginEpoch begins an epoch above both that one and this group's own.
         long highestEpoch = peers().Max(peer => peer.Digest?.Position?.Epoch ?? 0);
         return new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own).Number(highestEpoch);
     }

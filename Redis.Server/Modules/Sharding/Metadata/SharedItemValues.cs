@@ -4,6 +4,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Reads and writes this group's users, libraries and scripts in the form in which they are sent to other shard groups:
 /// as the bytes of their rules or code, or null if they do not exist. Apply thread only.
 /// </summary>
+/// <remarks>SharedItems.LoadLibrary stores libraries, and resolves conflicts between their function names.</remarks>
 internal sealed class SharedItemValues(CommandContext context, ShardState state)
 {
     private Scripts Scripts => Scripts.Of(context);
@@ -49,8 +50,9 @@ internal sealed class SharedItemValues(CommandContext context, ShardState state)
 
     private void DeleteUser(string name)
     {
-        // A restored backup may lack the default user, who cannot be deleted. Forget records no deletion, so the
-        // locally configured user applies again. IsOrdered is true once the groups have had a coordinator.
+        // Adopt with null rules deletes a user, and leaves a tombstone that hides a locally configured user too. Forget
+        // leaves none, so the configured user applies again. Once IsOrdered is true, the coordinator's users replace
+        // this group's. If they come from a backup, they may lack the default user, who cannot be deleted.
         if (name == UserDirectory.DefaultName && state.Coordination.IsOrdered)
             Users.Forget(name);
         else

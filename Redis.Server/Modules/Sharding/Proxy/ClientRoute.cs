@@ -68,7 +68,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
         TrackWatches(command, isExec, slot, table);
 
-        // WatchedAt is null unless the transaction's WATCH was redirected to another link.
+        // Suppose that a slot migrates from A to B, and A answers WATCH with ASK because the key has left. This node
+        // repeats the WATCH at B, and records that link in WatchedAt. The table still names A, but only B can check the
+        // watched key. Without a redirect, WatchedAt is null.
         bool needsAsking = false;
         if (isExec && IsWatching && client.Requests.Routing.WatchedAt is { } watchedAt)
         {

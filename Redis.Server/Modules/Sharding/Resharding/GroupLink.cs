@@ -5,6 +5,10 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The reshard tool's connection to one group's leader, and that group's last reported state.</summary>
+/// <remarks>
+/// A slot table reaches a group in two ways: this tool sends it with Assign, and the groups' leaders send each other
+/// their tables in the background. So a group's slots may change between two calls of this tool.
+/// </remarks>
 internal sealed class GroupLink : IDisposable
 {
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(60);
@@ -20,7 +24,8 @@ internal sealed class GroupLink : IDisposable
     private long _revision;
 
     /// <summary>
-    /// Connects through one of the nodes in <paramref name="known"/>, which remains the state of an unreachable group.
+    /// Connects through one of the nodes in <paramref name="known"/>, and fetches the group's state. If no node answers
+    /// and that is tolerated, Group keeps the slots and nodes that were passed in.
     /// </summary>
     private GroupLink(NodeAccess access, ShardGroup known, bool mayBeUnreachable)
     {
@@ -57,7 +62,10 @@ internal sealed class GroupLink : IDisposable
     /// <summary>The group's name in messages.</summary>
     public string Name => $"{Group.Id[..8]} ({Group.Address})";
 
-    /// <summary>Finds the groups of the given nodes, and all groups that these groups list.</summary>
+    /// <summary>
+    /// Finds the groups of the given nodes, and all groups that these groups list. This may change the cluster: a group
+    /// that still lists a restored group by its old id is linked to the new one.
+    /// </summary>
     /// <param name="access">The login.</param>
     /// <param name="addresses">The given nodes.</param>
     /// <param name="allowsUnreachable">
@@ -162,7 +170,9 @@ internal sealed class GroupLink : IDisposable
             if (Platform.ElapsedSince(start) > ConvergenceTimeout)
                 throw ConcurrentChange();
 
-            // Accepted but not in effect yet: another group is about to update the table.
+            // The slots are as before. After an "outdated" refusal, retry at once with the new revision. After OK, this
+            // tool is ahead of the exchange of tables, so wait. For example, a group ignores an import from B until
+            // another group's table has shown it that B serves the slot.
             if (!reply.IsError)
                 Platform.Sleep(RetryDelay);
         }

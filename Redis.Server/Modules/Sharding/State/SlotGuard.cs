@@ -19,6 +19,7 @@ namespace Redis.Server.Modules.Sharding;
 /// Joining                 imports its first slots, and may lack metadata        its own slots
 /// MigratingSlots          came from a backup, and cannot tell which keys left   the slots that are migrating away
 /// </code>
+/// FindRefusal enforces Restored, and RefusalForSlot enforces the other two.
 /// </para>
 /// </remarks>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
@@ -52,8 +53,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     }
 
     /// <summary>
-    /// Returns whether the caller may run the command, and otherwise writes the refusal as its reply. A SCRIPT LOAD
-    /// that is refused for not being at the coordinator still caches its script here.
+    /// Returns whether the caller may run the command, and otherwise writes the refusal as its reply. Outside the
+    /// coordinator, SCRIPT LOAD both runs and is refused. Running it lets EVALSHA work here at once. The refusal makes
+    /// the client's node relay it to the coordinator, from which all groups get the script.
     /// </summary>
     public bool Admits(Command command, CommandArgs args)
     {

@@ -59,6 +59,8 @@ internal static class TableMerge
             if (MayDecide(known, given, slot))
                 return new SlotDecision(OwnersFrom: given, HasSameOwners(known, given, slot) ? knownVersion : version);
 
+            // Another group decides, so the version stays. Still accept the given owners if this group knows no version
+            // of the slot, or is to import it, as B is in the first row of the example above.
             bool accepts = knownVersion == NoVersion || ImportsFromKnownOwner(known, given, slot);
             return new SlotDecision(OwnersFrom: accepts ? given : known, knownVersion);
         }
@@ -73,6 +75,7 @@ internal static class TableMerge
         // A restored group has a new id, called its successor. First make both tables use the latest ids.
         foreach ((string id, string successor) in received.Successors)
         {
+            // Skip a renaming if this group has already replaced the old id, or even the new one.
             if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
                 known = AssignSuccessorId(known, id, successor, resetsNodes);
         }
@@ -147,6 +150,11 @@ internal static class TableMerge
             || table.Groups.Any(group => group.Version > nodesVersionOf(group.Id));
 
     /// <summary>Copies a table, with newer node lists and the owners of some slots from another table.</summary>
+    /// <remarks>
+    /// The result lists all groups of the copied table, but those of the other only if they get a slot. Merge copies
+    /// the known table, so it removes no group. Request copies the given table, and takes the known owners where it
+    /// rejects a change. Force passes the given table twice, so that only slot versions change.
+    /// </remarks>
     /// <param name="table">The table to copy.</param>
     /// <param name="other">The other table.</param>
     /// <param name="decide">For each slot, which of the two tables supplies the owners, and the new version.</param>
