@@ -28,7 +28,8 @@ internal sealed class FollowerReads(RaftState state)
     private long _lastConfirmedRead;
     private TimeSpan _sentAt;
     // Set when this follower learns that it is "wiped": its disk was replaced, so it has lost entries that it had
-    // acknowledged. The next tick then fails the reads.
+    // acknowledged. Either the leader reports that (Receive), or the follower finds another disk's id for itself in the
+    // configuration (Release). The next tick then fails the reads.
     private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
@@ -54,7 +55,8 @@ internal sealed class FollowerReads(RaftState state)
 
     private bool AreEntriesOverdue => _confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout;
 
-    // A request also probes an idle leader that may have failed. If it is alive, it resumes its normal heartbeats.
+    // An idle leader is silent for long periods, so a follower that suspects a failure probes it: it repeats the latest
+    // request, even if no read waits. A leader that is alive then resumes its normal heartbeats.
     private bool IsReplyOverdue =>
         (IsRequestPending || state.IsProbingLeader) && state.Now - _sentAt >= state.Options.HeartbeatInterval;
 
@@ -95,13 +97,15 @@ internal sealed class FollowerReads(RaftState state)
             Send();
     }
 
+    /// <summary>
+    /// Handles three kinds of reply. An index of 0 or more is a read index. Wiped (-2) makes the reads fail. A refusal
+    /// (-1) is ignored, so Periodic resends the request. Despite its name, the reply's ReadId is a request id.
+    /// </summary>
     public void Receive(int from, in ReadIndexReply reply)
     {
         long requestId = reply.ReadId; // the reply names a request, and not a read
         bool isAwaited = _requests.Count > 0 && requestId >= _requests[0].Id && requestId <= _lastRequestId;
 
-        // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
-        // value the request is resent.
         bool isReportedWiped = reply.Index == ReadIndexReply.Wiped && from == state.Leader;
 
         // The latest request counts even if it was answered before, because Periodic repeats it to get this report.

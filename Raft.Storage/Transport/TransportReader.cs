@@ -194,6 +194,8 @@ public sealed class TransportReader
         if (IsWindowInPipe || IsReadingAhead)
             return false;
 
+        // The caller now owns the old array, so avoid ReplaceBuffer, which would return it to the pool. The window
+        // still points into that array, and the unread bytes are copied from there to a new buffer.
         _buffer = [];
         _messageLength = 0;
         MoveUnreadToBuffer();
@@ -203,6 +205,11 @@ public sealed class TransportReader
     /// <summary>
     /// Chooses the memory for the next read, and starts it. During a read ahead, the caller may go on parsing.
     /// </summary>
+    /// <remarks>
+    /// Without epoll, every read goes through the pipe. With epoll, a peer always receives directly into the buffer. So
+    /// does a client, unless it would hold more than a kilobyte while it waits between messages or in a read ahead. In
+    /// those two cases, the read rents its memory only once bytes have arrived.
+    /// </remarks>
     private ValueTask<int> StartRead(int needed, bool isReadAhead)
     {
         _messageLength = needed;
@@ -383,6 +390,10 @@ public sealed class TransportReader
     }
 
     /// <summary>The space to reserve for the part of the message that has not arrived yet.</summary>
+    /// <remarks>
+    /// A client's request has no exact length, so its buffer at least doubles, and it may reserve as much as is unread.
+    /// A peer's frame has an exact length, towards which GrownCapacity grows the buffer.
+    /// </remarks>
     private long SpaceInAdvance(long unreadLength)
     {
         long missing = _messageLength - unreadLength;

@@ -4,17 +4,13 @@ namespace Raft.Storage.Testing;
 
 /// <summary>Takes the digests (hashes of the state) and snapshots by which a test cluster compares states.</summary>
 /// <remarks>
-/// A "typed" state machine (INodeBound) is one whose state the library serializes. For a RaftStateMachine, the digests
-/// include the following, where "own" is what the program's CaptureDigest writes:
-/// <code>
-/// digest                          serializer  state                      pending timers
-/// Digest, DeployDigest            JSON        own, else public members   included
-/// DeployDigest(coversAllFields)   JSON        private fields too (1)     left out
-/// Digest                          custom      own, else no digest        included
-/// DeployDigest, in both modes     custom      own, else no digest        without their commands (2)
-/// </code>
-/// (1) If the program was compiled for release 0.6.0 or later. (2) Restored commands keep the earlier build's encoding.
-/// For any other state machine, DeployDigest equals Digest.
+/// The determinism check uses Digest to compare each node's state with a replay of the log (ReplayComparison). After a
+/// deploy, an earlier build's digest may not be comparable, or may omit private fields. The new build then restores
+/// that build's snapshot, and DeployDigest compares the restored state with the replay.
+/// <para>
+/// A "typed" state machine (INodeBound) is one whose state the library serializes. If it uses JSON and has no
+/// CaptureDigest of its own, its public members are hashed. For an untyped one, DeployDigest equals Digest.
+/// </para>
 /// </remarks>
 internal static class StateMachineInspection
 {
@@ -27,7 +23,8 @@ internal static class StateMachineInspection
 
     /// <summary>
     /// The digest for the deploy test, in which the new build must reach the same state by restoring an earlier build's
-    /// snapshot as by replaying the log.
+    /// snapshot as by replaying the log. If the program has no digest of its own, the test compares a second time with
+    /// coversAllFields, which adds private fields. They may be mere caches, so a difference in them is no failure.
     /// </summary>
     public static UInt128? DeployDigest<TResult>(this IStateMachine<TResult> machine, bool coversAllFields = false) =>
         (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write

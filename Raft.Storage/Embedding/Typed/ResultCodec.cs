@@ -12,10 +12,13 @@ namespace Raft.Storage.Typed;
 /// neither fails its first caller nor stops the node.
 /// </summary>
 /// <remarks>
-/// With JSON options, a result is stored as an "image", the exact JSON of its object graph. Until the cluster uses the
-/// protocol of release 0.5.0 (ImagesProtocol), it is stored as the JSON of release 0.4.0 (TypedProtocol). The owner is
-/// the state machine's class, and hasOlderReaders tells whether images must be limited to the features of release
-/// 0.5.0.
+/// Stored results travel in snapshots, so the oldest member must be able to read them. With a JSON serializer, a result
+/// is stored as an "image", the exact JSON of its object graph, once the cluster uses the protocol of release 0.5.0
+/// (ImagesProtocol). Until then, it is stored as the legacy JSON of release 0.4.0 (TypedProtocol).
+/// <para>
+/// Later releases have extended the images, and hasOlderReaders turns those extensions off while a member may run
+/// 0.5.0. The owner is the state machine's class, which shows for which release the program was compiled.
+/// </para>
 /// </remarks>
 internal sealed class ResultCodec<TResult>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
@@ -56,6 +59,8 @@ internal sealed class ResultCodec<TResult>(
     {
         try
         {
+            // The legacy form gets an empty header. Passing TypedProtocol, even in an older cluster, skips the check
+            // that release 0.3.0 would read all of the data.
             return protocol >= NodeCodec.ImagesProtocol
                 ? _codec.Encode(result) : _codec.EncodeLegacy(result, [], NodeCodec.TypedProtocol);
         }
@@ -63,7 +68,8 @@ internal sealed class ResultCodec<TResult>(
         {
             WarnCannotBe(result, "stored, so a retry with the same token does not get it", exception);
 
-            // Release 0.3.0 does not know the marker, so it gets the serializer's output unchecked.
+            // Store the marker and the reason, so that Read throws for a retry. Release 0.3.0 does not know the marker,
+            // so it gets whatever the serializer writes, even if that loses data.
             return protocol >= NodeCodec.TypedProtocol
                 ? [.. LostMarker, .. Encoding.UTF8.GetBytes(exception.Message)] : serializer.ToBytes(result);
         }

@@ -29,8 +29,12 @@ public enum ApplyThreading
 /// else touches the state, so it needs no lock. Derive from <see cref="ApplyLoop{TWork}"/>.
 /// </summary>
 /// <remarks>
+/// This class tracks what has been applied, and handles failures. Its generic subclass owns the queue and runs the
+/// items in batches. SerialExecutor chooses the thread for each batch, and lets only one batch run at a time.
+/// <para>
 /// An exception from the state machine stops the loop and fails its replica. The state may be half changed, so nothing
 /// more is applied, read or saved in a snapshot.
+/// </para>
 /// <para>
 /// An entry contains one or more commands, and an operator can skip a command that ends the process
 /// (<see cref="EntryHolds"/>). To support that, a derived loop calls <c>BeginCommand</c>, runs the command,
@@ -116,7 +120,8 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>
     /// The part of <see cref="TimeInEntries"/> during which a job of <see cref="InvokeInSlices"/> waited for the loop.
-    /// Readable from any thread.
+    /// ReplayCost subtracts it from a snapshot's duration: a snapshot that took 5 s, of which 3 s went to entries
+    /// between its slices, has cost 2 s. Readable from any thread.
     /// </summary>
     internal TimeSpan SliceDelay => new(Volatile.Read(ref _sliceDelayTicks));
 
@@ -333,6 +338,7 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>
     /// Called when the idle loop gets work. True if another thread will call <see cref="SignalInline"/> for it.
+    /// The caller then does not wake the loop. StateMachineLoop uses this to run reads on the thread pool.
     /// </summary>
     private protected virtual bool TryDeferSignal() => false;
 

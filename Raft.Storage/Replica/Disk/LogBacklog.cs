@@ -20,7 +20,10 @@ internal sealed class LogBacklog
     private long _largestEntry;
     private volatile bool _isFull;
 
-    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. A leader may step down if that lasts.</summary>
+    /// <summary>
+    /// Whether the backlog is above the limit, which is <see cref="LimitOf"/> but at least 512 KiB. A leader may step
+    /// down if that lasts.
+    /// </summary>
     public bool IsOverLimit { get; private set; }
 
     /// <summary>

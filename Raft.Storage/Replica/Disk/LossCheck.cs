@@ -56,10 +56,16 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
             + $"{metadata.NodeId} in term {metadata.Term}.");
     }
 
-    /// <summary>Another name under which the directory has a log of this member, or null.</summary>
+    /// <summary>
+    /// The name of another log of this member in the directory, or null. The log's name is a setting, so an apparent
+    /// loss may only mean that the name was mistyped.
+    /// </summary>
     public string? FindOtherLogName(Metadata metadata) => OtherLogNames(metadata).FirstOrDefault();
 
-    /// <summary>The name of another log of this member that is more up to date than an entry, or null.</summary>
+    /// <summary>
+    /// The name of another log of this member that is more up to date than the configured log's last entry, or null. If
+    /// there is one, the member refuses to start, because it would forget the newer entries.
+    /// </summary>
     /// <remarks>The notes cannot show that, because their positions do not say which log they belong to.</remarks>
     public string? FindNewerLogName(Metadata metadata, EntryId last) =>
         OtherLogNames(metadata).Distinct().FirstOrDefault(name => LastEntryOf(name) > last);
@@ -90,13 +96,14 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         }
     }
 
+    /// <summary>For a member without a log: whether it has lost one, or has not created one yet (false).</summary>
     private bool HasHadLog(DurableNote[] notes, Metadata metadata, bool hasSnapshot)
     {
         if (notes.Any(note => note.Synced > EmptyLog))
             return true;
 
-        // A member creates its log before it learns of a term, so a term proves that it had a log. The first exception
-        // is a restored backup, which bootstraps a cluster (IsFounding) from a snapshot.
+        // A member creates its log before it learns of a term, so a term proves that it had a log, with two exceptions.
+        // The first is a restored backup, which has a term and a snapshot, and bootstraps a cluster (IsFounding).
         if (metadata.Term == 0 || (metadata.IsFounding && hasSnapshot))
             return false;
 
@@ -120,13 +127,17 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
     }
 
     /// <summary>
-    /// Whether unfinished and spare segment files can be attributed to this log, and not to one that a recovery has
-    /// replaced. A log begins to make such files when its first segment is a quarter full (SegmentMaintenance).
+    /// Whether the names of scratch files count as evidence. These are segments that are being created (.tmp) or kept
+    /// for reuse (.spare). A log makes none until its first segment is a quarter full (SegmentMaintenance), so any that
+    /// exist earlier may be left over from a log that a recovery has replaced.
     /// </summary>
     private static bool HasOwnScratchFiles(LogRecovery log) =>
         log.Segments[^1].Sequence != 1 || log.End.Offset - SegmentFile.HeaderSize >= log.Segments[0].Length / 4;
 
-    /// <summary>The number of a segment that was durable before a file got this name, or 0.</summary>
+    /// <summary>
+    /// The number of a segment that must have existed for a file to get this name, or 0. For example, an unfinished
+    /// segment 7 proves segment 6, and a spare segment 7 proves segment 8.
+    /// </summary>
     private uint SegmentProvenBy(string name)
     {
         if (!SegmentFile.TryParseName(logName, Path.GetFileNameWithoutExtension(name), out uint sequence))

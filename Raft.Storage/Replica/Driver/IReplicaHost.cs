@@ -109,8 +109,9 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
     void OnLost(in TWaiter waiter, ProposalFate fate);
 
     /// <summary>
-    /// Reports that an installed snapshot may include a proposal, whose entry this member will never apply. Called on
-    /// the apply loop, once the snapshot is loaded. By default the outcome is unknown.
+    /// Reports that an installed snapshot may include a proposal, whose entry this member will never apply. Like the
+    /// other outcomes, it is reported within a step. The apply loop runs that step once it has loaded the snapshot. By
+    /// default the outcome is unknown.
     /// </summary>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="id">The id with which it was forwarded; its sequence number is 0 if it was not.</param>

@@ -5,8 +5,9 @@ namespace Raft.Storage.Driver;
 /// <summary>
 /// Reduces the heartbeats that confirm reads (ReadIndex) under heavy load. While heartbeat rounds are less than a
 /// millisecond apart, a round is sent only to the majority that answered the previous round fastest. The other voters
-/// are sent the latest round a millisecond later. If a voter of the fast majority stalls, reads are therefore delayed
-/// by at most <see cref="ReleaseDelay"/>, and the next round uses a different majority.
+/// still get a round whenever their last one is 1 ms old (MinSpacing). If no further round comes, as when a voter of
+/// the fast majority stalls, a timer sends them the latest one after 4 ms (<see cref="ReleaseDelay"/>). A stall
+/// therefore delays reads by at most that long, and the next round uses a different majority.
 /// </summary>
 /// <remarks>
 /// Used under the consensus lock. Delaying heartbeats cannot affect safety. To Raft it looks like a slow

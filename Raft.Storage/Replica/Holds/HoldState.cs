@@ -5,22 +5,21 @@ namespace Raft.Storage.Holds;
 /// operator can let it retry, have it load the leader's snapshot, or make all members skip the command.
 /// </summary>
 /// <remarks>
-/// <code>
-/// from                   event                                                to
-/// Applying               it starts after two deaths, or with a skip request   Held
-/// Held                   the operator asks for the leader's snapshot          AwaitingSnapshot
-/// Held, AwaitingSnapshot a retry, a skip, or a snapshot that has the entry    Applying
-/// not AwaitingRestart    a command that it has applied is skipped             MustReload
-/// MustReload             the reload has been requested                        Applying or Held
-/// any                    the running command is skipped                       AwaitingRestart
-/// </code>
+/// Suppose that the process dies twice in entry 7. The member then starts as Held, and applies entries only through 6.
+/// A retry or a skip returns it to Applying. If the operator requests the leader's snapshot instead, it is
+/// AwaitingSnapshot until that is loaded.
+/// <para>
+/// A skip affects the other members too. One that has already applied the command is in MustReload until it has
+/// requested a snapshot. One that is still running the command enters AwaitingRestart, which is final. EntryHolds lists
+/// all transitions.
+/// </para>
 /// A request to skip, and the <see cref="Promise"/> not to apply that entry meanwhile, may be pending in any state.
 /// </remarks>
 internal enum HoldState
 {
     Applying,
 
-    /// <summary>It votes and replicates, but applies only the entries before that one.</summary>
+    /// <summary>It votes and replicates, but applies only the entries before the troublesome one.</summary>
     Held,
 
     /// <summary>It is held, and asks the leader for a snapshot that includes the entry.</summary>

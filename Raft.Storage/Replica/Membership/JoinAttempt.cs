@@ -24,7 +24,8 @@ internal sealed class JoinAttempt(MembershipContext context, AddressVerifier ver
 
     private readonly ClusterConfiguration _membersAtArrival = context.Configuration;
 
-    // The members whose id may be claimed, and whose address leads to the joining node. CheckAsync finds them.
+    // The members whose id may be claimed, and whose address leads to the joining node. CheckAsync finds them. Several
+    // can match, as when one has the node's host name and another its IP address. Admit then prefers a learner.
     private Member[] _registered = [];
 
     /// <summary>The id that Admit has given to the node.</summary>
@@ -44,7 +45,8 @@ internal sealed class JoinAttempt(MembershipContext context, AddressVerifier ver
     /// <summary>Returns the reason to refuse the node, or null if it may join.</summary>
     public async Task<string?> CheckAsync()
     {
-        // The instance is a random id of the joining process. Without it, the address cannot be verified.
+        // The instance is a random id of the joining process. The Redis server sends it, but a RaftNode's join frame
+        // has no field for it, so a RaftNode skips all of these checks.
         if (request.Instance is not { } instance)
             return null;
 
@@ -125,8 +127,9 @@ internal sealed class JoinAttempt(MembershipContext context, AddressVerifier ver
     }
 
     /// <summary>
-    /// Asks the host whether the joining node may become a voter. Other nodes that are catching up may get their votes
-    /// before or after it, so the host is asked both without and with them.
+    /// Returns the objection of the host (the program that runs this replica) to the new voter, or null. The Redis
+    /// server objects if the future voters lack the memory for the data. Other nodes that are catching up may get their
+    /// votes before or after this one, so the host is asked both without and with them.
     /// </summary>
     private async Task<string?> CheckNewVoterAsync(string address)
     {

@@ -25,10 +25,15 @@ internal enum SnapshotUrgency
 /// The server takes a snapshot when the log exceeds a size. RaftNode sets a SnapshotInterval instead, and takes one
 /// whenever the log has grown by that many bytes. A "reader" is a consumer of the log outside the cluster, such as an
 /// archiver, which loses the entries that are compacted before it has read them.
+/// <para>
+/// The log's "share of the disk" is the size that the disk allows it (SpaceForLog). Its "limit" is the configured size,
+/// capped at that share. Its "hard limit" is 4 times the limit, but at most 25% above the share. A "transfer" is the
+/// sending of the latest snapshot to a follower.
+/// </para>
 /// Unless a failure or a check at the top of GetUrgency rules a snapshot out, the first matching row applies:
 /// <code>
 /// mode       condition                                                      urgency
-/// by size    the log is over its hard limit, at most 4 times its limit      Immediate
+/// by size    the log is over its hard limit                                 Immediate
 /// by size    it is over its limit, during a transfer or a reader's lag      None
 /// by size    it is 50% over its limit, or over its share of the disk        Immediate
 /// by size    it is over its limit                                           InTurn
@@ -81,6 +86,9 @@ internal sealed class SnapshotSchedule(
         _replayCost.OnCapturing();
     }
 
+    /// <summary>
+    /// Called once a snapshot is on disk, with the store's latest, which may be a newer one from the leader.
+    /// </summary>
     public void OnWritten(SnapshotId latest)
     {
         SetLatest(latest);
@@ -93,6 +101,7 @@ internal sealed class SnapshotSchedule(
         _replayCost.OnLoaded(latest.Size);
     }
 
+    /// <summary>Called after OnWritten, when the whole attempt has succeeded. Forgets earlier failures.</summary>
     public void OnSucceeded()
     {
         ConsecutiveFailures = 0;
@@ -179,8 +188,7 @@ internal sealed class SnapshotSchedule(
     /// </summary>
     private SnapshotUrgency UrgencyBySize(long size)
     {
-        // SpaceForLog is the log's share of the disk, and LogLimit is the configured size, capped at that share.
-        // So limit <= urgentSize <= hardLimit. With a limit of 100 MB on a large disk, they are 100, 150 and 400 MB.
+        // limit <= urgentSize <= hardLimit. With a limit of 100 MB on a large disk, they are 100, 150 and 400 MB.
         long limit = replica.Disk.LogLimit;
         if (size <= limit || !MayRetry())
             return SnapshotUrgency.None;
@@ -214,9 +222,9 @@ internal sealed class SnapshotSchedule(
         otherwise: false);
 
     /// <summary>
-    /// Under the consensus lock: whether a reader still needs more than a third of the log's entries. That is a rough
-    /// sign that compaction would drop some of them, because it keeps a reader's entries only up to half of the log's
-    /// limit in bytes (<see cref="SnapshotManager.RetainAfter"/>).
+    /// Under the consensus lock: whether compaction might drop entries that a reader still needs. It keeps them only up
+    /// to half of the log's limit in bytes (<see cref="SnapshotManager.RetainAfter"/>). This estimate counts entries
+    /// instead. If they are of equal size, a third of them fill that half when the log is 50% over its limit.
     /// </summary>
     private bool IsReaderLagging()
     {

@@ -72,7 +72,8 @@ internal sealed class RefusalRecord
 
     /// <summary>
     /// Records a skipped entry. If an earlier run applied it, the state now differs from that run's. Later entries may
-    /// then rightly have other outcomes, so their recorded outcomes are discarded.
+    /// then rightly have other outcomes, so the record forgets whether they were applied or refused. Later skips stay
+    /// listed, because they are stored as negative numbers.
     /// </summary>
     public void OnSkipped(long index)
     {

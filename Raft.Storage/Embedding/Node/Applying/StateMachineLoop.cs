@@ -25,10 +25,11 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// that a slow entry delays no heartbeat.
 /// </summary>
 /// <remarks>
-/// The base class owns the queue, and calls Execute for each item. If the loop is idle and gets only reads, a thread of
-/// the pool runs them instead ("inline"). That thread then runs the continuation of the last read's caller, which saves
-/// a thread switch. If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a
-/// starved pool delays no entry.
+/// The base class owns the queue, and calls Execute for each item. A read normally takes two thread switches: to the
+/// loop's thread, and then to the pool, where the code that awaits it continues. If the loop is idle and gets only
+/// reads, a pool thread runs them itself ("inline") and then continues the last read's caller, which saves one switch.
+/// If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a starved pool delays no
+/// entry.
 /// <para>
 /// A "durable" state machine keeps its state in a database of its own, and replays only what that lacks. A "typed" one
 /// is a RaftStateMachine or RaftDictionary, whose commands and state the library serializes.
@@ -91,7 +92,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
     public StateMachineSnapshots<TResult> Snapshots { get; }
 
-    /// <summary>False once the node has stopped, or its state has been found to differ from the majority's.</summary>
+    /// <summary>
+    /// Whether refusals may be written to disk. A refusal is an exception from Apply that fails only its command, and
+    /// RefusalRecord checks after a restart that the replay refuses the same entries. False once the node has stopped,
+    /// or its state has been found to differ from the majority's.
+    /// </summary>
     public bool MaySaveRefusals => !_isStopped && !IsDiverged;
 
     public bool IsSkippedByOperator(long index) => Gate.IsSkipped(index);

@@ -22,7 +22,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     // A Retry with exactly this text means that the change is appended but not committed. Peers compare it.
     private const string InDoubtText = "the members are being changed";
 
-    // An answer's Number depends on its kind. These are the values in a refusal. Release 0.3.0 always sends 0, and its
+    // An answer has one integer field, Number. It holds the new node id after a join, the required application version
+    // in VersionRequired, and one of the next two values in Refused. Release 0.3.0 always refuses with 0, and its
     // refusal is transient if the text contains OldNoMajority.
     private const int Transient = 1;
     private const int Permanent = 2;
@@ -81,8 +82,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
         catch (Exception exception) when (LinkFailures.IsExpected(exception))
         {
-            // When this node looks for a copy of itself, that copy refuses a peer with its own id. The error names the
-            // refusing node, so it still proves who is at the address.
+            // A node that starts at a new address dials its own id at the old one, in case its data directory was
+            // copied and the original still runs (DuplicateIdentityCheck). That process refuses a peer with its own id,
+            // but the error names the refusing node, so it still proves who is at the address.
             if (exception.Message == NodeGate.WrongNodeError(nodeId))
                 return true;
 
