@@ -10,13 +10,13 @@ namespace Redis.Server.Replica;
 /// The group derives one memory limit from these records, so that all members refuse the same writes. Releases up to
 /// 0.6.0 take a smaller heap (EarlierBytes) from the same container. That earlier heap counts until an upgrade from
 /// them has raised the group version, because the node may still be rolled back.
-/// For example, three nodes each get a heap of 850 MB (Heap.Bytes) where the earlier release got 750 MB
+/// For example, three nodes each get a heap of 952 MB (Heap.Bytes) where the earlier release got 768 MB
 /// (Heap.EarlierBytes). An announcement carries both sizes, and the group version decides which one is recorded:
 /// <code>
 ///                              OwnMemory   the records     Members.Effective (sets the limit)
-/// during the upgrade           750         750, 750, 750   750
-/// the version is raised        850         750, 750, 750   750
-/// two have announced again     850         850, 850, 750   850
+/// during the upgrade           768         768, 768, 768   768
+/// the version is raised        952         768, 768, 768   768
+/// two have announced again     952         952, 952, 768   952
 /// </code>
 /// A node judges whether it is itself too small by Heap.Bytes, and judges the others by their records.
 /// </remarks>

@@ -56,8 +56,8 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
-            // Skipping step 3 matters: it lets the evidence about A expire. So if B is slow for the whole hour, that
-            // old evidence cannot protect it for another one.
+            // B stays in any case. Skipping step 3 also means that A's slowness is no longer recorded, so the check of
+            // A times out even if A is still slow.
             RecordSlowness(running, now);
             return;
         }

@@ -142,7 +142,8 @@ internal class MemoryRules
         long hardLimit = HardLimit(heap);
 
         // This bound applies to every request, however short. MemoryBudget deducts one BytesPerWrite from a write's
-        // allowance, so subtracting two leaves the write the whole reserve and one BytesPerWrite more.
+        // allowance, so subtracting two leaves the write the whole reserve and one BytesPerWrite more. It gets less if
+        // UsedWithoutWaiting is higher, as in the example above.
         long forShortRequests = Math.Max(UsedWithoutWaiting(maxMemory),
             hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 

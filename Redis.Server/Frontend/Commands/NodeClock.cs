@@ -14,6 +14,7 @@ namespace Redis.Server.Frontend.Commands;
 /// the last reading script's TIME   the same, after a script that has no log entry
 /// the previous reply, plus 1       two TIME commands get equal or decreasing values
 /// </code>
+/// The last two bounds may be ignored after the clock has been set back.
 /// </remarks>
 internal sealed class NodeClock(CommandContext context, IGroupView group)
 {

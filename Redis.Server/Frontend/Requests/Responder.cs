@@ -11,7 +11,8 @@ namespace Redis.Server.Frontend.Requests;
 /// Most replies are written to the main reply writer, between BeginReply and EndReply. A request is "relayed" if this
 /// node has sent it to another shard group. A client is "proxied" if it stands for another node that relays requests
 /// here. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
-/// A request's Command is null if it is a whole transaction (EXEC) or comes from a proxied client, and for some errors.
+/// A request's Command is null if it is a whole transaction (EXEC) or comes from a proxied client. It is also null for
+/// some replies that are known in advance, such as QUEUED or a protocol error.
 /// </remarks>
 internal sealed class Responder
 {

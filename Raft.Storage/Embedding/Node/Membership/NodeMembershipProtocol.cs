@@ -23,8 +23,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     private const string InDoubtText = "the members are being changed";
 
     // An answer has one integer field, Number. It holds the new node id after a join, the required application version
-    // in VersionRequired, and one of the next two values in Refused. Release 0.3.0 always refuses with 0, and its
-    // refusal is transient if the text contains OldNoMajority.
+    // in VersionRequired, and 0 or one of the next two values in Refused. A refusal with 0, the only kind that release
+    // 0.3.0 sends, is transient if the text contains OldNoMajority.
     private const int Transient = 1;
     private const int Permanent = 2;
     private const string OldNoMajority = "there would be no majority";
