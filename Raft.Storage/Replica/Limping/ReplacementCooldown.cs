@@ -49,20 +49,19 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     {
         EndCooldownIfDue(now);
 
-        // 1. Notice if a slow leader A has just been replaced by B.
+        // 1. If a slow leader A has just been replaced by B, start watching A. The watch has a deadline of its own.
         _successors.TrackLeader(verdict, leader, now);
 
-        // 2. Continue a running cooldown.
+        // 2. If B is slow during a cooldown, continue that. The watch only serves to begin a cooldown, so there is no
+        // reason to extend its deadline in step 3.
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         if (isLeaderSlow && _cooldown is { } running)
         {
-            // B stays in any case. Skipping step 3 also means that A's slowness is no longer recorded, so the check of
-            // A times out even if A is still slow.
             RecordSlowness(running, now);
             return;
         }
 
-        // 3. Record whether A has recovered, and begin a cooldown if B is slow in its place.
+        // 3. While A is still slow, extend the watch. If B is slow in A's place, begin a cooldown.
         _successors.WatchFormerLeader(verdict, leader, now);
         if (isLeaderSlow && _successors.MayHaveInheritedLoad(leader))
             BeginCooldown(leader, now);

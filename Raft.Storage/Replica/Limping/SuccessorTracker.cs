@@ -23,7 +23,7 @@ internal sealed class SuccessorTracker(CooldownCause cause)
             _lastSuspicion = (leader, now);
     }
 
-    /// <summary>Records whether the replaced leader is still slow.</summary>
+    /// <summary>Records whether the replaced leader is still slow, which keeps the check running.</summary>
     public void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
     {
         // A former leader that has been elected again is no follower, and has no successor.
