@@ -49,21 +49,14 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     {
         EndCooldownIfDue(now);
 
-        // 1. If a slow leader A has just been replaced by B, start watching A. The watch has a deadline of its own.
-        _successors.TrackLeader(verdict, leader, now);
-
-        // 2. If B is slow during a cooldown, continue that. The watch only serves to begin a cooldown, so there is no
-        // reason to extend its deadline in step 3.
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
-        if (isLeaderSlow && _cooldown is { } running)
-        {
-            RecordSlowness(running, now);
+        _successors.Update(verdict, leader, isSparedByCooldown: isLeaderSlow && IsActive, now);
+        if (!isLeaderSlow)
             return;
-        }
 
-        // 3. While A is still slow, extend the watch. If B is slow in A's place, begin a cooldown.
-        _successors.WatchFormerLeader(verdict, leader, now);
-        if (isLeaderSlow && _successors.MayHaveInheritedLoad(leader))
+        if (_cooldown is { } running)
+            RecordSlowness(running, now);
+        else if (_successors.MayHaveInheritedLoad(leader))
             BeginCooldown(leader, now);
     }
 

@@ -1,8 +1,9 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Notices that a slow leader has been replaced, and begins a <see cref="LoadShiftCheck"/> for that change. No message
-/// says why a leader has changed, so this is inferred from the timing. This class has no clock.
+/// Tells whether the current leader is the successor of a slow one, and may have inherited its load. No message says
+/// why a leader has changed, so this class infers a replacement from the timing. It then begins a
+/// <see cref="LoadShiftCheck"/>, which answers the question about the load. This class has no clock.
 /// </summary>
 /// <param name="cause">Only the leaders that were slow for this cause count.</param>
 internal sealed class SuccessorTracker(CooldownCause cause)
@@ -13,27 +14,24 @@ internal sealed class SuccessorTracker(CooldownCause cause)
     private (int Leader, TimeSpan At)? _lastSuspicion;
     private LoadShiftCheck? _check; // for the latest replacement; null before the first
 
-    /// <summary>Follows the latest known leader, and begins a check if it has replaced a suspected one.</summary>
-    public void TrackLeader(LimpVerdict verdict, int leader, TimeSpan now)
+    /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
+    public void Update(LimpVerdict verdict, int leader, bool isSparedByCooldown, TimeSpan now)
     {
         BeginCheckIfReplaced(leader, now);
 
         // A suspicion needs no majority, because the leader may hand over before the others' reports arrive here.
         if (verdict.IsLeaderSuspected && verdict.CooldownCause == cause)
             _lastSuspicion = (leader, now);
+
+        // The check serves to decide whether a slow successor may stay. If a cooldown spares it, that is settled.
+        if (!isSparedByCooldown)
+            ApplicableCheck(leader)?.Update(verdict, now);
     }
 
-    /// <summary>Records whether the replaced leader is still slow, which keeps the check running.</summary>
-    public void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
-    {
-        // A former leader that has been elected again is no follower, and has no successor.
-        if (_check is not null && leader != _check.FormerLeader)
-            _check.Update(verdict, now);
-    }
+    public bool MayHaveInheritedLoad(int leader) => ApplicableCheck(leader) is { MayHaveShifted: true };
 
-    /// <summary>Whether this leader has replaced a slow one, whose clients may have moved to it.</summary>
-    public bool MayHaveInheritedLoad(int leader) =>
-        _check is { MayHaveShifted: true } && leader != _check.FormerLeader;
+    /// <summary>The latest check, unless the replaced leader has been elected again, and so has no successor.</summary>
+    private LoadShiftCheck? ApplicableCheck(int leader) => leader == _check?.FormerLeader ? null : _check;
 
     private void BeginCheckIfReplaced(int leader, TimeSpan now)
     {
