@@ -7,8 +7,7 @@ namespace Raft.Storage.Limping;
 /// pings between members. Some echoes ask for a padded reply, whose extra bytes reveal the peer's bandwidth.
 /// </summary>
 /// <remarks>
-/// Its distance is its shortest recent round trip. Three tests tell a peer that is down from one that is slow, and from
-/// a broken link:
+/// Three tests tell a peer that is down from one that is slow, and from a broken link:
 /// <code>
 /// IsUp                     frames of any kind arrive from it, so it may be slow, but is not down
 /// HasStoppedAnswering      it answers no echoes, for whatever reason
@@ -45,6 +44,7 @@ internal sealed class EchoPeer(Member member)
 
     public TimeSpan ReportedAt { get; set; } = LongAgo;
 
+    /// <summary>Its shortest recent round trip, which is put down to distance and not to a fault.</summary>
     public PeerDistance Distance { get; } = new();
 
     /// <summary>

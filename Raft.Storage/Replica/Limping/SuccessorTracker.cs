@@ -14,16 +14,22 @@ internal sealed class SuccessorTracker(CooldownCause cause)
     private (int Leader, TimeSpan At)? _lastSuspicion;
     private LoadShiftCheck? _check; // for the latest replacement; null before the first
 
-    /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
+    /// <summary>
+    /// Advances with the latest verdict, and the latest known leader. That leader is spared if it is slow, but stays
+    /// because a cooldown is running.
+    /// </summary>
     public void Update(LimpVerdict verdict, int leader, bool isSparedByCooldown, TimeSpan now)
     {
+        // This comes first, because it needs the suspicion against the previous leader.
         BeginCheckIfReplaced(leader, now);
 
         // A suspicion needs no majority, because the leader may hand over before the others' reports arrive here.
         if (verdict.IsLeaderSuspected && verdict.CooldownCause == cause)
             _lastSuspicion = (leader, now);
 
-        // The check serves to decide whether a slow successor may stay. If a cooldown spares it, that is settled.
+        // Each update that finds the former leader slow restarts the check's timeout. Without this guard, two members
+        // that are both slow for a whole cooldown would keep the check alive, and the hour-old replacement could then
+        // cause a second cooldown. With it, the first update after that hour finds that the timeout has passed.
         if (!isSparedByCooldown)
             ApplicableCheck(leader)?.Update(verdict, now);
     }
