@@ -22,17 +22,17 @@ namespace Raft.Storage.Limping;
 internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 {
     // A load that builds up gradually may take minutes to slow B.
-    private static readonly TimeSpan TimeoutAfterReplacement = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan LongTimeout = TimeSpan.FromMinutes(5);
 
-    // This is short, because a recovery is weak evidence: it may just be the end of a fault in A's machine. Only a B
-    // that turns slow at almost the same moment points to the clients.
-    private static readonly TimeSpan TimeoutAfterSlowness = TimeSpan.FromSeconds(10);
+    // This restarts while A is slow, so it runs from A's recovery. That is weak evidence, because it may just be the
+    // end of a fault in A's machine. Only a B that turns slow at almost the same moment points to the clients.
+    private static readonly TimeSpan ShortTimeout = TimeSpan.FromSeconds(10);
 
     // Even without clients, A may need this long to work off its queues, so until then its slowness is ignored.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
     private Stage _stage = Stage.JustReplaced;
-    private TimeSpan _lastSlowAt;
+    private TimeSpan? _shortTimeoutBeganAt;
 
     private enum Stage
     {
@@ -54,7 +54,10 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
     public bool MayHaveShifted => _stage is Stage.JustReplaced or Stage.JustRecovered;
 
     /// <summary>Advances with the latest verdict, which arrives several times a second.</summary>
-    public void Update(LimpVerdict verdict, TimeSpan now)
+    /// <param name="verdict">Says whether A is slow.</param>
+    /// <param name="isSuccessorSpared">Whether B is slow, and the caller has already decided to let it stay.</param>
+    /// <param name="now">The time.</param>
+    public void Update(LimpVerdict verdict, bool isSuccessorSpared, TimeSpan now)
     {
         if (_stage == Stage.Ended)
             return;
@@ -67,7 +70,10 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
         else if (isSlowAsFollower)
         {
             _stage = Stage.StillSlow;
-            _lastSlowAt = now;
+
+            // Keep waiting for A's recovery, unless the caller no longer needs the answer. The check then times out.
+            if (!isSuccessorSpared)
+                _shortTimeoutBeganAt = now;
         }
         else if (_stage == Stage.StillSlow)
         {
@@ -75,8 +81,8 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
         }
     }
 
-    /// <summary>While A is slow, each update renews _lastSlowAt, so that timeout runs from its recovery.</summary>
-    private bool HasTimedOut(TimeSpan now) => _stage == Stage.JustReplaced
-        ? now >= replacedAt + TimeoutAfterReplacement
-        : now >= _lastSlowAt + TimeoutAfterSlowness;
+    /// <summary>Once the short timeout has begun, it replaces the long one.</summary>
+    private bool HasTimedOut(TimeSpan now) => _shortTimeoutBeganAt is { } beganAt
+        ? now >= beganAt + ShortTimeout
+        : now >= replacedAt + LongTimeout;
 }

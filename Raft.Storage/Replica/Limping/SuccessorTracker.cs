@@ -14,10 +14,10 @@ internal sealed class SuccessorTracker(CooldownCause cause)
     private (int Leader, TimeSpan At)? _lastSuspicion;
     private LoadShiftCheck? _check; // for the latest replacement; null before the first
 
-    /// <summary>
-    /// Advances with the latest verdict, and the latest known leader. That leader is spared if it is slow, but stays
-    /// because a cooldown is running.
-    /// </summary>
+    /// <param name="verdict">The latest verdict.</param>
+    /// <param name="leader">The latest known leader.</param>
+    /// <param name="isSparedByCooldown">Whether that leader is slow, but stays because a cooldown is running.</param>
+    /// <param name="now">The time.</param>
     public void Update(LimpVerdict verdict, int leader, bool isSparedByCooldown, TimeSpan now)
     {
         // This comes first, because it needs the suspicion against the previous leader.
@@ -27,11 +27,7 @@ internal sealed class SuccessorTracker(CooldownCause cause)
         if (verdict.IsLeaderSuspected && verdict.CooldownCause == cause)
             _lastSuspicion = (leader, now);
 
-        // Each update that finds the former leader slow restarts the check's timeout. Without this guard, two members
-        // that are both slow for a whole cooldown would keep the check alive, and the hour-old replacement could then
-        // cause a second cooldown. With it, the first update after that hour finds that the timeout has passed.
-        if (!isSparedByCooldown)
-            ApplicableCheck(leader)?.Update(verdict, now);
+        ApplicableCheck(leader)?.Update(verdict, isSparedByCooldown, now);
     }
 
     public bool MayHaveInheritedLoad(int leader) => ApplicableCheck(leader) is { MayHaveShifted: true };
