@@ -82,6 +82,17 @@ internal sealed class LeaderReplacementTests
     }
 
     [Test]
+    public void AFormerLeader_ThatRecoversAsTheCooldownEnds_BeginsNoSecondOne()
+    {
+        Pass(2 * TimeToVerdict, CooldownCause.Processor);
+        Pass(Hour, CooldownCause.Processor, slowFollower: 1);
+        Assert.That(_replacement.IsInCooldown);
+
+        Pass(1, CooldownCause.Processor);
+        Assert.That(_replacement.IsInCooldown, Is.False);
+    }
+
+    [Test]
     public void ASlowNodeThatLeadsAgain_IsReplacedAgain()
     {
         Pass(TimeToVerdict, CooldownCause.Processor);
@@ -147,7 +158,7 @@ internal sealed class LeaderReplacementTests
             bool isSlow = _slowFor >= TimeToVerdict;
             LimpVerdict verdict = new()
             {
-                Slow = [isSlow ? _replacement.Leader : slowFollower],
+                Slow = isSlow ? [_replacement.Leader, slowFollower] : [slowFollower],
                 IsLeaderSuspected = isSlow,
                 ShouldReplaceLeader = isSlow,
                 CooldownCause = fault ?? CooldownCause.Processor,

@@ -48,16 +48,25 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
         EndCooldownIfDue(now);
+        _successors.Update(verdict, leader, now);
 
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
-        _successors.Update(verdict, leader, isSparedByCooldown: isLeaderSlow && IsActive, now);
-        if (!isLeaderSlow)
-            return;
-
-        if (_cooldown is { } running)
+        LoadShift shift = _successors.AssessLoadShift(verdict, leader, now);
+        if (isLeaderSlow && _cooldown is { } running)
+        {
+            // The cooldown already protects this leader, so only its length is left to decide.
             RecordSlowness(running, now);
-        else if (_successors.MayHaveInheritedLoad(leader))
+        }
+        else if (isLeaderSlow && shift == LoadShift.Possible)
+        {
+            // The slowness has followed the leadership, so the replacement has not helped.
             BeginCooldown(leader, now);
+        }
+        else if (shift == LoadShift.NotYet)
+        {
+            // The former leader is still slow, so it is too early to judge the replacement.
+            _successors.KeepWaitingForShift(now);
+        }
     }
 
     /// <summary>Continues the leader's current period of slowness, or begins a new one after a gap.</summary>

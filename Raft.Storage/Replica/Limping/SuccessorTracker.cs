@@ -1,9 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Tells whether the current leader is the successor of a slow one, and may have inherited its load. No message says
-/// why a leader has changed, so this class infers a replacement from the timing. It then begins a
-/// <see cref="LoadShiftCheck"/>, which answers the question about the load. This class has no clock.
+/// Notices that a slow leader has been replaced, and begins a <see cref="LoadShiftCheck"/> for that change. No message
+/// says why a leader has changed, so this is inferred from the timing. This class has no clock.
 /// </summary>
 /// <param name="cause">Only the leaders that were slow for this cause count.</param>
 internal sealed class SuccessorTracker(CooldownCause cause)
@@ -14,11 +13,8 @@ internal sealed class SuccessorTracker(CooldownCause cause)
     private (int Leader, TimeSpan At)? _lastSuspicion;
     private LoadShiftCheck? _check; // for the latest replacement; null before the first
 
-    /// <param name="verdict">The latest verdict.</param>
-    /// <param name="leader">The latest known leader.</param>
-    /// <param name="isSparedByCooldown">Whether that leader is slow, but stays because a cooldown is running.</param>
-    /// <param name="now">The time.</param>
-    public void Update(LimpVerdict verdict, int leader, bool isSparedByCooldown, TimeSpan now)
+    /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
+    public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
         // This comes first, because it needs the suspicion against the previous leader.
         BeginCheckIfReplaced(leader, now);
@@ -26,14 +22,20 @@ internal sealed class SuccessorTracker(CooldownCause cause)
         // A suspicion needs no majority, because the leader may hand over before the others' reports arrive here.
         if (verdict.IsLeaderSuspected && verdict.CooldownCause == cause)
             _lastSuspicion = (leader, now);
-
-        ApplicableCheck(leader)?.Update(verdict, isSparedByCooldown, now);
     }
 
-    public bool MayHaveInheritedLoad(int leader) => ApplicableCheck(leader) is { MayHaveShifted: true };
+    /// <summary>Whether this leader can have inherited the load of a slow leader before it.</summary>
+    public LoadShift AssessLoadShift(LimpVerdict verdict, int leader, TimeSpan now)
+    {
+        // A former leader that has been elected again has no successor.
+        if (_check is null || leader == _check.FormerLeader)
+            return LoadShift.None;
 
-    /// <summary>The latest check, unless the replaced leader has been elected again, and so has no successor.</summary>
-    private LoadShiftCheck? ApplicableCheck(int leader) => leader == _check?.FormerLeader ? null : _check;
+        return _check.Assess(verdict, now);
+    }
+
+    /// <summary>Keeps the check open after the answer NotYet, because the load may still move.</summary>
+    public void KeepWaitingForShift(TimeSpan now) => _check?.KeepWaiting(now);
 
     private void BeginCheckIfReplaced(int leader, TimeSpan now)
     {
