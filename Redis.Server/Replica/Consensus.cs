@@ -381,7 +381,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         }
 
         for (int i = 0; i < waiter.Count; i++)
-            ApplyLoop.EndMissedWrite(new MissedWrite(queue, waiter.Number + i, id, entry.Position, i));
+            ApplyLoop.MissedWrites.Answer(new MissedWrite(queue, waiter.Number + i, id, entry.Position, i));
     }
 
     void IReplicaHost<RaftWaiter>.OnReadConfirmed(in RaftWaiter reader)

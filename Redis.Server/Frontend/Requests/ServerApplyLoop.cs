@@ -26,8 +26,7 @@ namespace Redis.Server.Frontend.Requests;
 /// is "abandoned" halfway, and entries are discarded until that snapshot has replaced the state.
 /// </para>
 /// <para>
-/// A node "misses" its client's write if it gets a snapshot instead of applying the entry. The reply to a pop such as
-/// LPOP is the only copy of the element, so the other nodes keep such replies in their snapshots (PopReplies).
+/// A node "misses" its client's write if it gets a snapshot instead of the entry. MissedWrites answers that client.
 /// </para>
 /// </remarks>
 internal sealed class ServerApplyLoop : ApplyLoop<Work>
@@ -40,9 +39,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly CommandContext _context;
     private readonly CommandMeter _meter;
     private readonly PopReplies _pops;
-
-    // This node's pops (such as LPOP) whose entries were discarded for a snapshot, which brings their replies.
-    private readonly List<MissedWrite> _discardedPops = [];
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
     private int _requestsInBatch;
@@ -66,6 +62,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         Blocked = new BlockedRequests(this, _context, Responder, users, group, proposer, readBarrier, submitter,
             options.Raft);
         _pops = PopReplies.Of(_context);
+        MissedWrites = new MissedWrites(this, _pops);
         ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, proposer, liftUnappliedLimit,
             options.Raft);
         ScriptAnswers.Waiting += _pops.OnScriptWaits;
@@ -90,6 +87,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     public Responder Responder { get; }
+
+    public MissedWrites MissedWrites { get; }
 
     public LocalObservers Observers => _runner.Observers;
 
@@ -235,28 +234,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _runner.BookkeepingEntries = JoinedRequests = 0;
         ScriptAnswers.Resume(isStateComplete: true); // clears HasAbandonedScript
         _context.Observe(snapshot.Configuration); // tells the engine the members and voters
-        _discardedPops.ForEach(EndMissedWrite);
-        _discardedPops.Clear();
-    }
-
-    /// <summary>
-    /// Answers a write that this node never ran, because its entry is in the snapshot that has just been loaded. A pop
-    /// gets its reply if the snapshot has kept it. For any other write, the reply is lost. Apply thread only.
-    /// </summary>
-    public void EndMissedWrite(MissedWrite write)
-    {
-        RequestQueue queue = write.Queue;
-        ClientRequest request = write.Queue[write.Number];
-        byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
-
-        // FailWrite sends the reply unless it is empty. GiveUp records the fallback: an error, or a closed connection.
-        request.GiveUp(OutageEvent.Snapshot);
-        Add(Work.FailWrite(queue, write.Number, reply));
-
-        // This node did not run the script or transaction, so it has not tracked the keys that were read. Closing the
-        // connection makes the client drop its cache. A transaction has no Command.
-        if (reply.Length > 0 && queue.Tracking is { } tracking && request.Command is null or ScriptCommand)
-            Enqueue(tracking.Client.CloseAfterPending);
+        MissedWrites.OnSnapshotInstalled();
     }
 
     /// <summary>
@@ -294,7 +272,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         int requests = 0;
         for (; count < upcoming.Length; count++)
         {
-            requests += RequestCountOf(upcoming[count]);
+            requests += upcoming[count].CountRequests();
             if (count > 0 && requests > Engine.Values.Prefetch.MaxKeys)
                 break;
         }
@@ -639,33 +617,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private void Discard(in Work work)
     {
         if (work.Queue is { } queue)
-            GiveUpUnappliedWrites(work, queue);
+            MissedWrites.OnEntryDiscarded(work, queue, firstUnapplied: _nextRequest.Ordinal);
 
         _nextRequest = default;
         PayloadBlock.Release(work.Entry.Payload);
     }
-
-    private void GiveUpUnappliedWrites(in Work work, RequestQueue queue)
-    {
-        for (int ordinal = _nextRequest.Ordinal; ordinal < RequestCountOf(work); ordinal++)
-        {
-            long number = work.Number + ordinal;
-            if (queue.Find(number) is not { } write)
-                continue;
-
-            // GiveUp only records what the client gets if no reply turns up. The write may still wait for one.
-            write.GiveUp(OutageEvent.Snapshot);
-
-            // The snapshot brings the replies to pops, except to those with an idempotency token.
-            bool mayStillGetReply = !write.HasToken;
-            if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayStillGetReply))
-                _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
-            else
-                queue.ResolveLostWrite(number);
-        }
-    }
-
-    private static int RequestCountOf(in Work work) =>
-        work is { Kind: WorkKind.Apply, Entry.Type: EntryType.Application }
-            ? PipelinePayload.CountOf(work.Entry.Payload.Span) : 1;
 }

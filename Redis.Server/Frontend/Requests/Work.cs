@@ -58,4 +58,11 @@ internal readonly record struct Work(
         Resolve(queue, number, reply) with { Kind = WorkKind.FailWrite };
 
     public static Work Run(Action action) => new(WorkKind.Run, null, 0, Action: action);
+
+    /// <summary>An entry may hold several pipelined requests. Any other item counts as one.</summary>
+    public int CountRequests()
+    {
+        bool isApplicationEntry = Kind == WorkKind.Apply && Entry.Type == EntryType.Application;
+        return isApplicationEntry ? PipelinePayload.CountOf(Entry.Payload.Span) : 1;
+    }
 }
