@@ -5,11 +5,23 @@ namespace Redis.Server.Modules.Sharding;
 /// comparing clocks. Apply thread only; <see cref="MetadataService"/> drives it.
 /// </summary>
 /// <remarks>
+/// A position (<see cref="MetadataPosition"/>) is a point in the history of this metadata:
+/// <code>
+/// Lineage       names the history; clusters that were formed independently have different ones
+/// Branch        names one side of that history after the cluster was split
+/// Epoch         rises with each takeover and each new branch, like a Raft term
+/// Author        the group that began the epoch
+/// Version       rises with each change, like a log index
+/// Coordinator   the group that orders changes; empty at the start of the first epoch
+/// Owner         the Coordinator, or the Author while there is none
+/// </code>
+/// Positions are ordered by Epoch, then Author, then Version. The exception is two branches of one lineage: there, a
+/// position is later only if its Superseded list covers the other.
 /// <para>
 /// One group is the coordinator, and its log orders every change. Other groups forward commands that change metadata to
 /// the coordinator. A group that is ahead sends a lagging group the missing changes as one entry, so each group holds a
-/// prefix of the coordinator's history, up to its position. Clusters that were formed independently have unrelated
-/// histories (lineages). A client is answered only when every group with slots has committed its change.
+/// prefix of the coordinator's history, up to its position. A client is answered only when every group with slots has
+/// committed its change.
 /// </para>
 /// <para>
 /// Therefore a group with stable slots can take over from a lost coordinator without undoing an acknowledged change,
@@ -68,7 +80,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         /// <summary>This group had all acknowledged changes at the time.</summary>
         WhileCurrent = 1,
 
-        /// <summary>This group may have lacked changes that the removed groups had acknowledged.</summary>
+        /// <summary>
+        /// This group may have lacked changes that the removed groups had acknowledged. Unlike MayBeStale, this is not
+        /// cleared by catching up with the remaining groups.
+        /// </summary>
         WhileStale = 2,
     }
 
@@ -142,16 +157,15 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
-        // Version 0 selects all items, which a group in another epoch gets. Within this epoch, two cases need them too.
-        // If the lagging group is the coordinator, its disks must have been rolled back, and it may have reused version
-        // numbers since. And before OldestBasis, a delta could lack deletions whose records have been dropped.
-        MetadataPosition basis = theirs.Position!;
-        bool needsAllItems = basis.IsSameEpoch(_position)
-            && (basis.Coordinator == theirs.Group || basis.Version < state.SharedItems.OldestBasis);
-        if (needsAllItems)
-            basis = basis with { Version = 0 };
+        const long allItems = 0; // the changes after version 0 are all items
+        MetadataPosition reported = theirs.Position!;
+        bool isSameEpoch = reported.IsSameEpoch(_position);
+        bool isDelta = isSameEpoch && CanCatchUpByDelta(theirs.Group, reported);
+        long afterVersion = isDelta ? reported.Version : allItems;
 
-        long afterVersion = basis.IsSameEpoch(_position) ? basis.Version : 0;
+        // Within an epoch, the basis's version tells ApplySync whether the entry is a delta. A basis in another epoch
+        // already implies all items, and stays as reported so that the receiver can compare it with its position.
+        MetadataPosition basis = isSameEpoch ? reported with { Version = afterVersion } : reported;
         bool isAwaited = state.Table!.Find(theirs.Group) is { Ranges.Count: > 0 }; // changes wait for groups with slots
         return new ShardWriter(ShardAction.Sync).Text(state.Table.Own.Id).Position(basis).Position(Position)
             .Items(state.SharedItems.ChangesAfter(afterVersion)).Flag(isAwaited)
@@ -164,7 +178,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// <summary>Called after each change of the slot table.</summary>
     /// <param name="before">The previous table; null if this group was alone and had all slots.</param>
     /// <param name="next">The new table.</param>
-    /// <param name="isRemote">Whether another group has made the change.</param>
+    /// <param name="isRemote">Whether the change comes from another group's table, or renames a restored group.</param>
     public void OnTableChanged(ShardTable? before, ShardTable next, bool isRemote)
     {
         _ownId = next.Own.Id;
@@ -222,6 +236,16 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         });
     }
 
+    private bool CanCatchUpByDelta(string groupId, MetadataPosition reported)
+    {
+        // A coordinator lags only if its disks were rolled back, and it may have reused version numbers since.
+        if (reported.Coordinator == groupId)
+            return false;
+
+        // Before OldestBasis, a delta could lack deletions whose records have been dropped.
+        return reported.Version >= state.SharedItems.OldestBasis;
+    }
+
     /// <summary>
     /// A lone group that has no slots, or never had a coordinator, lets the metadata of any cluster that it joins win.
     /// </summary>
@@ -245,20 +269,21 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     private void HandleRemovedGroups(ShardTable before, ShardTable next, bool isRemote)
     {
-        bool mayLackChanges = MayBeStale || (!isRemote && MayHaveMissedChanges(before));
-        bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, next, mayLackChanges));
+        // A remote change only reports a removal. The group where it was made has checked its own state then.
+        bool wasCurrent = !MayBeStale && (isRemote || IsCaughtUpWithStableSlots(before));
+        bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, next, wasCurrent));
 
         // A later split does not clear WhileStale, because the changes that were missed at the first may still be
         // missing.
         if (splits && _split != Split.WhileStale)
-            _split = mayLackChanges ? Split.WhileStale : Split.WhileCurrent;
+            _split = wasCurrent ? Split.WhileCurrent : Split.WhileStale;
 
         // A coordinator that has all changes branches at once, because it now acknowledges those that were waiting for
         // the removed group. Any other group defers its branch, so that it can rejoin without a conflict if it makes no
         // change.
         if (IsOrBecomesCoordinator(_ownId))
         {
-            if (splits && !mayLackChanges)
+            if (splits && wasCurrent)
                 BranchIfSplit();
         }
         else if (IsAlone && _split != Split.WhileStale)
@@ -268,7 +293,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     }
 
     /// <summary>Whether the next table removes another group, or takes all its slots, by force.</summary>
-    private static bool IsSplitOff(ShardGroup group, ShardTable next, bool mayLackChanges)
+    private static bool IsSplitOff(ShardGroup group, ShardTable next, bool thisGroupWasCurrent)
     {
         string currentId = next.Successors.GetValueOrDefault(group.Id, group.Id); // a restored group has a new id
         ShardGroup? remaining = next.Find(currentId);
@@ -277,14 +302,14 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
         // A group that gave its slots away counts only if it is removed while it may have changes that this one lacks.
         bool gaveSlotsAway = group.Ranges.All(range => range.Role == SlotRole.Migrating);
-        return !gaveSlotsAway || (mayLackChanges && remaining is null);
+        return !gaveSlotsAway || (remaining is null && !thisGroupWasCurrent);
     }
 
     /// <summary>
-    /// Whether the coordinator may have acknowledged a change without this group. That is ruled out only if the group
-    /// has caught up, and has a stable slot: one that it is neither importing nor migrating away.
+    /// A stable slot is one that this group is neither importing nor migrating away. The coordinator is sure to wait
+    /// for a group that has one, so once that group has caught up, it misses no acknowledged change.
     /// </summary>
-    private bool MayHaveMissedChanges(ShardTable table) => state.IsCatchingUp || !table.Own.HasStableSlots;
+    private bool IsCaughtUpWithStableSlots(ShardTable table) => !state.IsCatchingUp && table.Own.HasStableSlots;
 
     private bool IsOrBecomesCoordinator(string groupId) => _position.Owner == groupId;
 
@@ -294,7 +319,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         _ownId = ownId;
         MayBeStale = false;
         MetadataPosition losingSide = reader.Position();
-        BeginBranch(losingSide.History(includesLater: true));
+        BeginBranch(losingSide.PositionsToSupersede(includesFutureChanges: true));
         return NoError;
     }
 
@@ -370,12 +395,11 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         // If this group has stable slots, a coordinator on the old branch must wait for this group, and so cannot
         // acknowledge any change. The new branch may then overwrite even the changes that the old branch makes later.
-        bool mayLackChanges = _split == Split.WhileStale || MayBeStale;
         bool hasStableSlots = state.Table is not { } table || table.Own.HasStableSlots; // no table means all slots
-        bool blocksOldBranch = hasStableSlots && !mayLackChanges;
+        bool blocksOldBranch = hasStableSlots && !MayBeStale && _split != Split.WhileStale;
 
-        // History lists this position and those that it has superseded itself.
-        MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
+        MetadataPosition[] superseded =
+            [.. Position.PositionsToSupersede(includesFutureChanges: blocksOldBranch).Union(alsoSuperseded)];
         BeginEpoch(_ownId, highestKnownEpoch: 0);
         _position = _position with { Branch = EntryName(_ownId), Superseded = superseded };
         _split = Split.None;

@@ -72,11 +72,11 @@ internal sealed record MetadataPosition(
         other is not null && IsOnOtherBranch(other) && !IsAfter(other) && !other.IsAfter(this);
 
     /// <summary>The <see cref="Superseded"/> list of a new branch that replaces this one.</summary>
-    /// <param name="includesLater">
+    /// <param name="includesFutureChanges">
     /// Whether the new branch may also overwrite all later positions of the current branch.
     /// </param>
-    public IEnumerable<MetadataPosition> History(bool includesLater) =>
-        Superseded.Append(this with { Epoch = includesLater ? long.MaxValue : Epoch, Superseded = [] });
+    public IEnumerable<MetadataPosition> PositionsToSupersede(bool includesFutureChanges) =>
+        Superseded.Append(this with { Epoch = includesFutureChanges ? long.MaxValue : Epoch, Superseded = [] });
 
     /// <summary>Compares only the branch, the epoch with its author, and the version.</summary>
     public bool Equals(MetadataPosition? other) => other is not null && IsSameEpoch(other) && Version == other.Version;

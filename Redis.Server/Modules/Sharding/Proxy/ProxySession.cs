@@ -39,7 +39,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
 {
     private long _sent;
     private (ClientLogin? Login, AclRights? Rights) _sentLogin;
-    private WatchSet? _watched;
+    private WatchSet? _watchedAtLeader;
 
     public long Id => id;
 
@@ -71,24 +71,29 @@ internal sealed class ProxySession(long id, RequestQueue queue)
 
     /// <summary>
     /// Records a relayed WATCH, and returns <see cref="ProxyTraits.BeginsWatch"/> if it is the transaction's first.
-    /// The keys are watched at the leader, not here, so an EXEC that runs outside this session could not check
-    /// them. The local watch set is therefore marked dirty, which makes such an EXEC abort.
     /// </summary>
     public ProxyTraits Watch(WatchSet watches)
     {
+        // An earlier WATCH has either added keys to the set, or was relayed and has marked it dirty below.
         bool isFirst = watches.Count == 0 && !watches.IsDirty;
+
+        // A dirty set makes a local EXEC abort, as if a watched key had changed. It must abort, because these keys are
+        // watched at the leader and cannot be checked here.
         watches.MarkDirty();
         if (isFirst)
-            _watched = watches;
+            _watchedAtLeader = watches;
 
         return isFirst ? ProxyTraits.BeginsWatch : ProxyTraits.None;
     }
 
-    /// <summary>Ends the watch, and returns the set that the leader has been watching.</summary>
+    /// <summary>
+    /// Ends the watch for an EXEC. Returns the set whose first WATCH was relayed in this session, or null. The caller
+    /// aborts an EXEC that depends on any other set, because the leader has not watched all of that set's keys.
+    /// </summary>
     public WatchSet? EndWatch()
     {
-        WatchSet? watched = _watched;
-        _watched = null;
+        WatchSet? watched = _watchedAtLeader;
+        _watchedAtLeader = null;
         return watched;
     }
 
@@ -102,19 +107,29 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     public void DisconnectUnlessSubscribed()
     {
         Affinity.Require(ThreadRole.Apply);
+
+        // Subscriber is null only for another node's client, whose requests are never relayed a second time.
         if (queue.Subscriber is { Subscriptions.Total: 0 })
             queue.Lifecycle.Abandon();
     }
 
     /// <summary>
-    /// Whether <see cref="OutageRules"/> lets any request, such as a pop, wait beyond its timeout. If so, the link does
-    /// not time this session out, and stays open for the reply even if another link has replaced it.
+    /// Whether <see cref="OutageRules"/> lets any request wait beyond its timeout. An example is a non-blocking pop
+    /// such as LPOP, whose reply is the only copy of the element. If so, the link does not time this session out, and
+    /// stays open for the reply even if another link has replaced it.
     /// </summary>
-    /// <remarks>
-    /// Blocking commands do not count, because the leader ends them. As long as the leader replies to any client, it
-    /// enforces the rules itself, so only the time since the link's last reply counts.
-    /// </remarks>
-    public bool WaitsPastTimeout(TimeSpan timeout, long lastReplyAt) => !Queue.Lifecycle.IsGone && Calls.Any(call =>
-        !call.MayBlock && OutageRules.Waits(
-            OutageRules.EventAfter(Platform.TickCount - Math.Max(call.SentAt, lastReplyAt), timeout), call.Policy));
+    public bool WaitsPastTimeout(TimeSpan timeout, long lastReplyAt) =>
+        !Queue.Lifecycle.IsGone && Calls.Any(call => KeepsWaiting(call, timeout, lastReplyAt));
+
+    private static bool KeepsWaiting(ProxiedCall call, TimeSpan timeout, long lastReplyAt)
+    {
+        if (call.MayBlock)
+            return false; // the leader ends blocking commands
+
+        // As long as the leader replies to any client, it enforces the rules itself, so only the time since the link's
+        // last reply counts.
+        long silentMilliseconds = Platform.TickCount - Math.Max(call.SentAt, lastReplyAt);
+        OutageEvent outageEvent = OutageRules.EventAfter(silentMilliseconds, timeout);
+        return OutageRules.Waits(outageEvent, call.Policy);
+    }
 }

@@ -8,6 +8,12 @@ namespace Redis.Server.Modules.Sharding;
 /// <remarks>
 /// A slot table reaches a group in two ways: this tool sends it with Assign, and the groups' leaders send each other
 /// their tables in the background. So a group's slots may change between two calls of this tool.
+/// <para>A group reports three independent kinds of version:</para>
+/// <code>
+/// revision            rises when this group's table changes; RAFT.SHARDGROUP REPLACEIF must name the current one
+/// slot version        orders the changes of one slot's owner across all groups
+/// metadata position   orders the changes of users, functions and scripts; it is part of the digest
+/// </code>
 /// </remarks>
 internal sealed class GroupLink : IDisposable
 {
@@ -18,9 +24,6 @@ internal sealed class GroupLink : IDisposable
 
     private readonly LeaderLink _leader;
     private GroupDigest? _digest;
-
-    // The compare-and-swap token for the group's slots: RAFT.SHARDGROUP REPLACEIF succeeds only if it is given the
-    // current revision. This is not a slot version, which is compared between groups.
     private long _revision;
 
     /// <summary>
@@ -51,10 +54,7 @@ internal sealed class GroupLink : IDisposable
     /// <summary>Whether the group was restored from a backup, and does not know its current slots yet.</summary>
     public bool IsRestored { get; private set; }
 
-    /// <summary>
-    /// The highest slot version that the group knows; 0 if it runs release 0.1.0. Slot versions order the changes of a
-    /// slot's owner.
-    /// </summary>
+    /// <summary>The highest slot version that the group knows; 0 if it runs release 0.1.0.</summary>
     public long HighestSlotVersion { get; private set; }
 
     public ShardGroup Group { get; private set; }
@@ -64,7 +64,7 @@ internal sealed class GroupLink : IDisposable
 
     /// <summary>
     /// Finds the groups of the given nodes, and all groups that these groups list. This may change the cluster: a group
-    /// that still lists a restored group by its old id is linked to the new one.
+    /// that still lists a restored group by its old id is told the new one.
     /// </summary>
     /// <param name="access">The login.</param>
     /// <param name="addresses">The given nodes.</param>
@@ -96,9 +96,9 @@ internal sealed class GroupLink : IDisposable
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
 
-                // A restored group has a new id. If found[i] still lists the old id, link it to the restored group.
+                // A restored group has a new id. If found[i] still lists the old id, tell it the new one.
                 if (found.Find(one => one.IsSuccessorOf(other.Id, found[i])) is { } successor)
-                    found[i].LinkTo(successor);
+                    found[i].AddToTable(successor);
                 else
                     Add(new GroupLink(access, other, mayBeUnreachable: allowsUnreachable || other.Ranges.Count == 0));
             }
@@ -142,9 +142,19 @@ internal sealed class GroupLink : IDisposable
 
     /// <summary>Fetches the node list, whose first node is the leader to which clients are redirected.</summary>
     /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
-    public void RefreshNodes() => RefreshUntilSlotsAreEither(Group.Ranges, Group.Ranges); // they must not change
+    public void RefreshNodes() => RefreshUntilSlotsMatch(Group.Ranges);
 
     /// <summary>Sends the group a new slot table. Returns null on success, or the group's error reply.</summary>
+    /// <remarks>
+    /// <code>
+    /// REPLACEIF replies   slots afterwards   outcome
+    /// success             as wanted          done
+    /// "outdated"          as wanted          done: an earlier reply was lost, or another group has sent the table
+    /// "outdated"          as before          retry at once with the new revision
+    /// success             as before          wait for the groups to exchange tables, and retry
+    /// another error       not checked        return the error
+    /// </code>
+    /// </remarks>
     /// <param name="groups">The arguments of RAFT.SHARDGROUP REPLACE.</param>
     /// <param name="own">The slots that this group has in that table.</param>
     /// <param name="versionToExceed">The highest slot version in any group.</param>
@@ -156,23 +166,20 @@ internal sealed class GroupLink : IDisposable
         while (true)
         {
             // Send no slot version to a group of release 0.1.0, which has none.
-            string revision = HighestSlotVersion == 0 ? $"{_revision}" : $"{_revision}/{versionToExceed}";
-            RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
+            string slotVersionSuffix = HighestSlotVersion == 0 ? "" : $"/{versionToExceed}";
+            RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", $"{_revision}{slotVersionSuffix}", .. groups]);
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
 
-            // Check the result even after an "outdated" refusal. The table may be in place already, because an earlier
-            // attempt succeeded and its reply was lost, or because another group has sent the same table.
-            RefreshUntilSlotsAreEither(before, own);
+            RefreshUntilSlotsMatch(own, before);
             if (SlotRange.AreSame(Group.Ranges, own))
                 return null;
 
             if (Platform.ElapsedSince(start) > ConvergenceTimeout)
                 throw ConcurrentChange();
 
-            // The slots are as before. After an "outdated" refusal, retry at once with the new revision. After OK, this
-            // tool is ahead of the exchange of tables, so wait. For example, a group ignores an import from B until
-            // another group's table has shown it that B serves the slot.
+            // Success may leave the slots as before. For example, a group ignores an import from B until another
+            // group's table has shown it that B serves the slot.
             if (!reply.IsError)
                 Platform.Sleep(RetryDelay);
         }
@@ -200,7 +207,7 @@ internal sealed class GroupLink : IDisposable
     private bool IsSuccessorOf(string id, GroupLink other) =>
         Digest().IsSuccessorOf(id, other.Digest().Successors);
 
-    /// <summary>The versions of the group's shared state, and the former ids of restored groups.</summary>
+    /// <summary>The group's metadata position, and the former ids of restored groups.</summary>
     private GroupDigest Digest() => _digest ??= RequestDigest();
 
     private GroupDigest RequestDigest()
@@ -211,12 +218,13 @@ internal sealed class GroupLink : IDisposable
         return new GroupDigest(Group.Id);
     }
 
-    private void LinkTo(GroupLink other)
+    /// <summary>Makes this group list the other one, with RAFT.SHARDGROUP LINK.</summary>
+    private void AddToTable(GroupLink other)
     {
-        if (GroupLinking.Link(_leader, other.Group.Address!, IsLinked) is { } error)
+        if (GroupLinking.Link(_leader, other.Group.Address!, IsListed) is { } error)
             throw new IOException($"{Name} answers: {error}");
 
-        bool IsLinked() => FetchOtherGroups().Any(known => known.Id == other.Group.Id);
+        bool IsListed() => FetchOtherGroups().Any(known => known.Id == other.Group.Id);
     }
 
     /// <summary>The other groups in this group's slot table, with the slots that they serve.</summary>
@@ -231,15 +239,16 @@ internal sealed class GroupLink : IDisposable
     }
 
     /// <summary>
-    /// The slots may briefly equal neither list, if another group has just sent this group an older table.
+    /// Waits until the slots equal one of the lists. They may briefly equal none, if another group has just sent this
+    /// group an older table.
     /// </summary>
-    private void RefreshUntilSlotsAreEither(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
+    private void RefreshUntilSlotsMatch(params IReadOnlyList<SlotRange>[] alternatives)
     {
         long start = Platform.Timestamp;
         while (true)
         {
             Refresh();
-            if (SlotRange.AreSame(Group.Ranges, wanted) || SlotRange.AreSame(Group.Ranges, before))
+            if (Array.Exists(alternatives, slots => SlotRange.AreSame(Group.Ranges, slots)))
                 return;
 
             if (Platform.ElapsedSince(start) > ConvergenceTimeout)

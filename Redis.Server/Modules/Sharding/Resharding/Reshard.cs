@@ -200,9 +200,12 @@ internal sealed class Reshard
             _groups[batch.To].RefreshNodes();
             _groups[batch.From].RefreshNodes();
 
-            // The target reports slots, but has none in the plan: it has missed that its last slots have moved away.
-            // Tell it first, so that it treats the import as a join, and waits for the latest users and functions.
-            if (_groups[batch.To].Group.ServesSlots && _plan.RangesOf(batch.To, _session).Count == 0)
+            // An interrupted run may have moved the target's last slots away without telling it. Changes of users and
+            // functions do not wait for a group without slots, so it may lack some. Tell it first that it has no slots,
+            // so that it catches up before it serves the imported ones.
+            bool targetClaimsFormerSlots =
+                _groups[batch.To].Group.ServesSlots && _plan.RangesOf(batch.To, _session).Count == 0;
+            if (targetClaimsFormerSlots)
                 SendTable(batch.To);
 
             _session++;
@@ -220,54 +223,50 @@ internal sealed class Reshard
 
     /// <summary>
     /// Turns an unfinished migration from A (batch.From) to B (batch.To) around. The caller then moves the keys back.
-    /// <code>
-    /// 1. Copy A's stored RAFT.ONCE replies to B.
-    /// 2. Send A the reversed table, in which it imports the slots.
-    /// 3. If A refuses because B may hold outdated copies of keys, migrate all keys to B, and return to step 1.
-    /// 4. Send B the reversed table.
-    /// 5. Copy the replies again, unless step 1 has failed.
-    /// </code>
     /// </summary>
+    /// <remarks>
+    /// A client can send a write with RAFT.ONCE and a token. The group stores the reply, so that a retry gets that
+    /// reply instead of running twice. After the reversal, retries reach B first, so B needs A's stored replies. A
+    /// failed copy does not stop the reversal, which may be the operator's remedy for that same failure.
+    /// </remarks>
     private void ReverseDirection(SlotBatch batch)
     {
+        (int groupA, int groupB) = (batch.From, batch.To);
+        bool areBothReachable = !_groups[groupA].IsUnreachable && !_groups[groupB].IsUnreachable;
         while (true)
         {
-            // Copy first, because the source may send its new table to the target at once.
-            bool hasCopiedReplies = TryCopyStoredReplies(batch);
+            // Copy first, because A may forward the reversed table to B at once.
+            bool hasCopiedReplies = areBothReachable && TryCopyStoredReplies(batch);
             _plan.Begin(batch.Reversed);
             _session++;
-            if (TrySendTable(batch.From) is not { } refusal)
+            if (TrySendTable(groupA) is not { } refusal)
             {
-                SendTable(batch.To);
+                SendTable(groupB);
                 if (hasCopiedReplies)
                     TryCopyStoredReplies(batch); // again, for the replies stored since the first copy
 
                 return;
             }
 
-            bool targetMayHaveCopies = refusal.Contains("repeat MIGRATE", StringComparison.Ordinal);
-            if (!targetMayHaveCopies)
-                throw new IOException($"{Name(batch.From)} answers: {refusal}");
+            bool hasHalfMovedKeys = refusal.Contains("repeat MIGRATE", StringComparison.Ordinal);
+            if (!hasHalfMovedKeys)
+                throw new IOException($"{Name(groupA)} answers: {refusal}");
 
+            // An interrupted MIGRATE may have copied keys to B that A still holds, and may have changed since. B would
+            // serve those outdated copies. So move all keys to B, which leaves A no such key to refuse the table for.
             MigrateKeys(batch);
         }
     }
 
     /// <summary>
-    /// Copies the source's stored RAFT.ONCE replies to the target, because clients' retries reach the target first once
-    /// the migration is reversed. A failure returns false but does not stop the reversal, which may be the operator's
-    /// remedy for that same failure.
+    /// Makes A (batch.From) copy the slots' tokens and stored replies to B (batch.To), with RAFT.SHARDGROUP TOKENS. If
+    /// A cannot, prints a warning and returns false.
     /// </summary>
     private bool TryCopyStoredReplies(SlotBatch batch)
     {
         string[] request =
             ["RAFT.SHARDGROUP", "TOKENS", string.Join(',', SlotText.Format(batch.Slots)), _groups[batch.To].Group.Id];
         long start = Platform.Timestamp;
-
-        // Skipping an unreachable group is not a failure: CompleteUnfinishedMoves has already reported that group.
-        if (_groups[batch.To].IsUnreachable || _groups[batch.From].IsUnreachable)
-            return true; // nothing can be copied
-
         while (_groups[batch.From].Call(request) is { IsError: true } reply)
         {
             bool lacksCommand = reply.Text == ShardGroupCommand.Unknown;
