@@ -4,17 +4,20 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Replicates the options that affect data, such as encoding thresholds, so that all nodes apply entries alike.
-/// The flow: this node's option table (wanted), then a log entry, then context.Options on every node (in force).
 /// </summary>
 /// <remarks>
-/// "The group's values" are those that <see cref="GroupOptions"/> replicates and copies into each option table.
-/// There are three ways to propose, depending on who waits and where:
+/// These options are replicated twice. <see cref="GroupOptions"/> keeps the nodes' option tables alike, so that any
+/// leader wants the same values. But CONFIG SET changes one node's table at once, outside the log. Commands therefore
+/// use context.Options, the values "in force", which this class changes at the same log index on every node.
+/// <para>For example, a follower gets CONFIG SET hash-max-listpack-entries 64:</para>
 /// <code>
-/// ProposeIfChanged   nobody waits, as at a tick, so a proposal that is in flight is not repeated
-/// ProposeViaLeader   CONFIG SET waits, perhaps on a follower, so the entry may have to be forwarded
-/// ProposeAsLeader    CONFIG SET waits, but its values are not replicated, so only a leader may impose them
+/// 1. The follower's option table changes to 64.
+/// 2. GroupOptions commits an entry that puts 64 into every node's table.
+/// 3. ProposeViaLeader proposes a second entry, which puts 64 into every node's context.Options.
+/// 4. Only then does the client get its reply, so its next write already uses 64.
 /// </code>
-/// CONFIG SET waits for the entry so that the client's next write already gets the new values.
+/// A leader that does not replicate its table calls ProposeAsLeader instead of steps 2 and 3. Any other difference,
+/// such as one left by a lost proposal, is found by ProposeIfChanged at the leader's ticks.
 /// </remarks>
 internal sealed class DataOptionsProposer(ServerOptions options, CommandContext context, Consensus consensus)
 {
@@ -22,7 +25,7 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     private DataOptions? _proposed;
 
     // The settings that DEBUG has changed through Override. Wanted adds the values of the option table to them.
-    private volatile DataOptions _overrides = new();
+    private volatile DataOptions _debugOverrides = new();
 
     /// <summary>
     /// Returns the group's number of databases. That option is immutable, so this node's option table cannot be updated
@@ -36,10 +39,10 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     /// </summary>
     public Func<bool> IsStale { get; set; } = static () => false;
 
-    private DataOptions Wanted => WithOwnValues(_overrides) with { Databases = Databases() };
+    private DataOptions Wanted => WithTableValues(_debugOverrides) with { Databases = Databases() };
 
-    // Unlike context.Version, Group.Version includes a version that is only proposed. That lets the change stream of a
-    // new group record the group's very first write.
+    // The change stream (the feed of the group's writes) must be on before a new group's first write. So this reads
+    // Group.Version, which rises as soon as a version is proposed; context.Version rises only when it is applied.
     private bool SupportsChangeStream => consensus.Group.Version >= GroupVersion.ChangeStream && !IsSharded;
 
     private bool IsSharded => context.State.Slots is not null;
@@ -50,7 +53,7 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     /// </summary>
     public void Override(Func<DataOptions, DataOptions> change)
     {
-        _overrides = change(_overrides);
+        _debugOverrides = change(_debugOverrides);
         ProposeIfChanged();
     }
 
@@ -76,8 +79,12 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     /// On any node, after <see cref="GroupOptions"/> has replicated a CONFIG SET: proposes the resulting options, and
     /// calls back when the proposal ends. Returns false, without calling back, if no leader is known.
     /// </summary>
+    /// <remarks>
+    /// This starts from the options in force, not from Wanted, so that a follower does not replace the leader's DEBUG
+    /// overrides and number of databases with its own.
+    /// </remarks>
     public bool ProposeViaLeader(Action done) =>
-        consensus.ProposeViaLeader(EntryOf(WithOwnValues(context.Options)), _ => done());
+        consensus.ProposeViaLeader(EntryOf(WithTableValues(context.Options)), _ => done());
 
     /// <summary>
     /// On a leader that does not replicate its option table, such as a single node: proposes its options, and calls
@@ -97,8 +104,8 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     /// <summary>Marks a proposal as ended, unless a newer one is in flight.</summary>
     private void Forget(DataOptions proposed) => Interlocked.CompareExchange(ref _proposed, null, proposed);
 
-    /// <summary>Replaces the values that CONFIG SET can change with those of this node.</summary>
-    private DataOptions WithOwnValues(DataOptions values)
+    /// <summary>Replaces the values that CONFIG SET can change with those in this node's option table.</summary>
+    private DataOptions WithTableValues(DataOptions values)
     {
         DataSection data = options.Data;
         return values with

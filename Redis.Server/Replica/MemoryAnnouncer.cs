@@ -7,18 +7,14 @@ namespace Redis.Server.Replica;
 /// also warns if the group cannot hold maxmemory, or a member cannot hold what the group accepts.
 /// </summary>
 /// <remarks>
-/// The group derives one memory limit from these records, so that all members refuse the same writes. Releases up to
-/// 0.6.0 take a smaller heap (EarlierBytes) from the same container. That earlier heap counts until an upgrade from
-/// them has raised the group version, because the node may still be rolled back.
-/// For example, three nodes each get a heap of 952 MB (Heap.Bytes) where the earlier release got 768 MB
-/// (Heap.EarlierBytes). An announcement carries both sizes, and the group version decides which one is recorded:
-/// <code>
-///                              OwnMemory   the records     Members.Effective (sets the limit)
-/// during the upgrade           768         768, 768, 768   768
-/// the version is raised        952         768, 768, 768   768
-/// two have announced again     952         952, 952, 768   952
-/// </code>
-/// A node judges whether it is itself too small by Heap.Bytes, and judges the others by their records.
+/// All members must refuse the same writes, so the group derives one limit on data from the heap size that a majority
+/// of the voters has (Members.Effective). With heaps of 8, 4 and 1 GB, that is 4 GB, and the third member may be too
+/// small. Before GroupVersion.MajorityMemory, the smallest heap decides instead.
+/// <para>
+/// An "upgrade" here is one from a release up to 0.6.0, which takes a smaller heap from the same container, say 768 MB
+/// instead of 952 MB. The group records 768 MB while the node may still be rolled back. Once the group version has
+/// been raised, the node announces again, and the group records 952 MB.
+/// </para>
 /// </remarks>
 internal sealed class MemoryAnnouncer(
     ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, NodeStatus status,
@@ -32,26 +28,27 @@ internal sealed class MemoryAnnouncer(
 
     // The inputs from which the present warnings were computed. Each change replaces the Records object, so comparing
     // references is enough.
-    private (object? Records, long Wanted, long Limit) _examined;
+    private (object? Records, long MaxMemory, long DataLimit) _examined;
 
     private GroupMemory Members => context.Budget.Members;
 
-    /// <summary>This node's heap size. During an upgrade, the smaller heap of the earlier release counts.</summary>
-    private long OwnMemory => options.Heap.EarlierBytesIn(context.Version) ?? options.Heap.Bytes;
+    /// <summary>What this node's record should say: its heap size, or the earlier one during an upgrade.</summary>
+    private long HeapBytesToRecord => options.Heap.EarlierBytesIn(context.Version) ?? options.Heap.Bytes;
+
+    private long GraceMilliseconds => 2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds;
 
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
-        // Each tick of an upgrade restarts the grace period, so it ends two election timeouts after the upgrade. The
-        // warnings pause only between the end of the upgrade and that time.
-        bool isUpgrading = OwnMemory != options.Heap.Bytes;
+        bool isUpgrading = HeapBytesToRecord != options.Heap.Bytes;
         if (isUpgrading)
-            _graceEndsAt = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
+            _graceEndsAt = Platform.TickCount + GraceMilliseconds; // counts from the last tick of the upgrade
+
         if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        bool hasJustUpgraded = !isUpgrading && Platform.TickCount < _graceEndsAt;
-        if (!hasJustUpgraded)
+        bool isInGracePeriod = !isUpgrading && Platform.TickCount < _graceEndsAt;
+        if (!isInGracePeriod)
             UpdateWarnings();
 
         AnnounceIfChanged();
@@ -64,14 +61,14 @@ internal sealed class MemoryAnnouncer(
     public void UpdateWarnings()
     {
         IReadOnlyDictionary<int, long> records = Members.ByNode;
-        long wanted = options.Data.MaxMemoryIn(context.Version);
-        long limit = context.Budget.CapMaxMemory(wanted); // at most what the group can hold
-        if (_examined == (records, wanted, limit))
+        long maxMemory = options.Data.MaxMemoryIn(context.Version);
+        long dataLimit = context.Budget.CapMaxMemory(maxMemory); // at most what the group can hold
+        if (_examined == (records, maxMemory, dataLimit))
             return;
 
-        _examined = (records, wanted, limit);
-        string lowered = wanted > limit ? DescribeLoweredLimit(wanted, limit) : "";
-        List<string> small = DescribeSmallMembers(records, limit);
+        _examined = (records, maxMemory, dataLimit);
+        string lowered = maxMemory > dataLimit ? DescribeLoweredLimit(maxMemory, dataLimit) : "";
+        List<string> small = DescribeSmallMembers(records, dataLimit);
         foreach (string warning in small.Except(status.SmallMembers))
             logger.LogWarning("A member is too small: {Warning}", warning);
 
@@ -81,36 +78,39 @@ internal sealed class MemoryAnnouncer(
 
     private void AnnounceIfChanged()
     {
-        if (_isProposing || !Members.Differs(self.NodeId, OwnMemory))
+        if (_isProposing || !Members.Differs(self.NodeId, HeapBytesToRecord))
             return;
 
         _isProposing = true;
-        byte[] memory = GroupMemory.Encode(self.NodeId, options.Heap.Bytes, options.Heap.EarlierBytes);
-        if (!proposer.ProposeViaLeader([EntryPayload.MemberMemory, .. memory], _ => _isProposing = false))
+
+        // The entry carries both sizes, because the group version at the time it is applied decides which is recorded.
+        byte[] sizes = GroupMemory.Encode(self.NodeId, options.Heap.Bytes, options.Heap.EarlierBytes);
+        if (!proposer.ProposeViaLeader([EntryPayload.MemberMemory, .. sizes], _ => _isProposing = false))
             _isProposing = false;
     }
 
-    private string DescribeLoweredLimit(long wanted, long limit)
+    private string DescribeLoweredLimit(long maxMemory, long dataLimit)
     {
         string who = context.Version >= GroupVersion.MajorityMemory
             ? "no majority of the voters has more than" : "the smallest member has";
-        return $"maxmemory is lowered from {wanted >> 20} MB to {limit >> 20} MB, because {who} "
+        return $"maxmemory is lowered from {maxMemory >> 20} MB to {dataLimit >> 20} MB, because {who} "
             + $"{Members.Effective >> 20} MB of memory. Give the nodes more memory to store more";
     }
 
-    private List<string> DescribeSmallMembers(IReadOnlyDictionary<int, long> records, long limit)
+    private List<string> DescribeSmallMembers(IReadOnlyDictionary<int, long> records, long dataLimit)
     {
         List<string> small = [];
-        foreach ((int node, long recorded) in records)
+        foreach ((int node, long recordedHeapBytes) in records)
         {
-            long memory = node == self.NodeId ? options.Heap.Bytes : recorded;
-            long capacity = context.Budget.Rules.MaxMemory(memory);
+            // This node knows its real heap size, which its record may not show yet.
+            long heapBytes = node == self.NodeId ? options.Heap.Bytes : recordedHeapBytes;
+            long dataCapacity = context.Budget.Rules.MaxMemory(heapBytes);
 
-            // Having clearly less than Members.Effective is harmless if maxmemory is so low that the data still fits.
-            if (Members.IsTooSmall(memory) && capacity < limit)
+            // A heap well below Members.Effective is harmless if maxmemory is so low that the data still fits.
+            if (Members.IsTooSmall(heapBytes) && dataCapacity < dataLimit)
             {
-                small.Add($"node {node} has memory for {capacity >> 20} MB of data, but the group accepts "
-                    + $"{limit >> 20} MB, so that node may stop. Give it more memory, or lower maxmemory");
+                small.Add($"node {node} has memory for {dataCapacity >> 20} MB of data, but the group accepts "
+                    + $"{dataLimit >> 20} MB, so that node may stop. Give it more memory, or lower maxmemory");
             }
         }
 

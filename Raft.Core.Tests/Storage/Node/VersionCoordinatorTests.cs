@@ -194,7 +194,7 @@ public sealed class VersionCoordinatorTests
         VersionReports reports = new(options, lone, _ => NodeCodec.NewestProtocol) { Own = new VersionReport(2, 0, 0) };
         VersionState state = new(options, _ => { }, NullLogger.Instance);
         VersionCoordinator versions =
-            new(options, state, id => awaitsReplay ? 2 : reports.Of(id).Replayed, reports, log);
+            new(options, state, id => awaitsReplay ? 2 : reports.Of(id).ReadyVersion, reports, log);
         Assert.That(versions.Obstacle, Is.Null);
 
         for (int member = 2; member <= 3; member++)

@@ -235,10 +235,11 @@ internal static class NodeCodec
 
     public static void Write(IFrameQueue queue, in VersionReport report) =>
         queue.Append(PeerCodec.HeaderSize + (3 * 4), report, static (span, in r) =>
-            PeerCodec.Begin(span, PeerFrame.VersionReport).Put(r.Replayed).Put(r.Oldest).Put(r.RetiresBefore).End());
+            PeerCodec.Begin(span, PeerFrame.VersionReport)
+                .Put(r.ReadyVersion).Put(r.Oldest).Put(r.RetiresBefore).End());
 
     public static VersionReport ReadVersionReport(ref ByteReader reader) =>
-        new(Replayed: reader.Int(), Oldest: reader.Int(), RetiresBefore: reader.Int());
+        new(ReadyVersion: reader.Int(), Oldest: reader.Int(), RetiresBefore: reader.Int());
 
     public static string ReadAddress(ref ByteReader reader) => ReadRestAsText(ref reader);
 

@@ -18,12 +18,17 @@ internal sealed record FinalState<TResult>(
 /// stopped node.
 /// </summary>
 /// <remarks>
-/// A deploy restarts a node with another build. The digests of two builds cannot be compared if their assemblies
-/// (DigestVersion) or their types of state (DigestSalt) differ. The newest build then restores a snapshot of the other
-/// build's state, as a real node would, and computes the digest itself.
-/// <para>There are three kinds of digest. CaptureDigest is the machine's own, and may be null. Digest uses that one if
-/// it exists. Otherwise a typed machine, whose state the library serializes, falls back to a digest of its public
-/// members. DeployDigest is like Digest, but leaves out what a restored state keeps in another build's encoding.</para>
+/// A "failure" is returned, and fails the check. A "gap" only records that something could not be verified. A deploy
+/// restarts a node with another build, and the newest build does the replay.
+/// <code>
+/// the replayed state is compared with     by                              a difference is
+/// a node's final state, if comparable     Digest                          a failure
+/// another build's snapshot, restored      DeployDigest                    a failure
+/// the same, including private fields      DeployDigest(coversAllFields)   a gap
+/// its own snapshot, restored              Digest                          a failure
+/// </code>
+/// Digest is the machine's own (CaptureDigest). Without one, a typed machine, whose state the library serializes, has
+/// its public members hashed. DeployDigest also leaves out what a restored state keeps in another build's encoding.
 /// </remarks>
 /// <param name="entries">The applied entries by index, each with its application version.</param>
 /// <param name="gaps">Receives the reasons why something could not be compared.</param>
@@ -100,15 +105,17 @@ internal sealed class ReplayComparison<TResult>(
     /// </summary>
     private bool Differs(FinalState<TResult> state, FinalState<TResult> newest, IStateMachine<TResult> replayed)
     {
+        // Digests are comparable only between the same assemblies (DigestVersion) and types of state (DigestSalt).
         bool isComparable =
             state.DigestVersion == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt;
         if (isComparable && replayed.Digest() is { } digest && digest != state.Digest)
             return true;
 
-        // Another build's state is also restored, if its digest was not comparable or left out the private fields. The
-        // latter is true of the fallback for a machine without a digest of its own.
+        // That comparison is complete only with the machine's own digest, as the fallback omits private fields.
+        // Otherwise the newest build restores the other build's snapshot, as a real node would, and hashes it itself.
         bool omitsPrivateFields = replayed.CaptureDigest() is null;
-        bool needsRestore = state.Build != newest.Build && (!isComparable || omitsPrivateFields);
+        bool isFullyCompared = isComparable && !omitsPrivateFields;
+        bool needsRestore = state.Build != newest.Build && !isFullyCompared;
         return needsRestore && TryRestore(newest, state) is { } restored
             && RestoredStateDiffers(restored, replayed, omitsPrivateFields);
     }

@@ -187,7 +187,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void Start(RaftOptions options, RaftSnapshot? snapshot)
     {
         RaftLog log = OpenLog();
-        RaftRestart restart = CheckAndPrepareFiles(log, snapshot);
+        RaftRestart restart = Files!.Restart(snapshot); // throws if the snapshot does not fit the log or the term
+        PrepareForStart(log, snapshot);
         RecordReadLeaseLength(options, previous: restart.GrantedLease);
         StartServerUnlessStopped(options, log, restart, snapshot);
     }
@@ -358,20 +359,20 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Sends the queued messages and signals the apply loop. Called outside the lock.</summary>
     private protected abstract void Flush();
 
-    private RaftRestart CheckAndPrepareFiles(RaftLog log, RaftSnapshot? snapshot)
+    private void PrepareForStart(RaftLog log, RaftSnapshot? snapshot)
     {
-        RaftRestart restart = Files!.Restart(snapshot);
+        // From here on, the log tolerates damaged entries, because the Scrubber compacts them away. The snapshot's
+        // timestamp stands in for theirs.
         log.SnapshotTime = snapshot?.Time ?? 0;
-        log.CanRepairDamage = true; // the Scrubber compacts damaged entries away
+        log.CanRepairDamage = true;
         if (snapshot is not null)
         {
-            Files.Snapshots.ComputeChecksum();
-            Snapshots.Installer.StartFrom(snapshot);
+            Files!.Snapshots.ComputeChecksum(); // to detect later damage to the file
+            Snapshots.Installer.StartFrom(snapshot); // the apply loop continues after the snapshot
         }
 
-        Holds?.Open();
-        Files.RecordDurableState();
-        return restart;
+        Holds?.Open(); // loads the commands to skip, before any entry is applied
+        Files!.RecordDurableState(); // lets a later start detect that the files have lost acknowledged data
     }
 
     /// <summary>Lets the next run know how long a read lease that this member has granted may still be valid.</summary>
@@ -398,14 +399,15 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         Holds?.Start(server);
 
-        // A member can bootstrap a cluster from imported data, which is then in its snapshot but in no log entry.
-        bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
+        // A member can bootstrap a cluster from existing data, which is then in its snapshot but in no log entry. A new
+        // member that only replayed the log would lack that data.
+        bool mayHaveUnloggedData = snapshot is not null && BeginsWithOwnBootstrap(log);
 
-        // The origin is the member from which the cluster's state comes. When the members compare hashes of their
-        // states, its hash counts from the start. Any other member's hash must first match one that counts.
-        bool isOrigin = mayHoldImport || IsBootstrappingOrAlone(server);
+        // The members compare hashes of their states, and new members with the same wrong state must not outvote the
+        // "origin", from which the cluster's state comes. So at first only the origin's hash counts.
+        bool isOrigin = mayHaveUnloggedData || IsBootstrappingOrAlone(server);
         Digests.Start(server, isOrigin);
-        if (mayHoldImport)
+        if (mayHaveUnloggedData)
             ForceSnapshotForNewMembers(server);
 
         if (snapshot is not null)

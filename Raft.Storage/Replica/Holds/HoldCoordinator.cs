@@ -10,11 +10,17 @@ namespace Raft.Storage.Holds;
 /// </summary>
 /// <remarks>
 /// A held member has stopped applying before a committed entry that crashes or hangs it. A skip is a later entry that
-/// makes all members omit that entry, or one of its commands. The leader sends polls, and the members answer with
-/// reports. A skip is proposed only after every member has promised not to apply the entry, and has reported that it
-/// has not done so before. A forced skip disregards unreachable members, and what was applied only before a restart.
-/// The polls keep asking for the promise until the skip is committed or refused. A new leader polls only after it has
-/// committed an entry of its own term, which settles every skip of its predecessors.
+/// makes all members omit a "part" of that entry: one of its commands, or all of them. An "index" identifies an entry,
+/// and a "position" a part (<see cref="EntryPart"/>). The leader sends polls, and the members send reports:
+/// <code>
+/// OnSkipRequested   a member's report requests a skip in entry 40, which begins an attempt
+/// PollOrHandOver    the leader asks all members to promise not to apply entry 40
+/// CountPromise      each member promises, and reports how far it has applied
+/// Decide            none has applied the stuck part, so the leader proposes the skip, say as entry 57
+/// OnSkipCommitted   entry 57 commits and ends the attempt; the next poll releases the promises
+/// </code>
+/// A forced skip disregards unreachable members, and what was applied only before a restart. A new leader polls only
+/// after it has committed an entry of its own term, which settles every skip of its predecessors.
 /// </remarks>
 internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, IHoldHost host, IPeerLinks links)
 {
@@ -27,40 +33,53 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     // Grows whenever the polls begin or cease to ask for a promise. A report counts only for its own round.
     private long _round = 1;
 
-    // Every skip that was decided so far is at or before this index; 0 until this leader has committed in its term.
-    private long _decidedThrough;
-    private bool _isPollWanted;
+    private bool _hasCommittedInTerm;
 
-    private bool HasCommittedInTerm => _decidedThrough != 0;
+    // Every skip that was decided so far is at or before this index. Valid only if _hasCommittedInTerm.
+    private long _decidedThrough;
+
+    // A healthy cluster sends no polls. A report or the end of an attempt makes one due, and sending it clears this.
+    private bool _isPollDue;
 
     private long Now => replica.Time.Milliseconds();
 
     /// <summary>Called once for each heartbeat interval.</summary>
     public void OnHeartbeat(RaftServer server)
     {
-        bool hasWork = _isPollWanted || _attempt is not null;
-        if (server.Role == RaftRole.Leader && hasWork && TryLearnEarlierSkips(server))
+        bool hasWork = _isPollDue || _attempt is not null;
+        if (server.Role != RaftRole.Leader || !hasWork)
+            return;
+
+        RecordFirstCommitInTerm(server);
+        if (TryLearnDecidedSkips(server))
         {
-            Poll(server);
+            PollOrHandOver(server);
             Decide(server);
         }
     }
 
-    /// <summary>Handles the report of a member, which may be this leader. An ignored request is repeated.</summary>
+    /// <summary>Handles the report of a member, which may be this leader.</summary>
     public void OnReport(RaftServer server, int member, in HoldReport report)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (server.Role != RaftRole.Leader || report.Term != server.Term || !TryLearnEarlierSkips(server))
+        if (server.Role != RaftRole.Leader || report.Term != server.Term)
             return;
+
+        RecordFirstCommitInTerm(server);
+        if (!TryLearnDecidedSkips(server))
+            return; // a member repeats its request until it is decided or times out
 
         if (report.IsHeld)
             replica.Acknowledgers.OnHeld(server, member);
 
-        // A healthy cluster sends no polls. A member wants them while it is held, keeps a promise or awaits an answer.
-        _isPollWanted |= report.WantsPolls;
+        // A member wants polls while it is held, keeps a promise or awaits an answer.
+        _isPollDue |= report.WantsPolls;
+
+        // During an attempt, reports count only as promises. Other requests for a skip or a snapshot have to wait.
+        bool requestsSkip = report.Request.Index != 0;
         if (_attempt is { } attempt)
             CountPromise(server, attempt, member, report);
-        else if (report.Request.Index != 0)
+        else if (requestsSkip)
             OnSkipRequested(server, member, report.Request);
         else if (member != server.NodeId)
             ProvideSnapshotOrHandOver(server, member, report);
@@ -71,7 +90,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     /// </summary>
     public void OnSkipCommitted(long loggedAt)
     {
-        if (!HasCommittedInTerm)
+        if (!_hasCommittedInTerm)
             return;
 
         _decidedThrough = Math.Max(_decidedThrough, loggedAt);
@@ -83,24 +102,26 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     {
         // The round keeps growing, so that it does not repeat within a term.
         _attempt = null;
+        _hasCommittedInTerm = false;
         _decidedThrough = 0;
-        _isPollWanted = false;
+        _isPollDue = false;
         _round++;
         _answers.Clear();
     }
 
-    /// <summary>
-    /// Catches up on the skips of earlier terms, and returns whether all are known. The first call after this leader
-    /// has committed in its term sets _decidedThrough, and each call reads ahead in the log towards it.
-    /// </summary>
-    private bool TryLearnEarlierSkips(RaftServer server)
+    private void RecordFirstCommitInTerm(RaftServer server)
     {
         long committed = server.Cursors.Committed;
-        if (!HasCommittedInTerm && replica.Files!.Log!.TermAt(committed) == server.Term)
+        if (!_hasCommittedInTerm && replica.Files!.Log!.TermAt(committed) == server.Term)
+        {
+            _hasCommittedInTerm = true;
             _decidedThrough = committed;
-
-        return HasCommittedInTerm && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
+        }
     }
+
+    /// <summary>Reads ahead in the committed log, and returns whether all decided skips are now known.</summary>
+    private bool TryLearnDecidedSkips(RaftServer server) =>
+        _hasCommittedInTerm && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
 
     private void CountPromise(RaftServer server, SkipAttempt attempt, int member, in HoldReport report)
     {
@@ -135,35 +156,42 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
             long timeout = PromiseWaitInElectionTimeouts * (long)server.Options.ElectionTimeout.TotalMilliseconds;
             _attempt = new SkipAttempt(member, request, Now + timeout);
             _round++;
-            Poll(server);
+            PollOrHandOver(server);
         }
     }
 
     private void EndAttempt()
     {
         _attempt = null;
-        _isPollWanted = true;
+        _isPollDue = true; // to release the members from their promises
         _round++;
     }
 
     /// <summary>
-    /// Polls all members that apply entries, including this one. A member whose release has no polls is never held, so
-    /// a held leader tries to transfer leadership to it instead.
+    /// Polls all members that apply entries, including this one. A member whose release has no polls may be offered
+    /// the leadership instead.
     /// </summary>
-    private void Poll(RaftServer server)
+    private void PollOrHandOver(RaftServer server)
     {
-        _isPollWanted = false;
+        _isPollDue = false;
         long entryToPromise = _attempt?.Request.Index ?? 0; // 0 releases the members from their promises
         HoldPoll poll = new(server.Term, _round, _decidedThrough, entryToPromise, replica.Loop.AppliedIndex);
         foreach (int member in MembersWithState(server).Where(id => id != server.NodeId))
         {
             if (host.IsSupportedBy(member))
                 HoldCodec.Write(links.LinkTo(member)?.Queue, poll);
-            else if (ownHolds.Held is not null && _attempt is null && IsConnected(member))
-                replica.Acknowledgers.TryTransfer(server, member);
+            else
+                HandOverToOlderReleaseIfHeld(server, member);
         }
 
         ownHolds.OnPoll(server, poll);
+    }
+
+    /// <summary>A member whose release has no polls is never held, so a held leader needs no report from it.</summary>
+    private void HandOverToOlderReleaseIfHeld(RaftServer server, int member)
+    {
+        if (ownHolds.Held is not null && _attempt is null && IsConnected(member))
+            replica.Acknowledgers.TryTransfer(server, member);
     }
 
     /// <summary>Decides the attempt once all members have reported, or its deadline has passed.</summary>
@@ -208,7 +236,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     {
         EndAttempt();
         Answer(server, attempt.Requester, answer);
-        Poll(server);
+        PollOrHandOver(server);
     }
 
     /// <summary>

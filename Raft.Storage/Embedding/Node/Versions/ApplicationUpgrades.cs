@@ -67,7 +67,7 @@ internal sealed class ApplicationUpgrades(NodeMember member, ProtocolUpgrades pr
         VersionReports reports = coordinator.Reports;
         if (!reports.Own.HasReplayed && member.DetectEndOfReplay(server))
         {
-            reports.Own = reports.Own with { Replayed = ownOffer }; // Replayed holds a version, and was 0 until now
+            reports.Own = reports.Own with { ReadyVersion = ownOffer };
             ReportAndRaiseVersion(server);
         }
     }
