@@ -29,6 +29,14 @@ internal sealed class NodeStartup(
     private BackgroundThread? _recoveryThread;
     private bool _hasWarnedOfMembers;
 
+    /// <summary>Where the data that a restart has loaded comes from.</summary>
+    private enum DataOrigin
+    {
+        None,
+        OwnSnapshot,
+        Import,
+    }
+
     /// <summary>Null before <see cref="Open"/>.</summary>
     public ReplicaFiles? Files => consensus.Replica.Files;
 
@@ -148,7 +156,7 @@ internal sealed class NodeStartup(
             RaftLog log = OpenLog();
             NewerEntries.Check(log); // throws if the log needs a newer release
 
-            (RaftSnapshot? snapshot, bool isImport) = LoadData(files, log);
+            (DataOrigin origin, RaftSnapshot? snapshot) = LoadData(files, log);
             if (snapshot?.Id.Last.Index is { } covered && IsOlderCopy(files, log, covered))
                 WarnOfReplacedSnapshot();
 
@@ -156,8 +164,12 @@ internal sealed class NodeStartup(
 
             // After a change of address, this throws if a node with the same identity still runs at the old one.
             await membership.VerifyIdentityAsync().ConfigureAwait(false);
+
+            // Resume an interrupted INIT. A cluster that is complete, but still unused, may have imported data too, and
+            // the bootstrap is what saves that data in a snapshot.
+            bool isImport = origin == DataOrigin.Import;
             if (files.Identity.IsFounding || isImport)
-                await bootstrap.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
+                await bootstrap.RunAsync(files, isImport).ConfigureAwait(false);
 
             nodeStatus.State = NodeState.Up;
             _loaded.TrySetResult();
@@ -191,39 +203,55 @@ internal sealed class NodeStartup(
         }
     }
 
-    /// <summary>Loads the directory's data, if any. It is an import unless it is a snapshot of this cluster.</summary>
-    private (RaftSnapshot? Snapshot, bool IsImport) LoadData(ReplicaFiles files, RaftLog log)
+    /// <summary>Loads the directory's data, if any. Only the origin OwnSnapshot comes with a snapshot.</summary>
+    private (DataOrigin Origin, RaftSnapshot? Snapshot) LoadData(ReplicaFiles files, RaftLog log)
     {
-        // The snapshot file is loaded if it exists. Other files of a Redis count only while INIT is unfinished.
-        bool mayImport = MayRepeatImport(files, log);
-        bool hasData = files.Snapshots.Exists
-            || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
-        if (!hasData)
-            return (Snapshot: null, IsImport: false);
+        bool mayImport = IsImportSafe(files, log);
+        if (!HasDataToLoad(files, mayImport))
+            return (DataOrigin.None, null);
 
-        RaftSnapshot? snapshot = loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport);
-        return (snapshot, IsImport: snapshot is null);
+        if (loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) is { } snapshot)
+            return (DataOrigin.OwnSnapshot, snapshot);
+
+        return (DataOrigin.Import, null);
+    }
+
+    private bool HasDataToLoad(ReplicaFiles files, bool mayImport)
+    {
+        if (files.Snapshots.Exists)
+            return true;
+
+        // Other files of a Redis, such as an append-only file, count only while INIT is unfinished.
+        return mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots);
     }
 
     // A removed node must not form a new cluster, because its old one still runs elsewhere.
     private static bool WasRemovedFromCluster(ReplicaFiles files) =>
         Directory.GetDirectories(files.Path, "removed-node-*").Length > 0;
 
-    /// <summary>
-    /// Whether data may be imported again, in case a crash has interrupted INIT. That loses no writes in two cases.
-    /// Either INIT is unfinished, so no client has been served, and the log is not compacted. Or the log has no writes
-    /// and no other member.
-    /// </summary>
-    private static bool MayRepeatImport(ReplicaFiles files, RaftLog log) =>
-        (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
+    /// <summary>Whether an import at this restart would lose no writes.</summary>
+    private static bool IsImportSafe(ReplicaFiles files, RaftLog log)
+    {
+        // An unfinished INIT has served no client. It can import again, as long as its log is not compacted.
+        if (files.Identity.IsFounding && log.Base.Index == 0)
+            return true;
+
+        // Otherwise the cluster must be unused: its log has no writes, and names no other member.
+        return ClusterBootstrap.MayImport(log);
+    }
 
     /// <summary>
     /// Whether an operator has copied an older snapshot over the node's own. It either ends before the log begins, or
     /// contradicts the node's record (stamp) of its last snapshot.
     /// </summary>
-    private static bool IsOlderCopy(ReplicaFiles files, RaftLog log, long snapshotIndex) =>
-        snapshotIndex < log.Last.Index
-        && (snapshotIndex < log.Base.Index || SnapshotStamp.IsCopiedBack(files, snapshotIndex));
+    private static bool IsOlderCopy(ReplicaFiles files, RaftLog log, long snapshotIndex)
+    {
+        // If the log has no later entries, the node starts with just the snapshot's data, so no warning is needed.
+        if (snapshotIndex >= log.Last.Index)
+            return false;
+
+        return snapshotIndex < log.Base.Index || SnapshotStamp.IsCopiedBack(files, snapshotIndex);
+    }
 
     /// <summary>
     /// Warns if a member has run in this directory, but its log and metadata are gone. This is not an error, because

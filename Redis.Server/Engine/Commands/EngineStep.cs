@@ -9,20 +9,15 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 /// <remarks>
 /// <para>
-/// There are two sources of time. Cluster time is the timestamp of the last applied entry, and decides which keys have
-/// expired. The leader's wall clock runs on between entries. If a read finds a key that has expired by the wall clock
-/// alone, its reply is discarded, an entry advances cluster time, and the read is repeated without that check. A stale
-/// read on a follower, and a transaction that must not run twice, skip the check on their first run too.
+/// There are two times, both in milliseconds. Cluster time (context.Now, which returns Databases.Now) is the timestamp
+/// of the current or last applied entry, and decides which keys have expired. The leader's wall clock (Databases.Clock)
+/// runs on between entries. CommandRunner sets it for a read, and it is 0 in an entry.
 /// </para>
-/// Four properties present these two times, in milliseconds. BeginApply and BeginRead set Databases.Now, which
-/// context.Now returns. CommandRunner sets Clock and RerunCutoff before a read, and resets them to 0 after it.
-/// <code>
-///                         in an entry     in a read                       used for
-/// context.Now             its timestamp   the last entry's timestamp      expiring keys (cluster time)
-/// Databases.Clock         0               the leader's wall clock         LeaderClockNow
-/// LeaderClockNow          its timestamp   the later of those two          TTL, TIME and idle times
-/// Databases.RerunCutoff   0               Clock, or 0 to skip the check   the check for keys that expired since Now
-/// </code>
+/// <para>
+/// For example, the last entry has the time 100, and a read runs at 130 by the wall clock. For a key that expires at
+/// 150, PTTL replies 20. A key that expired at 120 still exists in cluster time. If the read finds such a key, its
+/// reply is discarded, an entry advances cluster time, and the read is repeated.
+/// </para>
 /// </remarks>
 internal sealed class EngineStep(CommandContext context)
 {
@@ -66,14 +61,14 @@ internal sealed class EngineStep(CommandContext context)
     /// </summary>
     public IEffects? Effects { get; set; }
 
-    /// <summary>For an entry, its timestamp. For a read, the leader's present time.</summary>
+    /// <summary>The time for TTL, TIME and idle times: an entry's timestamp, or in a read the leader's clock.</summary>
     public long LeaderClockNow => Math.Max(context.Now, _databases.Clock);
 
     /// <summary>
     /// Whether the running read may be proposed as a log entry in order to store its result, as PFCOUNT caches its
     /// estimate. True only on the leader, and only if the read is not being repeated.
     /// </summary>
-    public bool MayWriteBack => IsFirstRunOfRead && !context.Request.SkipsWriteBack;
+    public bool MayWriteBack => MayRepeatRead && !context.Request.SkipsWriteBack;
 
     /// <summary>
     /// Whether the running read will be discarded and repeated. There are three causes. The read may have found a key
@@ -82,11 +77,11 @@ internal sealed class EngineStep(CommandContext context)
     /// thread, so that the apply thread must build it.
     /// </summary>
     public bool WillRunAgain => context.Reply.ExceedsInlineLimit
-        || (IsFirstRunOfRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
+        || (MayRepeatRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
 
-    // True in a read that may still be repeated for an expired key or a write-back. It is false in an entry, in a
-    // repeated read, and even in the first run of a stale read or of a transaction that must not run twice.
-    private bool IsFirstRunOfRead => _databases.RerunCutoff > 0;
+    // Whether the read may be repeated for an expired key or a write-back. RerunCutoff is then the wall clock. It is 0
+    // in an entry, a read that is already a repetition, a stale read, and a transaction that must not run twice.
+    private bool MayRepeatRead => _databases.RerunCutoff > 0;
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
     public DeterministicRandom Random
@@ -119,7 +114,7 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>
     /// Starts one step of an entry. Its commands see the given time, and random numbers seeded from its position.
     /// <paramref name="ordinal"/> is the request's place in the entry, from 0. An entry without a request is one step.
-    /// Despite their names, the BeginEntry and EndEntry methods that this class calls run once per step.
+    /// The rest of the engine treats each step as an entry of its own, from BeginEntry to EndEntry.
     /// </summary>
     public void BeginApply(EntryPosition entry, long time, int ordinal = 0)
     {
@@ -198,7 +193,11 @@ internal sealed class EngineStep(CommandContext context)
     /// </summary>
     private DeterministicRandom LegacyRandomForReply()
     {
-        bool isBuiltInFullOnAllNodes = context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply);
-        return isBuiltInFullOnAllNodes ? Random : Random.Copy();
+        // Unlike the reply to a script's redis.call, a reply to a client is not built on every node.
+        if (!context.Request.RepliesToScript)
+            return Random.Copy();
+
+        // A reply that RAFT.ONCE records for retries may be dropped at a length that differs between nodes.
+        return _state.Once.MayTruncate(context.Reply) ? Random.Copy() : Random;
     }
 }

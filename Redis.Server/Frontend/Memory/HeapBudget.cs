@@ -16,15 +16,20 @@ namespace Redis.Server.Frontend.Memory;
 ///      312  the data, as counted for maxmemory                                     MemoryRules.MaxMemory
 ///       18  extra data, for a request that has begun                               MemoryRules.HardLimit
 ///       38  the collector: the young generation, and gaps in its regions           HeadroomDivisor
-///       88  all the rest, whose bounds are rarely reached together:
-///           up to 78 that the data takes beyond its count                          MemoryRules.FreeHeap
-///           up to 36 for one command                                               MemoryRules.FreeHeap
-///           19 for the cache of the log                                            LogCacheDivisor
-///           19 each for the entries that are not committed, and not applied        QueueDivisor
-///           14 for the keys that clients have cached (more if the data is small)   TrackingDivisor
-///           4 for the queue of a snapshot                                          SnapshotQueueDivisor
-///           57 each for a slow member's invalidations, and a slow Redis replica    RelayDivisor, ReplicaLagDivisor
-///           garbage, clients' buffers, and old values that a snapshot needs        no bound of their own
+///       88  shared by the uses below
+/// </code>
+/// The bounds of those uses add up to more than 88, because they are rarely reached together:
+/// <code>
+///  78  the data's real size, which is taken to be a quarter above its count       MemoryRules.FreeHeap
+///  36  the temporary memory of the running command                                MemoryRules.FreeHeap
+///  19  the cache of the Raft log                                                  LogCacheDivisor
+///  19  entries that wait to be committed                                          QueueDivisor
+///  19  entries that wait to be applied                                            QueueDivisor
+///  14  CLIENT TRACKING's table of cached keys (more if the data is small)         TrackingDivisor
+///   4  chunks of a snapshot that wait for the disk                                SnapshotQueueDivisor
+///  57  CLIENT TRACKING's invalidations that wait for a slow member                RelayDivisor
+///  57  writes that wait for a slow Redis replica                                  ReplicaLagDivisor
+///      garbage, clients' buffers, and old values that a snapshot needs            no bound of their own
 /// </code>
 /// When the heap fills, <see cref="HeapPressure"/> takes back what has no bound. Scripts and many TLS connections need
 /// more native memory than its share, so <see cref="ResidentLimit"/> makes the heap return what it does not use. If
@@ -70,8 +75,7 @@ internal static class HeapBudget
     // The kernel's memory for this process counts towards a container's limit, and gets 1/32 of it.
     private const int KernelDivisor = 32;
 
-    // In a small container, 1/32 is too little. The kernel gets at least ProgramBytes for the pages of the program,
-    // plus 1/50 of the container for page tables and sockets.
+    // The kernel needs ProgramBytes for the program's pages, plus 1/50 of the container for page tables and sockets.
     private const long ProgramBytes = 8 << 20;
     private const int KernelTablesDivisor = 50;
 
@@ -97,8 +101,13 @@ internal static class HeapBudget
         Math.Max(container / 4 * 3, container - (container / KernelDivisor) - NativeBytes);
 
     /// <summary>The most that the heap and native memory may take together.</summary>
-    public static long ResidentFor(long container) =>
-        container - Math.Max(container / KernelDivisor, ProgramBytes + (container / KernelTablesDivisor));
+    public static long ResidentFor(long container)
+    {
+        // HeapFor deducts only the kernel's share. In a container below about 700 MB, the kernel needs more than that.
+        long kernelShare = container / KernelDivisor;
+        long kernelNeed = ProgramBytes + (container / KernelTablesDivisor);
+        return container - Math.Max(kernelShare, kernelNeed);
+    }
 
     /// <summary>The size of the container in which the runtime would choose this heap by default.</summary>
     public static long ContainerOfDefault(long heap) => heap / 3 * 4;
@@ -111,9 +120,13 @@ internal static class HeapBudget
     public static long MaxMemoryFor(long heap) => MemoryRules.Of(GroupVersion.Newest).MaxMemory(heap);
 
     /// <summary>
-    /// The most data that a process accepts from a backup, an upstream Redis or another group: at least all that a node
-    /// of its size may hold. The rest of its memory is for the program, garbage, and chunks in transit.
+    /// The most data that a process accepts from a backup, an upstream Redis or another group. The rest of its heap is
+    /// working memory, for the program, garbage, and chunks in transit.
     /// </summary>
+    /// <remarks>
+    /// This measures what fits in the heap, so it may exceed HardLimit, which bounds what clients' commands store. It
+    /// is never below HardLimit, so that a node accepts all that another node of its size may hold.
+    /// </remarks>
     public static long DataCapacity(long heap)
     {
         long working = Math.Max(heap / WorkingDivisor, Math.Min(heap / 2, WorkingBytes));

@@ -22,7 +22,14 @@ internal enum Ordering : byte
 /// </para>
 /// <para>
 /// Second, connections that have waited would resume in any order. So they queue here, and later ones queue after them.
-/// The <see cref="ArrivalQueue"/> holds tickets, each of which covers a connection's input up to a byte offset.
+/// The <see cref="ArrivalQueue"/> holds tickets, each of which covers a connection's input up to a byte offset:
+/// <code>
+/// event                                          tickets afterwards
+/// A has received 30 bytes, and must wait         A:30
+/// B receives 20 bytes                            A:30 B:20
+/// A receives 40 more                             A:30 B:20 A:70
+/// A submits the requests in its first 30 bytes   B:20 A:70
+/// </code>
 /// </para>
 /// <para>
 /// A connection passes its own state, a Place, to these calls:
@@ -32,7 +39,13 @@ internal enum Ordering : byte
 /// 3. WaitForTurnAsync    then back to 1; meanwhile, OnReceived reports any further input
 /// 4. Leave               instead of 2, if no request is left waiting or the connection gives up its place
 /// </code>
-/// Park and Hold queue a connection that waits for something other than this queue. It continues at 1 afterwards.
+/// A connection is queued while it has a ticket. It waits in one of three ways, and continues at 1 afterwards:
+/// <code>
+/// after     it waits for                       later connections
+/// TryPass   its turn                           wait behind it
+/// Hold      its own replies, or a read index   wait behind it, until OnTick finds it stuck
+/// Park      the end of a pause                 may overtake it during the pause
+/// </code>
 /// </para>
 /// </remarks>
 internal sealed class ArrivalOrder
@@ -68,14 +81,15 @@ internal sealed class ArrivalOrder
             place.NextOrdering = ordering;
             place.HeldSince = null;
 
-            // A queued connection needs a ticket for its new input even if this request passes.
+            // IsNext compares the request with the tickets, so those of a queued connection must be up to date.
             if (place.IsQueued)
-                EnqueueInput(place, received);
+                EnsureTicketUpTo(place, received);
 
             if (IsNext(place, requestEnd) && !IsBlockedWrite(place))
                 return true;
 
-            EnqueueInput(place, received);
+            // A connection that was not queued gets its first ticket. For any other, this changes nothing.
+            EnsureTicketUpTo(place, received);
             return false;
         }
     }
@@ -85,7 +99,7 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            EnqueueInput(place, received);
+            EnsureTicketUpTo(place, received);
             _queue.Park(place);
             place.HeldSince = null;
             RefreshAndResume();
@@ -100,7 +114,7 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            EnqueueInput(place, received);
+            EnsureTicketUpTo(place, received);
             _queue.Unpark(place);
             place.HeldSince ??= Platform.TickCount;
             RefreshAndResume();
@@ -113,7 +127,7 @@ internal sealed class ArrivalOrder
         lock (_lock)
         {
             if (place.IsQueued)
-                EnqueueInput(place, received);
+                EnsureTicketUpTo(place, received);
         }
     }
 
@@ -149,15 +163,15 @@ internal sealed class ArrivalOrder
             Dequeue(place);
     }
 
-    /// <summary>Makes later writes wait for the request with this number, such as a SUBSCRIBE.</summary>
-    public void BlockWrites(Place place, long number)
+    /// <summary>Makes later writes wait for a request such as SUBSCRIBE. A connection numbers its requests.</summary>
+    public void BlockWrites(Place place, long requestNumber)
     {
         lock (_lock)
         {
             if (_writeBlockers.Add(place))
                 place.BlocksWritesSince = Platform.TickCount;
 
-            place.LastObserverRequest = number;
+            place.LastWriteBlocker = requestNumber;
             _isBusy = true;
         }
     }
@@ -166,14 +180,14 @@ internal sealed class ArrivalOrder
     /// Called when a connection's requests up to this number have run, or are proposed, so that later writes follow
     /// them in the log. Writes stop waiting for the connection, unless a later request of it blocks them too.
     /// </summary>
-    public void UnblockWrites(Place place, long through)
+    public void UnblockWrites(Place place, long lastDoneRequest)
     {
         if (!place.BlocksWrites)
             return;
 
         lock (_lock)
         {
-            if (place.LastObserverRequest <= through)
+            if (place.LastWriteBlocker <= lastDoneRequest)
                 RemoveWriteBlocker(place);
         }
     }
@@ -217,7 +231,7 @@ internal sealed class ArrivalOrder
     private Place? NextToResume() =>
         NextTicket()?.Place is { Turn: not null } next && !IsBlockedWrite(next) ? next : null;
 
-    private void EnqueueInput(Place place, long received)
+    private void EnsureTicketUpTo(Place place, long received)
     {
         _queue.Add(place, received);
         _isBusy = true;
@@ -233,7 +247,7 @@ internal sealed class ArrivalOrder
 
     private void RemoveWriteBlocker(Place place)
     {
-        place.LastObserverRequest = 0;
+        place.LastWriteBlocker = 0;
         _writeBlockers.Remove(place);
         RefreshAndResume();
     }
@@ -302,9 +316,9 @@ internal sealed class ArrivalOrder
         public TaskCompletionSource? Turn { get; set; }
 
         /// <summary>The number of the connection's last request that blocks writes; 0 if there is none.</summary>
-        public long LastObserverRequest { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+        public long LastWriteBlocker { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-        public bool BlocksWrites => LastObserverRequest != 0;
+        public bool BlocksWrites => LastWriteBlocker != 0;
 
         public long BlocksWritesSince { get; set; }
     }

@@ -26,30 +26,30 @@ internal enum AccessVerdict : byte
 /// request                               what this node may not have applied yet
 /// AUTH, or one that the ACL refuses     a change of users
 /// one that may get OOM                  a deletion, or a higher maxmemory
-/// one that would get READONLY           REPLICAOF NO ONE
 /// CONFIG GET of a group's option        a CONFIG SET
 /// PING of a subscriber                  a write whose message must precede the reply
-/// a LocalCommand that saves the data    any acknowledged write
+/// PUBSUB NUMSUB and the like            a change of the replicated state that it shows
+/// SAVE and most other LocalCommands     any acknowledged write
+/// one that would get READONLY           REPLICAOF NO ONE
 /// </code>
 /// </remarks>
 internal readonly struct BarrierRules(PipelineContext node, ClientConnection client, RequestBarrier barrier, Gate gate)
 {
-    // Whether another client's CLIENT TRACKING sends its invalidations to this one.
+    // CLIENT TRACKING sends a message (an invalidation) when a cached key changes. With REDIRECT, another client,
+    // perhaps at another node, has its invalidations sent to this one.
     private bool IsRedirectTarget => client.FetchInvalidationsAsync is not null;
 
     private bool ReceivesMessagesOfWrites =>
         client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0 || IsRedirectTarget;
 
-    /// <summary>
-    /// Whether the request needs the current state, and a barrier is due. None is due if an earlier barrier covers the
-    /// request, or if none can complete now, as without a leader.
-    /// </summary>
+    /// <summary>Whether the request needs the current state, and must wait for a new barrier to get it.</summary>
     public bool MustWait(Command command, CommandArgs args, AccessVerdict access)
     {
         if (!NeedsCurrentState(command, args, access))
             return false;
 
-        // Invalidations are fetched from other nodes, which may know a leader even if this node does not.
+        // A barrier is due if no earlier one covers the request, and it can complete now, which normally takes a
+        // leader. The exception is a PING that also fetches invalidations from other nodes, which may still know one.
         bool fetchesInvalidations = command is LocalCommand { Role: LocalRole.Ping } && IsRedirectTarget;
         return fetchesInvalidations ? barrier.IsDueWithoutLeader : barrier.IsDue;
     }
@@ -57,17 +57,23 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
     /// <summary>Whether a change that this node has not applied yet could alter the answer that it gives.</summary>
     private bool NeedsCurrentState(Command command, CommandArgs args, AccessVerdict access)
     {
-        bool needsUsers = NeedsCurrentUsers(command, args, access) && node.Users.AreReplicated(node.Status);
+        bool needsUsers = DependsOnUsers(command, args, access) && node.Users.AreReplicated(node.Status);
         if (access == AccessVerdict.NeedsAuth)
             return needsUsers;
 
-        bool dependsOnState = needsUsers || gate.MayLackMemory(command) || ShowsReplicatedState(command, args);
-        bool mayMissChange = MayMissAcknowledgedWrite(command, args) || gate.WouldGetReadOnly(command);
-        return dependsOnState || mayMissChange;
+        // There is one condition for each row of the table above.
+        return needsUsers
+            || gate.MayLackMemory(command)
+            || ReadsGroupOptionAtFollower(command, args)
+            || IsPingOfSubscriber(command)
+            || command is LocalCommand { ReadsReplicatedState: true }
+            || MayMissAcknowledgedWrite(command, args)
+            || gate.WouldGetReadOnly(command);
     }
 
-    private bool NeedsCurrentUsers(Command command, CommandArgs args, AccessVerdict access)
+    private bool DependsOnUsers(Command command, CommandArgs args, AccessVerdict access)
     {
+        // An allowed local command waits if it logs in (AUTH), or reaches beyond its connection (MONITOR).
         if (access == AccessVerdict.Allowed)
             return command is LocalCommand local && barrier.NeedsCurrentUsers(local, args, client.Session);
 
@@ -80,38 +86,34 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
     }
 
     /// <summary>
-    /// Whether a local command must see all acknowledged writes, and this node may lack one. Even a leader may, because
-    /// a follower can commit and acknowledge a write first.
+    /// Whether a local command must see all acknowledged writes (as SAVE must, but not a plain INFO), and this node may
+    /// lack one. Even a leader may (MayTrailFollower), because a follower can commit and acknowledge a write first.
     /// </summary>
     private bool MayMissAcknowledgedWrite(Command command, CommandArgs args)
     {
         if (command is not LocalCommand local || !local.NeedsAllWrites(args))
             return false;
 
-        // At a follower, commands that save or show the data wait. The others stay prompt, for diagnosing its lag.
+        // At a follower, only commands that save or show the data wait, such as SAVE and INFO keyspace. The others stay
+        // prompt, for diagnosing its lag.
         return node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower);
     }
 
+    private bool ReadsGroupOptionAtFollower(Command command, CommandArgs args) =>
+        command is LocalCommand { Role: LocalRole.GetOptions }
+        && node.Group.IsFollower
+        && !client.Transaction.IsOpen // inside MULTI, the reply is only QUEUED
+        && AsksForGroupOption(args);
+
     /// <summary>
-    /// Whether a local command shows what another node may just have changed, such as an option of the whole group. One
-    /// barrier serves a whole pipeline, so clients that connect with a login and several CONFIG GETs wait once.
+    /// A client that gets messages or invalidations takes the reply to PING as proof that it has received those of all
+    /// acknowledged writes.
     /// </summary>
-    private bool ShowsReplicatedState(Command command, CommandArgs args)
-    {
-        bool isConfigGet = command is LocalCommand { Role: LocalRole.GetOptions };
-        if (isConfigGet && node.Group.IsFollower && !client.Transaction.IsOpen && AsksForGroupOption(args))
-            return true;
-
-        // A client that gets push messages takes the reply to PING as proof that it has received the messages of all
-        // acknowledged writes. A module's own port, such as Sentinel's, has no such messages.
-        if (command is LocalCommand { Role: LocalRole.Ping } && client.Session.ModulePort is null
-            && !client.Transaction.IsOpen)
-        {
-            return ReceivesMessagesOfWrites;
-        }
-
-        return command is LocalCommand { ReadsReplicatedState: true };
-    }
+    private bool IsPingOfSubscriber(Command command) =>
+        command is LocalCommand { Role: LocalRole.Ping }
+        && client.Session.ModulePort is null // a module's own port, such as Sentinel's, has no such messages
+        && !client.Transaction.IsOpen // inside MULTI, the reply is only QUEUED
+        && ReceivesMessagesOfWrites;
 
     private bool AsksForGroupOption(CommandArgs configGet)
     {

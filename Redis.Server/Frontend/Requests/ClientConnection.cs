@@ -209,21 +209,33 @@ internal sealed class ClientConnection
         if (Requests.InFlight == 0)
             return Task.CompletedTask;
 
-        // A Completion runs its continuation asynchronously, through a Task property that hides its base class's.
-        TaskCompletionSource drained = continuesInline ? new TaskCompletionSource() : new Completion();
+        if (continuesInline)
+        {
+            TaskCompletionSource inline = new();
+            BeginDrain(inline);
+            return inline.Task;
+        }
+
+        Completion asynchronous = new();
+        BeginDrain(asynchronous);
+        return asynchronous.Task;
+    }
+
+    private void BeginDrain(TaskCompletionSource drained)
+    {
         _drained = drained;
         Interlocked.MemoryBarrier(); // pairs with the one in RequestQueue.Remove
         if (Requests.InFlight == 0)
             drained.TrySetResult();
-
-        return drained is Completion completion ? completion.Task : drained.Task;
     }
 
     /// <summary>Called on the apply thread after each reply.</summary>
     public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
-        bool isWriteBlockerAnswered = Place.BlocksWrites && Place.LastObserverRequest <= Requests.LastAnswered;
+
+        // Other clients' writes wait for a request such as SUBSCRIBE, so that no PUBLISH overtakes it.
+        bool isWriteBlockerAnswered = Place.BlocksWrites && Place.LastWriteBlocker <= Requests.LastAnswered;
         if (isWriteBlockerAnswered)
             UnblockWritesSoon(Requests.LastAnswered);
 
@@ -297,6 +309,9 @@ internal sealed class ClientConnection
     /// Muted       the same, but the replies are dropped
     /// Killed      the socket is aborted
     /// </code>
+    /// Lifecycle.TryBecome only records a state, unless it is already reached or passed. This method also acts on it.
+    /// The states before Lingering wait for replies, so EndIfIdle is tried now and again later. Once none is owed, it
+    /// calls Lifecycle.EndStream, which shuts the output down after the queued replies.
     /// </remarks>
     public void End(ConnectionState next)
     {
@@ -346,22 +361,24 @@ internal sealed class ClientConnection
     {
         ConnectionState state = Lifecycle.State;
         bool waitsUntilIdle = state is > ConnectionState.Open and <= ConnectionState.Dismissed;
-        if (!waitsUntilIdle || OwesReply(state))
+        bool isDismissed = state == ConnectionState.Dismissed;
+        if (!waitsUntilIdle || OwesReply(isDismissed))
             return;
 
         bool sparesWaitingClients = state is ConnectionState.Retiring or ConnectionState.Stopping;
         if (sparesWaitingClients && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
-        // A stopping node has already paused new requests.
-        if (state == ConnectionState.Stopping || TryBeginLingering(state))
-            Lifecycle.EndStream(state); // shuts the output down after the queued replies
+        if (state == ConnectionState.Stopping)
+            Lifecycle.EndStream(ConnectionState.Stopping); // the node has already paused new requests
+        else if (TryBeginLingering(isDismissed))
+            Lifecycle.EndStream(ConnectionState.Lingering);
     }
 
     /// <summary>Stops further requests, and gives the client a limited time to read its replies.</summary>
-    private bool TryBeginLingering(ConnectionState state)
+    private bool TryBeginLingering(bool isDismissed)
     {
-        if (!TryQuiesce(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
+        if (!TryQuiesce(isDismissed) || !Lifecycle.TryBecome(ConnectionState.Lingering))
             return false;
 
         _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
@@ -369,32 +386,40 @@ internal sealed class ClientConnection
     }
 
     /// <summary>Lets no further request begin. Returns false if one may have begun just before.</summary>
-    private bool TryQuiesce(ConnectionState state)
+    private bool TryQuiesce(bool isDismissed)
     {
         // After the memory barrier, either the network thread sees the new state, or this thread sees IsSubmitting.
         // In the second case, the network thread posts EndIfIdle again after its batch.
         Lifecycle.TryBecome(ConnectionState.Quiescing);
         Interlocked.MemoryBarrierProcessWide();
-        return !Requests.IsSubmitting && !OwesReply(state);
+        return !Requests.IsSubmitting && !OwesReply(isDismissed);
     }
 
-    /// <summary>
-    /// Whether the connection must stay for a reply. A dismissed client is owed those of pops and scripts that may take
-    /// effect (AnyWaits), but not every reply, because a request such as WAIT could keep it forever.
-    /// </summary>
-    private bool OwesReply(ConnectionState state) => state != ConnectionState.Dismissed
-        ? Requests.InFlight > 0
-        : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || AwaitsProposalsInOutage();
+    /// <summary>Whether the connection must stay open for a reply.</summary>
+    private bool OwesReply(bool isDismissed)
+    {
+        if (!isDismissed)
+            return Requests.InFlight > 0;
 
-    /// <summary>
-    /// Whether this node has given up on the client in an outage (MayPropose is false), but requests have yet to end.
-    /// Raft must first drop a Proposed one, or it could resend it after the connection has ended. A Resolved one still
-    /// gets its reply, because the connection ends only at the request that has expired. Neither is awaited behind a
-    /// Deferred request, such as WAIT.
-    /// </summary>
-    private bool AwaitsProposalsInOutage() => !Lifecycle.MayPropose
-        && Requests.Head?.State != RequestState.Deferred
-        && Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved);
+        // A dismissed client is not owed every reply, because a request such as WAIT could keep it here forever.
+        bool popOrScriptMayTakeEffect = OutageRules.AnyWaits(OutageEvent.Dismissal, Requests);
+        return popOrScriptMayTakeEffect || AwaitsProposalsInOutage();
+    }
+
+    /// <summary>Whether this node has given up on the client in an outage, but requests have yet to end.</summary>
+    private bool AwaitsProposalsInOutage()
+    {
+        if (Lifecycle.MayPropose)
+            return false; // this node has not given up
+
+        // Replies go out in order, so nothing is awaited behind a request that may never end, such as WAIT.
+        if (Requests.Head?.State == RequestState.Deferred)
+            return false;
+
+        // Raft must first drop a Proposed request, or it could resend it after the connection has ended. A Resolved
+        // request already has its reply, which only remains to be sent.
+        return Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved);
+    }
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string purpose) => _node.Logger.LogWarning(
@@ -418,8 +443,8 @@ internal sealed class ClientConnection
     /// Releases other clients' writes that waited for a request like SUBSCRIBE. The release is posted, so that they
     /// follow any report of subscribers that the request has queued.
     /// </summary>
-    private void UnblockWritesSoon(long through) =>
-        _node.ApplyLoop.Post(() => _node.Clients.Order.UnblockWrites(Place, through));
+    private void UnblockWritesSoon(long lastAnswered) =>
+        _node.ApplyLoop.Post(() => _node.Clients.Order.UnblockWrites(Place, lastAnswered));
 
     private async Task KillAfterGraceAsync(Task repliesSent)
     {
