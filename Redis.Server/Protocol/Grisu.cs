@@ -8,10 +8,21 @@ namespace Redis.Server.Protocol;
 /// Quickly and Accurately with Integers", 2010). Its digits always round-trip, but for about one double in a thousand
 /// they are not the shortest.
 /// </summary>
+/// <remarks>
+/// <code>
+/// 1. Write the double as centre * 2^exponent, and find the interval of the numbers that read back as it.
+/// 2. Multiply the interval by a power of ten from a table (Scales), which gives 64-bit fixed-point numbers.
+/// 3. Take as few leading digits of the upper end as stay within the interval.
+/// 4. Lower the last digit towards the centre, and subtract the power from the decimal exponent.
+/// </code>
+/// The paper leaves Alpha and the table open. They decide the rounding errors, so other values change some last digits.
+/// </remarks>
 internal static class Grisu
 {
-    // The paper leaves these parameters open. They decide the rounding errors, so other values change some last digits.
+    // The lowest binary exponent after step 2. A fraction thus has at most 60 bits, and ten times it fits in a ulong.
     private const int Alpha = -60;
+
+    // The table holds 10^-300, 10^-292, and so on.
     private const int MinPower = -300;
     private const int MaxPower = 324;
     private const int PowerStep = 8;
@@ -43,13 +54,17 @@ internal static class Grisu
         bool isPowerOfTwo = significand == 1UL << FractionBits;
         ulong below = isPowerOfTwo ? above / 2 : above;
 
-        // Find the smallest power of ten that raises the product's binary exponent to at least Alpha.
-        int power = -(((exponent + 1 - Alpha) * Log10Of2) >> Log10Of2Bits);
+        // Find the smallest power of ten that raises productExponent (below) to at least Alpha. Scaling by 10^power
+        // adds floor(log2(10^power)) + 1 to the exponent: the 1 arises because a scale has 63 bits after its leading
+        // one, and Times drops 64. The power is then rounded up to the next one in the table.
+        int bitsAboveAlpha = exponent + 1 - Alpha;
+        int power = -((bitsAboveAlpha * Log10Of2) >> Log10Of2Bits);
         Scale scale = Scales[(power - MinPower + PowerStep - 1) / PowerStep];
 
         // A product can be wrong by one unit, so the interval shrinks by that much at both ends.
         Interval interval = new(scale.Times(centre - below) + 1, scale.Times(centre), scale.Times(centre + above) - 1);
-        (ulong digits, int position) = Shortest(interval, point: -(exponent + scale.Exponent + 64));
+        int productExponent = exponent + scale.Exponent + 64; // Times drops the lower 64 bits
+        (ulong digits, int position) = Shortest(interval, point: -productExponent);
         return (digits, position - scale.Power);
     }
 
@@ -83,14 +98,15 @@ internal static class Grisu
 
         // Otherwise append digits of the fraction until the result lies within the interval.
         // The products overflow, but their fractions and their differences stay exact.
+        ulong fractionMask = unit - 1;
         do
         {
-            digits = (digits * 10) + (((interval.High & (unit - 1)) * 10) >> point);
+            digits = (digits * 10) + (((interval.High & fractionMask) * 10) >> point);
             interval = new Interval(interval.Low * 10, interval.Centre * 10, interval.High * 10);
             exponent--;
         }
-        while ((interval.High & (unit - 1)) >= interval.High - interval.Low);
-        return (digits - interval.StepsToCentre(interval.High & (unit - 1), unit), exponent);
+        while ((interval.High & fractionMask) >= interval.High - interval.Low);
+        return (digits - interval.StepsToCentre(interval.High & fractionMask, unit), exponent);
     }
 
     private readonly record struct Interval(ulong Low, ulong Centre, ulong High)

@@ -241,9 +241,9 @@ public sealed class TypedSafetyTests
         if (later == "applied")
             await counter.ProposeAsync(1, laterToken);
 
-        Request<int> hidden = new() { Entry = TokenEntry.Wrap(token, []), HasToken = true };
+        Request<int> hidden = new() { Entry = TokenEntry.Wrap(token, []), IsRetrySafe = true };
         Request<int> next =
-            later == "without a token" ? new() : new() { Entry = TokenEntry.Wrap(laterToken, []), HasToken = true };
+            later == "without a token" ? new() : new() { Entry = TokenEntry.Wrap(laterToken, []), IsRetrySafe = true };
         node.Member.Replica.Driver.Forwarding.OnCovered!([hidden, next], keepsPlace);
         Assert.That(hidden.MarkInDoubtAndCheckRetry(),
             Is.EqualTo(amount == 1 || (keepsPlace && later == "not applied")));

@@ -368,7 +368,7 @@ public sealed class EntryHolds
 
     private void OnTick(RaftServer server)
     {
-        _scanner.RestartAfterSnapshot();
+        _scanner.RestartIfSnapshotReceived();
         _slowCommands.OnTick(server, Mark);
         Mark.OnTick(Now);
         if (WantsPolls || Slow is not null)

@@ -8,8 +8,10 @@ namespace Raft.Storage.Holds;
 /// it (is "held"), never reaches the skip, so the scan can read ahead of the apply loop. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// The host also sees the entries that are read ahead, because a running command, such as a long script, may be waiting
-/// for one of them.
+/// An entry is examined when it is delivered to the host for applying, or when it is read ahead, whichever comes first.
+/// Reading ahead also previews the entry to the host (OnLookAhead), because a running command, such as a long script,
+/// may be waiting for it. The host cannot count on a preview: it gets none of an entry that is delivered first, or that
+/// is read while the member is offline or idle before a held entry. After a snapshot, it may get a preview again.
 /// </remarks>
 internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHost host)
 {
@@ -18,8 +20,8 @@ internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHo
     private const int EntryOverhead = 64; // added to each payload's size, so that empty entries count too
 
     private readonly byte _skipKind = host.SkipEntryKind; // distinguishes a skip from the host's own entries
-    private long _scannedThrough;
-    private long _snapshotsReceived;
+    private long _scannedThrough; // advanced both by delivery and by reading ahead
+    private long _snapshotCountAtRestart;
 
     // All entries before the held one are applied, so no command is running that could wait for a later entry.
     private bool IsIdleBeforeHeldEntry => holds.Held is { } held && replica.Loop.AppliedIndex + 1 >= held.Index;
@@ -50,14 +52,15 @@ internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHo
     }
 
     /// <summary>
-    /// Starts over if the host has installed or rejected a received snapshot, because it then forgets the entries that
-    /// were read ahead.
+    /// Called on each tick. Starts over if the host has installed or rejected another received snapshot, because it
+    /// then forgets the entries that were read ahead.
     /// </summary>
-    public void RestartAfterSnapshot()
+    public void RestartIfSnapshotReceived()
     {
-        if (_snapshotsReceived != replica.Snapshots.ReceivedCount && !replica.Loop.IsInstallingSnapshot)
+        bool hasNewSnapshot = _snapshotCountAtRestart != replica.Snapshots.ReceivedCount;
+        if (hasNewSnapshot && !replica.Loop.IsInstallingSnapshot)
         {
-            _snapshotsReceived = replica.Snapshots.ReceivedCount;
+            _snapshotCountAtRestart = replica.Snapshots.ReceivedCount;
             _scannedThrough = 0;
         }
     }

@@ -34,21 +34,23 @@ namespace Raft.Storage.Links;
 /// <param name="minLargeBytes">The size from which an entry is large, and with it the append that carries it.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
-    // The lane's unacknowledged frames that end with a large entry, oldest first: the index before each frame's first
-    // entry, and its last entry. They do not decide IsInFlight: after a rejection, obsolete items remain until Route
-    // sends the next large append.
-    private readonly Queue<(long IndexBefore, EntryId Last)> _unanswered = new(0);
-    private IFrameLane? _lane;
-    private bool _wasLastLaneRefused;
+    // Three fields describe the large appends in flight. For example, if entries 8 and 9 are large:
+    //
+    // event                _heartbeatPrevious    _largeFrames      _lastLargeEntry
+    // 8 and 9 are sent     7                     (7, 8), (8, 9)    9
+    // 8 is acknowledged    8                     (8, 9)            9
+    // 9 is acknowledged    9                     empty             None
+    private readonly Queue<(long IndexBefore, EntryId Last)> _largeFrames = new(0);
 
-    private long _termInFlight;
-
-    // The previous entry that the main connection's heartbeats name meanwhile, which the follower must already have. It
-    // starts as the entry before the first large append, and advances to each large entry that is acknowledged.
+    // The entry that the main connection's heartbeats name as their previous one.
     private EntryId _heartbeatPrevious;
 
-    // The last large entry that was sent. None once it is acknowledged or rejected, or the lane is replaced.
+    // Also None after a rejection, or once the lane is replaced. The other two fields are then stale until BeginOnLane.
     private EntryId _lastLargeEntry;
+
+    private long _termInFlight;
+    private IFrameLane? _lane;
+    private bool _wasLastLaneRefused;
 
     // The term in which TryFollow sent the peer a TimeoutNow, which makes it this leader's successor; 0 if none.
     private long _timeoutNowTerm;
@@ -70,6 +72,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (IsInFlight && !Supersedes(message))
             return ContinueOnLane(message, snapshotPermit);
 
+        // Nothing is in flight, or only superseded appends, which this one may overtake.
         bool isLarge = IndexOfLarge(message.Entries.Span) >= 0;
         return isLarge ? BeginOnLane(message, snapshotPermit) : message;
     }
@@ -81,12 +84,13 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             return;
 
         // The follower now has these large entries, so the main connection's heartbeats may name them.
-        while (reply.Success && _unanswered.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
-            _heartbeatPrevious = _unanswered.Dequeue().Last;
+        while (reply.Success && _largeFrames.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
+            _heartbeatPrevious = _largeFrames.Dequeue().Last;
 
-        // The follower has either stored the last large append, or rejected one, and with it all that follow. In a
-        // rejection, Match is the index right before the rejected frame.
-        if (reply.Match >= _lastLargeEntry.Index || (!reply.Success && HasUnansweredFrameRightAfter(reply.Match)))
+        // In a rejection, Match is the index right before the rejected append. So this holds if the follower has stored
+        // the last large entry, and also if it has rejected an append or heartbeat that followed that entry.
+        bool isPastLargeAppends = reply.Match >= _lastLargeEntry.Index;
+        if (isPastLargeAppends || RejectsLargeFrame(reply))
             _lastLargeEntry = EntryId.None;
     }
 
@@ -125,8 +129,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
 
     private AppendRequest BeginOnLane(in AppendRequest message, long snapshotPermit)
     {
-        // A large append that is still in flight here has been superseded.
-        if (IsInFlight || !IsLaneOpen)
+        bool carriesSupersededAppend = IsInFlight; // otherwise Route would have continued on the lane
+        if (carriesSupersededAppend || !IsLaneOpen)
             ReplaceLane();
 
         // After a refusal, a new lane is only a trial, and is not used until the follower has accepted it.
@@ -135,7 +139,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
 
         _termInFlight = message.Term;
         _heartbeatPrevious = message.Previous;
-        _unanswered.Clear();
+        _largeFrames.Clear();
         Send(_lane, message, snapshotPermit);
         return HeartbeatFor(message, _heartbeatPrevious);
     }
@@ -177,7 +181,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             if (large >= 0)
             {
                 _lastLargeEntry = last.Id;
-                _unanswered.Enqueue((rest.Previous.Index, last.Id));
+                _largeFrames.Enqueue((rest.Previous.Index, last.Id));
             }
 
             rest = rest with { Previous = last.Id, Entries = rest.Entries[entries.Length..] };
@@ -196,7 +200,9 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         return -1;
     }
 
-    private bool HasUnansweredFrameRightAfter(long index) => _unanswered.Any(frame => frame.IndexBefore == index);
+    private bool RejectsLargeFrame(in AppendReply reply) => !reply.Success && HasLargeFrameRightAfter(reply.Match);
+
+    private bool HasLargeFrameRightAfter(long index) => _largeFrames.Any(frame => frame.IndexBefore == index);
 
     private static AppendRequest HeartbeatFor(in AppendRequest message, EntryId previous) => message with
     {

@@ -166,7 +166,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <summary>Only a token without a stored result shows that a proposal has not taken effect.</summary>
     private bool MayHaveTakenEffect(Request proposal)
     {
-        if (proposal.HasToken && TokenEntry.TryRead(proposal.Entry, out Guid token, out _))
+        if (proposal.IsRetrySafe && TokenEntry.TryRead(proposal.Entry, out Guid token, out _))
             return _results.Contains(token);
 
         return true;

@@ -44,11 +44,20 @@ internal enum Verdict
 ///            Pending to Refused      Refuse
 ///            Pending to Unknown      AnswerUnknown
 /// </code>
-/// A late answer to a reused request would reach an unrelated call. Three things prevent that: Raft is finished with a
-/// request that has succeeded; the queue removes the deadline before pooling it; and it is not pooled if its
-/// cancellation callback may still run. Only a stopping node, which fails all calls anyway, may answer that late.
-/// The methods are thread-safe. The <see cref="RequestQueue"/> sets the properties under its lock, except where a
-/// method here does.
+/// <para>
+/// A proposal is a <see cref="Request{T}"/>. A read is its subclass <see cref="ReadRequest{TArgument, T}"/>, which
+/// overrides IsRead, TryRead and AnswerUnknown, and also SetResult and SetException to complete a ValueTask.
+/// </para>
+/// <para>
+/// Threads: the phase and the verdict change atomically, so any thread may begin, withdraw or answer an attempt. The
+/// <see cref="RequestQueue"/> calls Reset and the public setters under its own lock. MarkInDoubtAndCheckRetry and
+/// ForbidRetry each set a flag without taking that lock.
+/// </para>
+/// <para>
+/// Reuse: a late answer would reach an unrelated call. So a request is pooled only if it has succeeded (Raft is then
+/// finished with it), its deadline is removed, and its cancellation callback can no longer run. Only a stopping node,
+/// which fails all calls anyway, may still answer it.
+/// </para>
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -100,8 +109,11 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>The pool to which this object returns after a successful call.</summary>
     public Stack<Request>? Pool { get; init; }
 
-    /// <summary>Whether the entry has an idempotency token that permits a retry after an unknown outcome.</summary>
-    public bool HasToken { get; set; }
+    /// <summary>
+    /// Whether a proposal may be retried after an unknown outcome: its entry has an idempotency token, and
+    /// <see cref="ForbidRetry"/> has not been called.
+    /// </summary>
+    public bool IsRetrySafe { get; set; }
 
     /// <summary>
     /// Whether any attempt of a proposal had an unknown outcome. The flag stays set if a later attempt is refused.
@@ -125,11 +137,11 @@ internal abstract class Request : IThreadPoolWorkItem
     public bool MarkInDoubtAndCheckRetry()
     {
         MayBeApplied = true;
-        return HasToken;
+        return IsRetrySafe;
     }
 
-    /// <summary>Disregards the token from now on, because a retry would break the order of the calls.</summary>
-    public void ForbidRetry() => HasToken = false;
+    /// <summary>Called when a retry would break the order of the calls.</summary>
+    public void ForbidRetry() => IsRetrySafe = false;
 
     /// <summary>Answers that the attempt had no effect, and never will.</summary>
     public void Refuse(ProposeResult reason)
@@ -141,7 +153,7 @@ internal abstract class Request : IThreadPoolWorkItem
         }
     }
 
-    /// <summary>Answers that the outcome is unknown. Does nothing to a read whose function has started.</summary>
+    /// <summary>Answers that the outcome is unknown. ReadRequest ignores this once its function has started.</summary>
     public virtual void AnswerUnknown() => AnswerUnknownEvenIfRunning();
 
     /// <summary>Like AnswerUnknown, but also ends the wait for a running read, as a cancellation must.</summary>
@@ -162,8 +174,8 @@ internal abstract class Request : IThreadPoolWorkItem
     }
 
     /// <summary>
-    /// Runs the read function between entries, with exclusive access to the state machine. Unlike the other answers, a
-    /// success does not schedule Execute, so that the apply loop can choose the thread for it.
+    /// Only ReadRequest implements this. Runs the read function between entries, with exclusive access to the state
+    /// machine. A success does not schedule Execute, so that the apply loop can choose the thread for it.
     /// </summary>
     /// <returns>Whether a result awaits delivery. If so, call <see cref="Schedule"/> or Execute.</returns>
     public virtual bool TryRead() => throw new NotSupportedException();
@@ -182,7 +194,7 @@ internal abstract class Request : IThreadPoolWorkItem
         Interlocked.CompareExchange(ref _verdict, verdict, Verdict.Pending) == Verdict.Pending;
 }
 
-/// <summary>A request with a result.</summary>
+/// <summary>A request with a result: a proposal, or the base of <see cref="ReadRequest{TArgument, T}"/>.</summary>
 internal class Request<T> : Request
 {
     // Used as a task source: unlike TaskCompletionSource, it allocates nothing but the task.

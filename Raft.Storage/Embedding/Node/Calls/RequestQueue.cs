@@ -126,7 +126,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             request.MayBeApplied = false;
 
             // A payload that happens to begin like a header is escaped with a real header, whose token is NoToken.
-            request.HasToken = token is { } given && given != TokenEntry.NoToken;
+            request.IsRetrySafe = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
             // Reset sets the verdict back to Pending, so it must follow the setup. The apply loop may still refer to a
@@ -225,7 +225,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
             // A refused proposal is not retried, because later ones have overtaken it. A proposal with an unknown
             // outcome is retried if it has a token, which keeps it from being applied twice.
-            bool mayRetry = request.IsRead || (isUnknown && request.HasToken);
+            bool mayRetry = request.IsRead || (isUnknown && request.IsRetrySafe);
 
             // OnDeadline has taken an expired request out of the list, unless its timer is late.
             bool isExpired = request.DeadlineNode.List is null || request.Deadline <= _time.Elapsed();

@@ -7,7 +7,8 @@ namespace Raft.Storage.Node;
 /// Decides when the leader raises the application version (<see cref="VersionState"/>), which numbers the embedding
 /// program's logic. No member may get entries that its build cannot apply, so the leader appends only a version that
 /// all members with data offer. A member's offer is the newest version that its build can apply: with offers of 3, 3
-/// and 2, an active version of 1 rises to 2. Used under the consensus lock.
+/// and 2, version 1 rises to 2. This class also decides whether reads and proposals wait for the new version
+/// (<see cref="DefersCalls"/>). Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
@@ -19,7 +20,7 @@ namespace Raft.Storage.Node;
 /// </para>
 /// </remarks>
 /// <param name="options">The node's settings.</param>
-/// <param name="state">This node's committed (Required) and applied (Active) versions.</param>
+/// <param name="state">This node's committed and applied versions.</param>
 /// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
 /// <param name="reports">Tell which members have replayed their logs.</param>
 /// <param name="logger">Gets the reason why the version cannot be raised yet.</param>
@@ -47,28 +48,33 @@ internal sealed class VersionCoordinator(
     /// <summary>
     /// Whether calls (reads and proposals) wait, because this node has just started with a new offer, and may be
     /// elected and raise the version. When all nodes are restarted at once, the leader's first call thus sees the new
-    /// version. The wait ends once the offer is applied, or at ReleaseCalls.
+    /// version. The wait ends once the offer is committed, or at ReleaseCalls.
     /// </summary>
-    public bool DefersCalls => !_hasReleasedCalls && OwnOffer > state.Required;
+    public bool DefersCalls => !_hasReleasedCalls && OwnOffer > CommittedVersion;
 
-    /// <summary>Whether proposals wait. They also wait while this build lacks the code of the active version.</summary>
-    public bool DefersProposals => DefersCalls || LacksActiveVersion;
+    /// <summary>Whether proposals wait. They also wait while the committed version is too old for this build.</summary>
+    public bool DefersProposals => DefersCalls || IsCommittedVersionTooOld;
 
-    /// <summary>Why a build without the code of the active version takes no proposals, or null. Thread-safe.</summary>
-    public string? Obstacle => LacksActiveVersion && _waitReason is { } reason
+    /// <summary>Why the version is still too old for this build to take proposals, or null. Thread-safe.</summary>
+    public string? Obstacle => IsCommittedVersionTooOld && _waitReason is { } reason
         ? $"This build applies no version before {options.OldestApplicationVersion}, which waits until {reason}."
         : null;
 
-    public bool OffersNewVersion => OwnOffer > state.Active;
+    public bool OffersNewVersion => OwnOffer > AppliedVersion;
 
     private int OwnOffer => options.ApplicationVersion;
 
-    private bool LacksActiveVersion => state.Required < options.OldestApplicationVersion;
+    private int CommittedVersion => state.Required;
+
+    private int AppliedVersion => state.Active;
+
+    /// <summary>Whether this build has dropped the code of the committed version.</summary>
+    private bool IsCommittedVersionTooOld => CommittedVersion < options.OldestApplicationVersion;
 
     /// <summary>What a joining node must offer. That includes a version that this leader has just appended.</summary>
-    public int RequiredToJoin(RaftServer server) => Math.Max(state.Required, ProposedIn(server));
+    public int RequiredToJoin(RaftServer server) => Math.Max(CommittedVersion, ProposedIn(server));
 
-    /// <summary>On a leader, chooses the version to append now, or postpones it and logs why.</summary>
+    /// <summary>On a leader, chooses the version to append now, or postpones it, which may release the calls.</summary>
     /// <param name="server">This node's server.</param>
     /// <param name="protocol">The version of the library's wire protocol that all members speak.</param>
     /// <param name="isNewCluster">Whether the log has no command yet, so that there is nothing to replay.</param>
@@ -76,26 +82,27 @@ internal sealed class VersionCoordinator(
     public int ChooseOrPostpone(RaftServer server, int protocol, bool isNewCluster = false)
     {
         Affinity.Require(ThreadRole.Consensus);
-        int current = Math.Max(state.Active, ProposedIn(server));
+        int current = Math.Max(AppliedVersion, ProposedIn(server));
         if (OwnOffer <= current)
             return NoVersion;
 
         if (protocol < NodeCodec.ApplicationVersionsProtocol)
         {
-            Postpone(new Blocker(Cause.OldProtocol));
+            ReleaseCallsAndReport(new Blocker(Cause.OldProtocol));
             return NoVersion;
         }
 
         Blocker? blocker = FindPeerWithoutNewOffer(server, current, out int lowestOffer) ?? FindSilentPeer(server);
         if (blocker is not null)
         {
-            Postpone(blocker.Value);
+            ReleaseCallsAndReport(blocker.Value);
             return NoVersion;
         }
 
         if (isNewCluster)
             return lowestOffer;
 
+        // The leader's own offer also counts only after its replay. ApplicationUpgrades tries again when that ends.
         if (!reports.Own.HasReplayed)
             return NoVersion;
 
@@ -165,7 +172,7 @@ internal sealed class VersionCoordinator(
         {
             // An earlier release of the library sends no report, and is not awaited.
             if (IsPeerWithData(server, member)
-                && reports.Of(member.Id).Replayed < version && !reports.IsEarlierRelease(member.Id))
+                && reports.Of(member.Id).ReadyVersion < version && !reports.IsEarlierRelease(member.Id))
             {
                 return new Blocker(Cause.Replaying, member.Id, version);
             }
@@ -174,7 +181,7 @@ internal sealed class VersionCoordinator(
         return null;
     }
 
-    private void Postpone(Blocker blocker)
+    private void ReleaseCallsAndReport(Blocker blocker)
     {
         ReleaseCalls();
         ReportOnce(blocker);

@@ -2,9 +2,21 @@ using System.Buffers;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>Identifies a record of the <see cref="PopReplyStore"/>.</summary>
-/// <param name="Source">The session (one run) of the client's node, or the negated term if that node led.</param>
-/// <param name="Number">The proposal's sequence number, or the entry's index.</param>
+/// <summary>
+/// Identifies a record of the <see cref="PopReplyStore"/>, from which a node learns the outcome of its client's pop
+/// when it gets a snapshot instead of the entry.
+/// </summary>
+/// <remarks>
+/// There are three kinds of id. A session is one run of the client's node.
+/// <code>
+/// record                           Source              Number
+/// reply to a forwarded pop         the session         the proposal's sequence number
+/// reply to the leader's own pop    the negated term    the entry's index
+/// claim of a blocked command       the session         the index of the entry at which it blocked
+/// </code>
+/// </remarks>
+/// <param name="Source">Who proposed the pop.</param>
+/// <param name="Number">Which of that source's proposals held it.</param>
 /// <param name="Ordinal">The request's position in its entry.</param>
 /// <param name="RespVersion">The reply's encoding; 0 for a claim, which has no reply.</param>
 internal readonly record struct PopRecordId(long Source, long Number, byte Ordinal, byte RespVersion)
@@ -24,12 +36,17 @@ internal readonly record struct PopRecordId(long Source, long Number, byte Ordin
 }
 
 /// <summary>
-/// Keeps the latest replies to other nodes' pops, such as LPOP, and saves them in snapshots. A node that gets a
-/// snapshot instead of its own entry finds the reply there (<see cref="PopReplies"/>). Apply thread only.
+/// Keeps the latest replies to other nodes' pops, and saves them in snapshots. Suppose that node A forwards an LPOP,
+/// lags, and gets a snapshot instead of that entry. The element is gone from the data, so A cannot compute the reply.
+/// It finds the reply in the snapshot instead. <see cref="PopReplies"/> captures the replies. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Each source of proposals has its own space. A node that is cut off proposes nothing more, so the replies that it
-/// lacks remain the latest of its source.
+/// A blocked command, such as BLPOP, takes ("claims") elements that were reserved for it. Its client's node already
+/// holds the reply, and only needs to learn that it may send it. So a claim is stored as a record without a reply.
+/// <para>
+/// Each source (<see cref="PopRecordId.Source"/>) has its own space. A node that is cut off proposes nothing more, so
+/// the replies that it lacks remain the latest of its source.
+/// </para>
 /// </remarks>
 internal sealed class PopReplyStore
 {
@@ -46,7 +63,7 @@ internal sealed class PopReplyStore
     private const int RecordHeaderSize = sizeof(long) + (2 * sizeof(byte)) + sizeof(int);
     private const long KeptMilliseconds = 60 * 60 * 1000;
 
-    private readonly SortedList<long, Source> _sources = [];
+    private readonly SortedList<long, Generations> _sources = [];
 
     // Built by the first search in the replies of a snapshot.
     private Dictionary<PopRecordId, ReadOnlyMemory<byte>>? _index;
@@ -55,7 +72,7 @@ internal sealed class PopReplyStore
 
     public void Add(PopRecordId id, ReadOnlySpan<byte> reply, long now)
     {
-        Source kept = GetOrAddSource(id.Source);
+        Generations kept = GetOrAddSource(id.Source);
         int size = RecordHeaderSize + reply.Length;
         if (kept.Newer.WrittenCount + size > KeptBytes)
         {
@@ -84,7 +101,7 @@ internal sealed class PopReplyStore
     public void Save(RdbExtras extras, long now)
     {
         ByteBuilder writer = new ByteBuilder().Put(Format);
-        foreach ((long source, Source kept) in _sources.ToArray())
+        foreach ((long source, Generations kept) in _sources.ToArray())
         {
             if (kept.LastAddedAt < now - KeptMilliseconds)
             {
@@ -113,22 +130,22 @@ internal sealed class PopReplyStore
         while (!reader.IsAtEnd)
         {
             long source = reader.Long();
-            Source kept = new() { LastAddedAt = reader.Long() };
+            Generations kept = new() { LastAddedAt = reader.Long() };
             _sources[source] = kept;
             kept.Older.Write(reader.Take(reader.Int()));
             kept.Newer.Write(reader.Take(reader.Int()));
         }
     }
 
-    private Source GetOrAddSource(long source)
+    private Generations GetOrAddSource(long source)
     {
-        if (_sources.TryGetValue(source, out Source? kept))
+        if (_sources.TryGetValue(source, out Generations? kept))
             return kept;
 
         if (_sources.Count == MaxSources)
             _sources.Remove(_sources.MinBy(static one => one.Value.LastAddedAt).Key);
 
-        kept = new Source();
+        kept = new Generations();
         _sources.Add(source, kept);
         return kept;
     }
@@ -136,7 +153,7 @@ internal sealed class PopReplyStore
     private Dictionary<PopRecordId, ReadOnlyMemory<byte>> BuildIndex()
     {
         Dictionary<PopRecordId, ReadOnlyMemory<byte>> index = [];
-        foreach ((long source, Source kept) in _sources)
+        foreach ((long source, Generations kept) in _sources)
         {
             foreach (ArrayBufferWriter<byte> records in (ArrayBufferWriter<byte>[])[kept.Older, kept.Newer])
             {
@@ -152,9 +169,10 @@ internal sealed class PopReplyStore
     }
 
     /// <summary>
-    /// Two generations of records: a number (8 bytes), an ordinal (1), a RESP version (1), a length (4) and the reply.
+    /// One source's records, in two generations. Each record has a number (8 bytes), an ordinal (1), a RESP version
+    /// (1), a length (4) and the reply.
     /// </summary>
-    private sealed class Source
+    private sealed class Generations
     {
         public ArrayBufferWriter<byte> Older { get; set; } = new();
 
