@@ -8,6 +8,11 @@ namespace Redis.Server.Modules.Backups;
 /// A backup's Summary is read on demand. It has the manifest (Contents), and is null if reading fails. A backup is
 /// unfinished if its upload is still running or was interrupted. Only such a backup is skipped: one that is damaged or
 /// unreadable is still chosen, so that the restore reports the failure.
+/// <para>
+/// Backups belong to the same cluster if they have a group in common. The groups come from the manifest and from the
+/// file name, which has one group's id, except in old releases. A backup's cluster is unknown if its name has no id and
+/// its manifest is unreadable. Such a backup is considered along with those of whichever cluster is chosen.
+/// </para>
 /// </remarks>
 internal sealed class BackupCatalog
 {
@@ -114,18 +119,19 @@ internal sealed class BackupCatalog
     /// The backup that was just written and verified. It stays, even if others are dated later.
     /// </param>
     /// <param name="contents">Its manifest.</param>
-    /// <param name="keep">At least 1.</param>
+    /// <param name="keep">At least 1, because the written backup counts.</param>
     /// <param name="output">Receives a line for each file that cannot be deleted.</param>
     public void Prune(string written, BackupContents contents, int keep, Action<string> output)
     {
+        // If the new manifest lists groups of what seemed to be separate clusters, they are one, and are merged.
         BackupCluster own = _clusters.GetOrMerge(BackupClusters.GroupsIn(contents));
         BackupPruner pruner = new(_store, Archive, own, output);
         List<StoredBackup> others = _clusters.OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written);
-        List<StoredBackup> kept = pruner.PruneBackups(written, others, keep);
+        List<StoredBackup> keptIncludingWritten = pruner.PruneBackups(written, others, keep);
 
         // Until enough backups exist, even the archived entries before the oldest one stay.
-        if (kept.Count == keep)
-            pruner.PruneArchive(contents, oldestKept: kept[^1]);
+        if (keptIncludingWritten.Count == keep)
+            pruner.PruneArchive(contents, oldestKept: keptIncludingWritten[^1]);
 
         pruner.DeleteOldMarkers(_markers, written);
     }
@@ -143,15 +149,20 @@ internal sealed class BackupCatalog
 
     private ClusterFacts FactsOf(BackupCluster cluster)
     {
-        // A backup's name has whole seconds, while the archive has milliseconds. Without rounding up, a cluster that
-        // replaces another within the same second would seem to overlap with it.
-        long began = cluster.Oldest.Time + TimeSpan.MillisecondsPerSecond - 1;
+        long began = EndOfSecond(cluster.Oldest.Time);
         IEnumerable<long> archivedUntil = cluster.Groups.SelectMany(Archive.Of).Select(file => file.To);
         long ended = archivedUntil.Append(cluster.Newest.Time).Max();
         bool mayHaveKeys = cluster.Finished.Any(backup => backup.Summary is null or { HasKeys: true });
         return new ClusterFacts(
             cluster.Id, cluster.Groups, began, ended, mayHaveKeys, OriginsOf(cluster), cluster.Newest.Name);
     }
+
+    /// <summary>
+    /// A backup's name has whole seconds, while the archive has milliseconds. Suppose that a cluster's log ends at
+    /// 7.2 s, and its replacement is first backed up at 7.8 s. The name says 7 s, so the two would seem to have run at
+    /// the same time. Reading it as 7.999 s keeps them in order.
+    /// </summary>
+    private static long EndOfSecond(long startOfSecond) => startOfSecond + TimeSpan.MillisecondsPerSecond - 1;
 
     /// <summary>The groups from whose backups the cluster was restored, by its newest readable backup.</summary>
     private static IReadOnlyList<string> OriginsOf(BackupCluster cluster) =>

@@ -37,7 +37,7 @@ internal sealed class ClusterReplay(
     public List<ReplayedGroup> Run(string cluster, Func<IEnumerable<string>> replacedGroups)
     {
         ReplayCandidates candidates = new(history, target);
-        List<ClusterFacts> all = candidates.ListGroups(cluster);
+        List<ClusterFacts> all = candidates.ListCandidates(cluster);
 
         // The destinations matter only if there is a choice.
         HashSet<string> destinations = all.Count > 1 ? [.. replacedGroups().Select(BackupName.ShortId)] : [];

@@ -9,6 +9,12 @@ namespace Redis.Server.Modules.Backups;
 /// For example, the store has logs of the groups A, B and C. A wrote last, so it is replayed first. Its table of shards
 /// (Topology) lists B, so these two form one cluster. Their origins include C, which has not written since. C is thus
 /// listed as a second cluster, without a replay.
+/// <para>The record <see cref="ClusterFacts"/> has three uses here, which the variables' names tell apart:</para>
+/// <code>
+/// group     the input: what is known of a group before its replay
+/// backups   what the backups of a cluster show
+/// cluster   the result: a group's record, with the Groups, Origins and MayHaveKeys of its whole cluster
+/// </code>
 /// <para>
 /// MayHaveKeys starts as true, and becomes false only if neither the replay nor the backups suggest any key.
 /// ClusterChoice then prefers the other clusters, because this may be a new, empty one that awaits the restore.
@@ -26,14 +32,15 @@ internal sealed class ClusterSurvey(
     public List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> destinations)
     {
         List<ClusterFacts> withSlots = [];
-        List<ClusterFacts> others = [];
+        List<ClusterFacts> fallbacks = []; // from groups that have no slots, or were not replayed
         foreach (ClusterFacts group in groups)
         {
-            // A cluster succeeds a group if it was restored from that group, which has not written since.
+            // A cluster succeeds a group if it was restored from that group, which has not written since. ClusterChoice
+            // then prefers the successor, so the group needs no replay. But a destination may still be chosen.
             bool wasReplaced = !destinations.Contains(group.Id) && withSlots.Exists(known => known.Succeeds(group));
             if (wasReplaced)
             {
-                others.Add(group); // it need not be replayed
+                fallbacks.Add(group);
                 continue;
             }
 
@@ -42,25 +49,25 @@ internal sealed class ClusterSurvey(
                 continue;
 
             if (TryReplayTowardsTarget(group.Id, groups) is not { } state)
-                others.Add(DescribeByBackups(group));
+                fallbacks.Add(DescribeByBackups(group));
             else if (HasSlots(state))
                 withSlots.Add(DescribeByReplay(group, state, groups));
             else
-                others.Add(DescribeByReplay(group, state, groups));
+                fallbacks.Add(DescribeByReplay(group, state, groups));
         }
 
         // A group without slots may have left its cluster, so the description by a group with slots is preferred.
-        List<ClusterFacts> clusters = WithoutOverlaps(withSlots.Concat(others));
+        List<ClusterFacts> clusters = WithoutOverlaps(withSlots.Concat(fallbacks));
         return clusters.ConvertAll(cluster => WithKeysOfBackups(cluster, clusters));
     }
 
     private static List<ClusterFacts> WithoutOverlaps(IEnumerable<ClusterFacts> preferredFirst)
     {
         List<ClusterFacts> clusters = [];
-        foreach (ClusterFacts facts in preferredFirst)
+        foreach (ClusterFacts cluster in preferredFirst)
         {
-            if (!clusters.Exists(known => known.Groups.Overlaps(facts.Groups)))
-                clusters.Add(facts);
+            if (!clusters.Exists(known => known.Groups.Overlaps(cluster.Groups)))
+                clusters.Add(cluster);
         }
 
         return clusters;
@@ -99,13 +106,18 @@ internal sealed class ClusterSurvey(
             }
         }
 
-        // A cluster that was itself restored counts as having keys, even if it is empty.
+        // A cluster that was itself restored is not a new one that awaits its data. So it counts as having keys even
+        // if it is empty, and ClusterChoice does not pass it over.
         bool wasRestored = HasSlots(state) && origins.Length > 0;
         return group with { Groups = ids, MayHaveKeys = hasKeys || wasRestored, Origins = origins };
     }
 
     private static bool HasSlots(ReplayedGroup state) => state.ListSlots().Length > 0;
 
+    /// <summary>
+    /// Replays a group to the target, or to the end of its files if that comes first. A replay to a time beyond the
+    /// archived log would fail, and so reveal nothing about the cluster.
+    /// </summary>
     private ReplayedGroup? TryReplayTowardsTarget(string id, List<ClusterFacts> groups)
     {
         bool endsBeforeTarget = groups.Find(known => known.Id == id)?.Ended < target.MaxTime;

@@ -22,13 +22,23 @@ namespace Redis.Server.Modules.Backups;
 /// before the deletion   after the import     the key is in both groups, and can migrate again
 /// </code>
 /// If the operator asks for the latest moment, A is therefore replayed again, to an earlier entry. Any other target is
-/// refused if slots were migrating then.
+/// refused if slots were migrating then. For example, A deletes a migrated key at 9.5 s, B takes the slot over at
+/// 9.8 s, B's log ends at 10 s, and A gives the slot up at 10.2 s, and later begins another migration:
+/// <code>
+/// step of FindCut                             A                             B
+/// all groups undo their moves after 10 s      Migrating, without the key    Stable
+/// RewindSources undoes A's moves after 9 s    Migrating, with the key       Stable
+/// ImportAgain changes B's role                Migrating, with the key       Importing
+/// </code>
 /// </remarks>
 internal sealed class MigrationCut(
     History history, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
 {
     /// <summary>The difference between the clocks of groups up to which no migrating key is lost.</summary>
     private const long ClockTolerance = TimeSpan.MillisecondsPerSecond;
+
+    /// <summary>A slot's session identifies its migration. ImportAgain keeps none of the replayed sessions.</summary>
+    private const long NoSession = 0;
 
     /// <summary>Returns the states to restore.</summary>
     /// <exception cref="IOException">There are none that fit together.</exception>
@@ -56,11 +66,8 @@ internal sealed class MigrationCut(
     {
         List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, earliestEnd));
 
-        // Going back may have reached a time before the groups formed one cluster. A group's Topology lists the groups
-        // that it knows of, and is null if it is alone. One that knows of all shows that they had joined. The others
-        // may learn of that later, and conflicts between their slots are checked below.
-        int mostKnownGroups = groups.Max(group => group.Topology?.Groups.Count ?? 1);
-        if (mostKnownGroups < groups.Count)
+        // Going back may have reached a time before the groups formed one cluster.
+        if (!HaveFormedCluster(groups))
         {
             throw new IOException("groups were being added, removed or restored at the end of the logs: "
                 + $"choose a time up to {LogPoint.Format(earliestEnd)}, or another cluster with --cluster");
@@ -81,19 +88,30 @@ internal sealed class MigrationCut(
         return groups;
     }
 
+    /// <summary>
+    /// Whether some group's Topology (its table of groups and slots; null if it is alone) lists as many groups as are
+    /// being restored. One such group suffices, because the others may learn of a new group later.
+    /// </summary>
+    private static bool HaveFormedCluster(List<ReplayedGroup> groups) =>
+        groups.Max(group => group.Topology?.Groups.Count ?? 1) >= groups.Count;
+
     /// <summary>Takes the sources of a migration back to a time. The other groups import their slots again.</summary>
     private List<ReplayedGroup> RewindSources(List<ReplayedGroup> groups, long time)
     {
-        // While a group is importing, any group that is not may be its source. Otherwise the importer has already taken
-        // the slots over, and the source is a group that still marks them as migrating.
-        bool hasImporter = groups.Exists(group => HasSlotIn(group, SlotRole.Importing));
         Dictionary<string, ReplayedGroup> sources =
-            groups.Where(MayBeSource).ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, time));
+            PossibleSources(groups).ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, time));
         HashSet<int> slots = [.. sources.Values.SelectMany(group => group.ListSlots())];
         return groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
+    }
 
-        bool MayBeSource(ReplayedGroup group) =>
-            hasImporter ? !HasSlotIn(group, SlotRole.Importing) : HasSlotIn(group, SlotRole.Migrating);
+    private static IEnumerable<ReplayedGroup> PossibleSources(List<ReplayedGroup> groups)
+    {
+        // An importing slot does not name its source. That source may have stopped later and given the slot up, so
+        // that it shows no sign of the migration. Any group that is not importing could therefore be the source.
+        if (groups.Exists(group => HasSlotIn(group, SlotRole.Importing)))
+            return groups.Where(group => !HasSlotIn(group, SlotRole.Importing));
+
+        return groups.Where(group => HasSlotIn(group, SlotRole.Migrating));
 
         static bool HasSlotIn(ReplayedGroup group, SlotRole role) => group.ListSlots(role).Length > 0;
     }
@@ -107,13 +125,16 @@ internal sealed class MigrationCut(
         string id = BackupName.ShortId(group.GroupId);
 
         // The log is read backward, so the last match is the earliest entry. The index is 0 if there is none.
-        long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
+        long index = history.ReadBackward(id, since: time + 1, until: long.MaxValue, problems: []).LastOrDefault(
             entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
         history.ThrowIfDownloadFailedSince(id, time + 1);
         return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
     }
 
-    /// <summary>Marks a group's slots as importing if a source of the migration still has them.</summary>
+    /// <summary>
+    /// Marks a group's slots as importing if a source of the migration still has them. This changes only Ranges, the
+    /// slots to restore, which ListSlots reads. They start out as Topology.Own.Ranges, the slots as replayed.
+    /// </summary>
     private static ReplayedGroup ImportAgain(ReplayedGroup group, HashSet<int> slotsOfSources)
     {
         List<SlotRange> ranges = [];
@@ -122,7 +143,7 @@ internal sealed class MigrationCut(
             for (int slot = range.First; slot <= range.Last; slot++)
             {
                 SlotRole role = slotsOfSources.Contains(slot) ? SlotRole.Importing : range.Role;
-                SlotRange.Add(ranges, slot, role, session: 0);
+                SlotRange.Add(ranges, slot, role, NoSession);
             }
         }
 
@@ -131,7 +152,7 @@ internal sealed class MigrationCut(
 
     /// <summary>Whether each assigned slot is in exactly one group, and none is migrating.</summary>
     private static bool AreAllSettled(List<ReplayedGroup> groups) =>
-        !IsAnySlotShared(groups) && !IsAnySlotMissing(groups) && groups.TrueForAll(HasOnlyStableSlots);
+        !IsAnySlotShared(groups) && !IsAnySlotMissing(groups) && groups.TrueForAll(AreReplayedSlotsStable);
 
     /// <summary>Whether two groups have the same slot. If a role is given, only the slots in that role count.</summary>
     private static bool IsAnySlotShared(List<ReplayedGroup> groups, SlotRole? role = null)
@@ -147,6 +168,6 @@ internal sealed class MigrationCut(
         return groups.Exists(group => group.Topology?.AssignedSlotCount > presentSlots);
     }
 
-    private static bool HasOnlyStableSlots(ReplayedGroup group) =>
+    private static bool AreReplayedSlotsStable(ReplayedGroup group) =>
         group.Topology is null || group.Topology.Own.Ranges.All(range => range.Role == SlotRole.Stable);
 }

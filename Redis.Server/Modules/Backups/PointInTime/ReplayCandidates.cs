@@ -1,28 +1,33 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Lists the Raft groups among which a point-in-time restore chooses. The names of log files do not show which groups
-/// belong together, so each group is described as a cluster of its own (<see cref="ClusterFacts"/>).
+/// Lists the candidates among which a point-in-time restore chooses. A candidate (<see cref="ClusterFacts"/>) is either
+/// a single Raft group with log files, whose names do not show its cluster, or a whole cluster with backups.
 /// </summary>
+/// <remarks>
+/// A cluster has no id of its own, so a candidate's Id is always that of a group. For a cluster with backups, it is
+/// that of the first group in the newest backup.
+/// </remarks>
 /// <param name="history">Its Ranges are log files that begin at the index First and span the times From to To.</param>
 /// <param name="target">The moment to restore. IsLatest means the end of all files.</param>
 internal sealed class ReplayCandidates(History history, RecoveryTarget target)
 {
-    /// <summary>The groups whose id has a prefix (--cluster), if given. The one that wrote last comes first.</summary>
-    public List<ClusterFacts> ListGroups(string idPrefix)
+    /// <summary>Lists the candidates. The one that wrote last comes first.</summary>
+    /// <param name="idPrefix">The option --cluster: a prefix of a group's id, or empty for any.</param>
+    public List<ClusterFacts> ListCandidates(string idPrefix)
     {
-        List<ClusterFacts> groups = ListGroupsWithLogs(idPrefix);
+        List<ClusterFacts> candidates = ListGroupsWithLogs(idPrefix);
         if (target.IsLatest)
-            AddBackedUpClusters(groups, idPrefix);
+            AddBackedUpClusters(candidates, idPrefix);
 
-        if (groups.Count == 0)
+        if (candidates.Count == 0)
         {
             string missing = target.IsLatest ? "backup or archived log" : "archived log";
             string ofCluster = idPrefix.Length > 0 ? $" of cluster {idPrefix}" : "";
             throw new IOException($"there is no {missing}{ofCluster}");
         }
 
-        return [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)];
+        return [.. candidates.OrderByDescending(each => each.Ended).ThenBy(each => each.Id, StringComparer.Ordinal)];
     }
 
     private List<ClusterFacts> ListGroupsWithLogs(string idPrefix)
@@ -47,44 +52,52 @@ internal sealed class ReplayCandidates(History history, RecoveryTarget target)
     /// <summary>
     /// Adds the clusters whose latest state is in a backup, because they have no archived log or it ends earlier.
     /// </summary>
-    private void AddBackedUpClusters(List<ClusterFacts> groups, string idPrefix)
+    private void AddBackedUpClusters(List<ClusterFacts> candidates, string idPrefix)
     {
-        bool isGroupNamed = idPrefix.Length > 0;
         foreach (ClusterFacts backedUp in history.BackedUpClusters)
         {
             if (!backedUp.Groups.Any(group => BackupName.Matches(group, idPrefix)))
                 continue;
 
-            // The backup adds nothing if a log of its cluster is as recent, or if --cluster has selected such a log.
-            bool isListedAlready = groups.Exists(group =>
-                backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || isGroupNamed));
-            if (!isListedAlready)
-            {
-                groups.RemoveAll(group => group.Id == backedUp.Id);
-                groups.Add(backedUp);
-            }
+            List<ClusterFacts> listedMembers = candidates.FindAll(listed => backedUp.Groups.Contains(listed.Id));
+            bool hasOperatorSelectedLog = idPrefix.Length > 0 && listedMembers.Count > 0;
+            bool hasLogAsRecent = listedMembers.Exists(member => member.Ended >= backedUp.Ended);
+            if (hasOperatorSelectedLog || hasLogAsRecent)
+                continue;
+
+            // The cluster takes the place of the group whose id it shares.
+            candidates.RemoveAll(listed => listed.Id == backedUp.Id);
+            candidates.Add(backedUp);
         }
     }
 
-    /// <summary>
-    /// Whether a group has entries up to the target, or is a destination that may have pruned them. The destinations
-    /// are the live groups whose data the restore will replace.
-    /// </summary>
-    public bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> destinations)
+    /// <summary>Whether a candidate may have existed at the moment to restore.</summary>
+    /// <param name="group">The candidate, which is a single group unless the target is the latest moment.</param>
+    /// <param name="all">All candidates.</param>
+    /// <param name="groupsToOverwrite">The ids of the live groups whose data the restore will replace.</param>
+    public bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> groupsToOverwrite)
     {
         if (target.IsLatest)
             return true;
 
         bool hasEarlierEntries =
             history.Ranges.Any(range => range.Group == group.Id && target.Includes(range.First, range.From));
-        return hasEarlierEntries || (destinations.Contains(group.Id) && MayBePruned(group, all));
+        return hasEarlierEntries || (groupsToOverwrite.Contains(group.Id) && MayBePruned(group, all));
     }
 
     /// <summary>
-    /// Whether a destination may have existed at the target although its files begin later: its first entry is gone,
-    /// and no other group ended before it began. It stays a candidate, so that it is not overwritten with the data of
-    /// an unrelated cluster that merely has older files.
+    /// Whether a group's files may begin after the target only because older ones were deleted. A live group then stays
+    /// a candidate, so that it is not overwritten with the data of an unrelated cluster that merely has older files.
     /// </summary>
+    /// <remarks>
+    /// For example, the target is 10:00, the files of the live group B begin at 12:00, and A is another group:
+    /// <code>
+    /// B's first entry   A's files       result
+    /// 1                 any             false: B was formed at 12:00
+    /// 500               9:00 to 11:00   false: B may have been formed to replace A
+    /// 500               9:00 to 13:00   true: B ran alongside A, and may have done so at 10:00
+    /// </code>
+    /// </remarks>
     private bool MayBePruned(ClusterFacts group, List<ClusterFacts> all) =>
         !history.Ranges.Any(range => range.Group == group.Id && range.First == 1)
         && !all.Exists(other => other.EndedBefore(group));

@@ -13,9 +13,14 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 /// <remarks>
 /// <para>
-/// One group, the coordinator, orders all changes. A position is a point in their history, and is "ordered" once there
-/// has been a coordinator. A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its
-/// connection has failed and its group has no slots, so that a change need not wait for it.
+/// One group, the coordinator, orders all changes. A position is a point in their history. Until groups are linked,
+/// each changes its own metadata. The first coordinator begins by merging the metadata of the groups, and positions are
+/// "ordered" from its takeover on.
+/// </para>
+/// <para>
+/// A messenger keeps the last digest that it received, which may be old. Refresh requests a new one, and IsFresh is
+/// false until that has arrived. A messenger is exempt if its connection has failed and its group has no slots, so that
+/// a change need not wait for it.
 /// </para>
 /// <para>
 /// A group is catching up after a restore from a snapshot (IsRestored), or when it imports its first slots. Until it
@@ -67,7 +72,8 @@ internal sealed class MetadataService : IDisposable
     private Coordination Coordination => _state.Coordination;
 
     /// <summary>
-    /// Whether the cluster was split, by removing a group with slots, and the position does not record the split yet.
+    /// Whether an operator has split the cluster by removing a group with slots, and this side has yet to begin its own
+    /// branch of the history of changes.
     /// </summary>
     private bool IsSplitPending => Coordination.NeedsBranch;
 
@@ -141,14 +147,15 @@ internal sealed class MetadataService : IDisposable
     {
         Affinity.Require(ThreadRole.Apply);
 
-        // Losing the leadership, or a split of the cluster, removes the messengers of groups that may still lack the
-        // change. The wait must not take that for success.
         bool wasSplitAtStart = IsSplitPending;
         MetadataPosition? positionAfterMerge = null;
         return WaitAsync(Timeout, DescribePending);
 
         string? DescribePending()
         {
+            // The wait succeeds once no messenger's group lags. But losing the leadership, or a split during the wait,
+            // removes messengers whose groups may still lack the change. That must not count as success. A group that
+            // was split off earlier had no part in this wait.
             bool hasSplitMeanwhile = IsSplitPending && !wasSplitAtStart;
             if (!_node.Group.IsUpToDateLeader || hasSplitMeanwhile)
                 return "the others (the leader or the groups have changed)";
@@ -217,7 +224,11 @@ internal sealed class MetadataService : IDisposable
             return new ShardWriter(ShardAction.Resume).Flag(false); // not forced by an operator
         if (_catchUp.MayClearStaleMark(table))
             return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
-        return _state.IsRestored ? null : _succession.NextEntry(table);
+
+        // A restored group's table and position may be outdated. It neither takes over nor hands over while fenced.
+        if (_state.IsRestored)
+            return null;
+        return _succession.NextEntry(table);
     }
 
     /// <summary>Records this group's members in the table if they have changed, or have no version yet.</summary>
@@ -239,35 +250,41 @@ internal sealed class MetadataService : IDisposable
 
     /// <summary>
     /// Lists the groups that have not reached a position and that have slots according to another group's table; null
-    /// if there is none. This group's own table may not show that such a group has slots. That group may have received
-    /// its first slots under the previous coordinator, or an operator may have removed it from this table only.
+    /// if there is none.
     /// </summary>
+    /// <remarks>
+    /// For example, this group is A, and B (the reporter) says that C has slots. C has not confirmed the change:
+    /// <code>
+    /// tables                          possible cause                                  A waits for C
+    /// B's is later than A's           C got its first slots, and A has not heard yet  yes
+    /// otherwise, if A's lacks C       an operator removed C from A's table only       unless B is exempt
+    /// otherwise (A's table lists C)   B's digest is outdated                          not on B's word
+    /// </code>
+    /// </remarks>
     private string? DescribeUnexpectedSlotOwners(MetadataPosition position)
     {
         if (_state.Table is not { } table)
             return null;
 
         IEnumerable<string> groups =
-            from source in _messengers
-            from id in source.Digest?.GroupsWithSlots ?? []
+            from reporter in _messengers
+            from id in reporter.Digest?.GroupsWithSlots ?? []
             where id.Length > 0 // an empty list is parsed as one empty id
             where id != table.Own.Id
             where !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
-            where IsCredible(source, id)
+            where IsCredible(reporter, id)
             select $"{id} (it has slots according to another group)";
         string list = string.Join(", ", groups.Distinct());
         return list.Length > 0 ? list : null;
 
-        bool IsCredible(GroupMessenger source, string slotOwner)
+        bool IsCredible(GroupMessenger reporter, string slotOwner)
         {
-            // A later table may show a move of slots that this group has yet to learn of.
-            if (_catchUp.HasLaterTable(source.Digest!, table))
+            if (_catchUp.HasLaterTable(reporter.Digest!, table))
                 return true;
 
-            // Otherwise this group's table decides for the groups that it lists. An exempt source is ignored: its
-            // digest cannot be renewed while it is unreachable, so an outdated one would hold up every change.
+            // An exempt reporter is unreachable, so its digest is not renewed, and could hold up every change.
             bool isUnknownHere = table.Find(slotOwner) is null;
-            return isUnknownHere && !source.IsExempt;
+            return isUnknownHere && !reporter.IsExempt;
         }
     }
 

@@ -13,6 +13,13 @@ namespace Redis.Server.Modules.Sharding;
 /// any refusal before the request's deadline          resend after a delay, which doubles each time
 /// any refusal after the deadline                     the client gets an error
 /// </code>
+/// The client's connection (queue.Lifecycle) can end in the meantime:
+/// <code>
+/// HasInputEnded      the client has closed its sending side, but may still read   the next target is told
+/// not SendsReplies   this node sends the client nothing more                      no refusal is followed
+/// IsGone             either of the above                                          DeadlineIfGone applies
+/// not MayPropose     the client's writes must no longer take effect               nothing is resent
+/// </code>
 /// </remarks>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
     ServerApplyLoop applyLoop, Func<string?> ownLeader)
@@ -38,7 +45,6 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (queue.Client.IsProxied)
             return false;
 
-        // Nothing is retried for a client that gets no more replies, or whose writes must no longer take effect.
         if (queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
             return false;
         if (Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable))
@@ -86,16 +92,24 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return true;
         }
 
-        // The retries are over. For a change of users or functions, NoCoordinator is clearer than the last error.
-        if (state.IsForCoordinator && refusal != Refusal.NoCoordinator)
-        {
-            // Nothing is resent, but only a request that awaits a reply accepts the injected one.
-            AwaitAnotherReply(head, payload, isAsk);
-            InjectReply(queue, Refusal.NoCoordinator.Reply);
-            return true;
-        }
+        return GiveUp(queue, head, payload, refusal, state);
+    }
 
-        return false;
+    /// <summary>
+    /// Ends the retries. Returns false if the client is to get the last refusal. For a change of users or functions,
+    /// the clearer NoCoordinator is injected instead, which comes back here through TryFollow and is then passed on.
+    /// </summary>
+    private bool GiveUp(
+        RequestQueue queue, ClientRequest head, ReadOnlyMemory<byte> payload, Refusal refusal, RedirectState state)
+    {
+        bool replacesRefusal = state.IsForCoordinator && refusal != Refusal.NoCoordinator;
+        if (!replacesRefusal)
+            return false;
+
+        // Nothing is resent, but only a request that awaits a reply accepts the injected one.
+        AwaitAnotherReply(head, payload, needsAsking: refusal.Is(Refusal.Ask));
+        InjectReply(queue, Refusal.NoCoordinator.Reply);
+        return true;
     }
 
     /// <summary>
@@ -132,21 +146,29 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     private RedirectState NewRedirectState(ClientRequest request, RoutingState routing, bool isForCoordinator)
     {
         long now = Platform.TickCount;
-        long timeout = (long)(isForCoordinator
-            ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout).TotalMilliseconds;
+        long timeout = (long)RetryTimeout(isForCoordinator).TotalMilliseconds;
 
         // If the request's outage policy is to keep waiting after a timeout, it is also retried for longer.
         bool outlastsTimeout =
             !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
         long deadline = now + (outlastsTimeout ? OutageRules.TimeoutsUntilExpiry * timeout : timeout);
-
-        // The second deadline applies instead once the client seems to have left. It may only have closed its sending
-        // side, so its request still gets one timeout from its submission. A blocking command gets no time, because
-        // nobody might receive the popped element.
-        long submittedAt = request.WasRelayed ? routing.RelayedAt : now;
-        long deadlineIfGone = request.MayBlock ? now : submittedAt + timeout;
-
+        long deadlineIfGone = DeadlineIfGone(request, routing, now, timeout);
         return new RedirectState(request.Number, deadline, deadlineIfGone, isForCoordinator);
+    }
+
+    private TimeSpan RetryTimeout(bool isForCoordinator) =>
+        isForCoordinator ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
+
+    /// <summary>The deadline that replaces the usual one once the client seems to have left.</summary>
+    private static long DeadlineIfGone(ClientRequest request, RoutingState routing, long now, long timeout)
+    {
+        // A blocking command gets no time, because it could pop an element that nobody receives.
+        if (request.MayBlock)
+            return now;
+
+        // The client may only have closed its sending side, so its request still gets one timeout.
+        long submittedAt = request.WasRelayed ? routing.RelayedAt : now;
+        return submittedAt + timeout;
     }
 
     /// <summary>
@@ -179,26 +201,29 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
     private static void Relay(RequestQueue queue, ClientRequest head, ProxyLink link)
     {
-        bool isWatch = IsWatch(head);
-        if (isWatch)
-        {
-            // Record where the keys are now watched, so that EXEC can follow them.
-            queue.Routing.WatchedAt = link;
-            queue.Watches = new WatchSet(); // the first attempt has marked the old set dirty
-            queue.Watches.OnWatchSent();
-        }
+        ProxyTraits traits = head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch;
+        WatchSet? watchesToExtend = null;
+        if (IsWatch(head))
+            watchesToExtend = RestartWatchAt(queue, link);
+        else
+            traits |= ProxyTraits.Writes; // the target runs it through its log, which is correct for a read too
 
-        // Writes makes the target run the request through its log. That is correct for a read too, so every request
-        // but WATCH is resent that way.
-        ProxyTraits traits = (isWatch ? ProxyTraits.None : ProxyTraits.Writes)
-            | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
         link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
-            WatchesToExtend: isWatch ? queue.Watches : null, WatchesOfExec: head.Watches)]);
+            WatchesToExtend: watchesToExtend, WatchesOfExec: head.Watches)]);
         link.Flush();
 
         // If the client has disconnected already, the new target has missed that notice, which ends a blocking command.
         if (queue.Lifecycle.HasInputEnded)
             link.OnInputEnded(queue);
+    }
+
+    /// <summary>Records where a WATCH is resent, so that EXEC can follow it. Returns the client's new set.</summary>
+    private static WatchSet RestartWatchAt(RequestQueue queue, ProxyLink link)
+    {
+        queue.Routing.WatchedAt = link;
+        queue.Watches = new WatchSet(); // the first attempt has marked the old set dirty
+        queue.Watches.OnWatchSent();
+        return queue.Watches;
     }
 
     private ShardGroup? TargetOf(ClientRequest request, RedirectState state, string? address, ShardTable groups)
@@ -218,7 +243,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// <summary>Gives the oldest request an error as if another group had sent it, so TryFollow sees it too.</summary>
     private void InjectReply(RequestQueue queue, byte[] reply)
     {
-        applyLoop.Add(Work.Resolve(queue, queue.LastAnswered + 1, reply));
+        long oldestUnanswered = queue.LastAnswered + 1;
+        applyLoop.Add(Work.Resolve(queue, oldestUnanswered, reply));
         applyLoop.Signal();
     }
 }
