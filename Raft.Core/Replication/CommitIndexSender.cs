@@ -2,15 +2,15 @@ namespace Raft.Core;
 
 /// <summary>
 /// Sends the leader's commit index ahead of the next heartbeat to the followers whose reads or forwarded proposals wait
-/// for it. A follower that cannot be sent it yet is marked with AwaitsCommitIndex, and is retried after later inputs.
+/// for it. If a follower cannot be sent it yet, AwaitsCommitIndex is set, and SendToWaitingPeers tries again.
 /// </summary>
 /// <remarks>
 /// A request can commit only entries that the peer has been sent. Suppose that the commit index is 9:
 /// <code>
-/// the peer is being probed or sent a snapshot    it is marked
+/// the peer is being probed or sent a snapshot    AwaitsCommitIndex is set
 /// it was sent the entries through 9              a heartbeat commits 9
-/// it was sent those through 7                    a heartbeat commits 7
-/// the same, but it has a slow disk               it gets 8 and 9 early, and is marked until they are sent
+/// it was sent those through 7                    a heartbeat commits 7; normal replication sends and commits 8 and 9
+/// the same, but it has a slow disk               it gets 8 and 9 early; until then, AwaitsCommitIndex is set
 /// </code>
 /// </remarks>
 internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
@@ -44,6 +44,7 @@ internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
         peer.AwaitsCommitIndex = false;
 
         // Further entries normally wait for the peer to acknowledge earlier ones, which a slow disk delays.
+        // A wiped peer is a voter that has lost its disk.
         if (peer is { HasSlowDisk: true, IsWitness: false, IsWiped: false })
         {
             SendAheadOfSync(peer);
@@ -65,7 +66,12 @@ internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
         long unsynced = peer.BytesInFlight + (peer.EntriesInFlight * StateMachineFeed.EntryOverhead);
         bool canTakeCommitted = peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes;
         bool isLinkFree = peer.AnsweredRound >= peer.AheadOfSyncRound;
-        if (canTakeCommitted && isLinkFree && Leadership.Rounds.MayMark && state.Log.TryPrefetch(peer.Next))
+        if (!canTakeCommitted || !isLinkFree)
+            return;
+
+        // Rounds.Mark issues a new round number, and MayMark is false while too many rounds are unconfirmed.
+        // If reading the entry would stall the leader, TryPrefetch returns false and begins to load it for a later try.
+        if (Leadership.Rounds.MayMark && state.Log.TryPrefetch(peer.Next))
         {
             peer.AheadOfSyncRound = Leadership.Rounds.Mark(state.Now);
             sender.SendAppend(peer, withEntries: true);

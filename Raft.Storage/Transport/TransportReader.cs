@@ -44,10 +44,12 @@ public sealed class TransportReader
 
     private readonly Transport _transport;
     private readonly EpollTransport? _epoll;
-    private int _minCapacity = InitialCapacity; // of the next buffer
+
+    // The least size of the next buffer. ExpectFrames sets it, and RaiseMinCapacityIfFilled adapts it to the traffic.
+    private int _minCapacity = InitialCapacity;
     private int _maxReusedCapacity = 64 * 1024; // after a larger buffer, the next is of _minCapacity again
     private bool _readsPeerFrames; // or else a client's requests
-    private byte[] _buffer = [];
+    private byte[] _buffer = []; // rented from BufferPool; ReplaceBuffer returns it
 
     // The unread bytes are _window[_start.._end]. The window is the pipe's segment while _segmentEnd is set, and
     // otherwise the buffer.
@@ -60,6 +62,8 @@ public sealed class TransportReader
     //   _receivedFromPipe   without epoll;
     //   _rentedByRead       with epoll, if a client's read would otherwise hold a large buffer while it waits;
     //   _buffer[_end..]     with epoll in all other cases, which _readsIntoBuffer marks.
+    // The pipe owns _receivedFromPipe, and lends it until AdvanceTo. This reader owns the other two. Accept either
+    // makes _rentedByRead the buffer, or copies its bytes and returns it to the pool.
     private ReadOnlySequence<byte> _receivedFromPipe;
     private byte[]? _rentedByRead;
     private bool _readsIntoBuffer;
@@ -214,13 +218,14 @@ public sealed class TransportReader
     {
         _messageLength = needed;
         _readsIntoBuffer = false;
-        GrowNextBufferIfFilled();
+        RaiseMinCapacityIfFilled();
         ReturnPipeSegment();
         if (IsAllConsumed)
         {
             // The connection may now be idle for long.
             int capacity = CapacityForNextMessage();
-            ResetBuffer(capacity);
+            _start = _end = 0;
+            ReleaseBufferUnlessReusable(capacity);
             if (_epoll is not null && !MayHoldBetweenMessages(capacity))
                 return RentAndReceiveAsync(_epoll, capacity);
         }
@@ -232,7 +237,7 @@ public sealed class TransportReader
         if (isReadAhead && !_readsPeerFrames && _buffer.Length > InitialCapacity)
             return RentAndReceiveAsync(_epoll, Math.Min(_buffer.Length, _maxReusedCapacity));
 
-        Reserve(1);
+        Reserve(count: 1); // the buffer must not be full; the read may then fill all of its free space
         _readsIntoBuffer = true;
         return _epoll.ReceiveAsync(_buffer.AsMemory(_end));
     }
@@ -248,16 +253,15 @@ public sealed class TransportReader
     private bool MayHoldBetweenMessages(int capacity) =>
         _readsPeerFrames || (_epoll is not null && capacity == InitialCapacity);
 
-    private void ResetBuffer(int nextCapacity)
+    private void ReleaseBufferUnlessReusable(int nextCapacity)
     {
-        _start = _end = 0;
         bool isReusable = MayHoldBetweenMessages(nextCapacity) && _buffer.Length == nextCapacity;
         if (!isReusable)
             ReplaceBuffer([]);
     }
 
     // A read that has filled the buffer suggests that more bytes were waiting in the socket.
-    private void GrowNextBufferIfFilled()
+    private void RaiseMinCapacityIfFilled()
     {
         if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
             _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
@@ -365,6 +369,14 @@ public sealed class TransportReader
     /// <summary>
     /// Compacts or grows the buffer until at least <paramref name="count"/> bytes are free at its end.
     /// </summary>
+    /// <remarks>
+    /// Suppose that the first 64 KB of a 1 MB message fill the buffer, and the count is 1:
+    /// <code>
+    /// SpaceInAdvance       asks for 32 KB of free space for a peer's frame, or 64 KB for a client's request
+    /// IsCompactingEnough   is false, because moving the unread bytes to the front frees nothing
+    /// GrownCapacity        is 4 * 64 + 32 = 288 KB, unless _minCapacity is larger
+    /// </code>
+    /// </remarks>
     private void Reserve(int count)
     {
         Invariant.Check(!IsWindowInPipe, "The unread bytes must be in the buffer.");

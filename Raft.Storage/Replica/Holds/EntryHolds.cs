@@ -110,9 +110,21 @@ public sealed class EntryHolds
     /// <summary>
     /// Records the running command in a file, so that the next run knows in which one the process has died (Suspect).
     /// </summary>
+    /// <remarks>
+    /// The mark and the gate provide four positions:
+    /// <code>
+    /// Mark.Running    the command that is being applied now
+    /// Mark.Suspect    the command in which the process last died
+    /// Mark.Passed     the highest command that counts as applied, in this run or an earlier one
+    /// _gate.Reached   the last command that has finished in this run; it stands still during a promise
+    /// </code>
+    /// </remarks>
     private ApplyMark Mark => _gate.Mark;
 
-    /// <summary>True after two deaths in the suspect. Mark.AllowRetry clears it until the next death there.</summary>
+    /// <summary>
+    /// True after two deaths in the suspect. Allowing a retry, through Mark or _automaticRetry, clears it until the
+    /// next death there. That alone does not release the member: the next UpdateHold does.
+    /// </summary>
     private bool IsCrashLooping => Mark.IsHeld;
 
     private long Now => _replica.Time.Milliseconds();
@@ -235,7 +247,7 @@ public sealed class EntryHolds
         _skips = [.. _file.Skips];
         _automaticRetry.StartDelay();
         _lastPoll = (_file.Promise.Term, _file.Promise.Round);
-        _gate.Promise(_file.Promise.Index);
+        BlockApplyLoopAt(_file.Promise.Index);
         UpdateHold(server);
     }
 
@@ -362,7 +374,7 @@ public sealed class EntryHolds
         {
             _file.Promise = promise;
             _file.Save();
-            _gate.Promise(promise.Index);
+            BlockApplyLoopAt(promise.Index);
         }
     }
 
@@ -458,7 +470,7 @@ public sealed class EntryHolds
             if (suspect.Index <= applied)
                 Mark.ClearSuspect();
             else if (IsSkipped(suspect))
-                Mark.AllowRetry(); // ends the hold; the entry is then applied without the skipped command
+                Mark.AllowRetry(); // clears IsCrashLooping, so that the entry is retried without the skipped command
         }
 
         if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
@@ -478,21 +490,31 @@ public sealed class EntryHolds
     /// <summary>Skips a command that has not been applied here; otherwise the state must be reloaded.</summary>
     private void CarryOutSkip(EntryPart part, long loggedAt)
     {
-        // There are two promises: _file.Promise is the durable one given to the leader, and _gate.Promise sets the one
-        // that the apply loop obeys. Normally they agree. But a member that was not polled has promised nothing, so the
-        // gate gets a temporary promise, which keeps the loop from passing the entry while its position is examined.
-        _gate.Promise(part.Index);
+        // The apply loop must not pass the entry while its position is examined. A promise normally ensures that, but
+        // a member that was not polled has given none.
+        BlockApplyLoopAt(part.Index);
         if (AppliedPosition >= part.Start)
+        {
             OnAppliedCommandSkipped(part);
+        }
         else
-            RecordSkip(part, loggedAt);
+        {
+            SaveSkipAndEndPromise(part, loggedAt);
+            if (part.Includes(Mark.Running))
+                _state = HoldState.AwaitingRestart; // only a restart undoes what the command has changed
 
-        // The gate returns to the durable promise, unless the loop is stuck in the skipped command.
+            _gate.Skip(part);
+        }
+
+        // A loop that is in the skipped command stays blocked. Otherwise only a promise that still stands blocks it.
         if (_state == HoldState.AwaitingRestart)
             _host.OnRunningCommandSkipped(part);
         else
-            _gate.Promise(_file.Promise.Index);
+            BlockApplyLoopAt(_file.Promise.Index);
     }
+
+    /// <summary>Keeps the apply loop from finishing an entry. It replaces the previous block; 0 lifts it.</summary>
+    private void BlockApplyLoopAt(long index) => _gate.Promise(index);
 
     private void OnAppliedCommandSkipped(EntryPart part)
     {
@@ -503,17 +525,13 @@ public sealed class EntryHolds
         _state = HoldState.MustReload;
     }
 
-    private void RecordSkip(EntryPart part, long loggedAt)
+    private void SaveSkipAndEndPromise(EntryPart part, long loggedAt)
     {
         _options.Logger.LogWarning("Entry {Index} is skipped at an operator's request", part.Index);
         _file.Skips.Add(new LoggedSkip(part, loggedAt));
         _file.Promise = default; // a promise is given only when all earlier skips are known, so this one ends it
         _file.Save();
         _skips = [.. _file.Skips];
-        if (part.Includes(Mark.Running))
-            _state = HoldState.AwaitingRestart; // only a restart undoes what the command has changed
-
-        _gate.Skip(part);
     }
 
     /// <summary>Keeps skipped entries from members that join or lag: they get a snapshot instead.</summary>

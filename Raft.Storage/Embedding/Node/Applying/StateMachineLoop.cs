@@ -29,7 +29,13 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// loop's thread, and then to the pool, where the code that awaits it continues. If the loop is idle and gets only
 /// reads, a pool thread runs them itself ("inline") and then continues the last read's caller, which saves one switch.
 /// If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a starved pool delays no
-/// entry.
+/// entry. Inline reads take these steps:
+/// <code>
+/// 1. TryDeferSignal     queues this object to the thread pool, which then runs RunReadsInline.
+/// 2. ExecuteRead        runs a read, and leaves it in _undeliveredRead.
+/// 3. DeliverReadOnPool  passes that read to the pool, if another inline read follows.
+/// 4. DeliverReadHere    continues the last read's caller, after this thread has left the loop.
+/// </code>
 /// <para>
 /// A "durable" state machine keeps its state in a database of its own, and replays only what that lacks. A "typed" one
 /// is a RaftStateMachine or RaftDictionary, whose commands and state the library serializes.
@@ -49,7 +55,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     private readonly ILogger _logger;
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
-    private Request? _lastInlineRead; // until its caller is continued
+    private Request? _undeliveredRead; // the last inline read, until its result is passed on
     private bool _areReadsScheduled;
     private volatile bool _isStopped; // no further work runs
     private volatile bool _isAbandoned;
@@ -60,6 +66,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         _machine = machine;
         _results = new TokenResults<TResult>(machine as IResultFormat<TResult>);
+
+        // The base class's Gate keeps the list of entries that must be skipped instead of applied.
         foreach (long index in options.SkippedEntries)
             Gate.Skip(new EntryPart(index, EntryPart.Whole));
 
@@ -153,12 +161,12 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// </remarks>
     public void ForbidOutOfOrderRetries(IEnumerable<Request> proposals, bool retriesGoFirst)
     {
-        bool isOvertaken = !retriesGoFirst;
+        bool wouldRetryFollowNewerProposal = !retriesGoFirst;
         foreach (Request proposal in proposals.Reverse()) // newest first
         {
             if (MayHaveTakenEffect(proposal))
-                isOvertaken = true;
-            else if (isOvertaken)
+                wouldRetryFollowNewerProposal = true;
+            else if (wouldRetryFollowNewerProposal)
                 proposal.ForbidRetry();
         }
     }
@@ -172,16 +180,21 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         return true;
     }
 
+    void IThreadPoolWorkItem.Execute() => RunReadsInline();
+
     /// <summary>Runs the reads that TryDeferSignal has left to the thread pool.</summary>
-    void IThreadPoolWorkItem.Execute()
+    private void RunReadsInline()
     {
         Interlocked.Exchange(ref _areReadsScheduled, false);
         SignalInline(); // runs the queued reads on this thread, if the loop is still idle
-
-        // Continue the last read's caller on this thread. The loop is free again, so the caller may block.
-        Interlocked.Exchange(ref _lastInlineRead, null)?.Execute();
+        DeliverReadHere(); // this thread has left the loop, so the read's caller may block it
     }
 
+    private void DeliverReadHere() => Interlocked.Exchange(ref _undeliveredRead, null)?.Execute();
+
+    private void DeliverReadOnPool() => Interlocked.Exchange(ref _undeliveredRead, null)?.Schedule();
+
+    /// <summary>Runs one item of the queue.</summary>
     protected override WorkResult Execute(in StateMachineWork work, bool isInline)
     {
         if (isInline)
@@ -189,8 +202,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             if (!work.IsRead)
                 return WorkResult.NeedsDedicatedThread;
 
-            // The previous read was not the last, so another thread continues its caller.
-            Interlocked.Exchange(ref _lastInlineRead, null)?.Schedule();
+            DeliverReadOnPool(); // the previous read, if any, was not the last
         }
 
         // The time spent on entries is what a restart would need to replay them.
@@ -240,10 +252,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Replica.Snapshots.JoinWriter();
         _durable?.Dispose();
 
-        // A later node would apply the log to this instance a second time, so let PrepareReplay warn of that. A typed
-        // state machine is safe because it is reset, and a durable one because it skips what it already has.
-        if (AppliedIndex > 0 && _durable is null && _machine is not INodeBound<TResult> && _machine is not NoState)
-            UsedMachines.AddOrUpdate(_machine, null);
+        if (AppliedIndex > 0 && !IsMachineReusable())
+            UsedMachines.AddOrUpdate(_machine, null); // so that PrepareReplay can warn if a later node gets it
 
         if (!_isAbandoned && !IsDiverged)
             _applier.Refusals?.Save(AppliedIndex);
@@ -262,6 +272,14 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Platform.Queue(this);
 
         return true;
+    }
+
+    /// <summary>Whether a later node can replay the log on this state machine, with no entry counting twice.</summary>
+    private bool IsMachineReusable()
+    {
+        bool isDurable = _durable is not null; // it skips the entries that it already has
+        bool isTyped = _machine is INodeBound<TResult>; // each new node resets it
+        return isDurable || isTyped || _machine is NoState;
     }
 
     private void StopAndFailRequests()
@@ -298,7 +316,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             return;
 
         if (isInline)
-            Volatile.Write(ref _lastInlineRead, read);
+            Volatile.Write(ref _undeliveredRead, read);
         else
             read.Schedule(); // continues its caller on the thread pool
     }
