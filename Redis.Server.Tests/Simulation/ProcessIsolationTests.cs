@@ -24,7 +24,7 @@ internal sealed class ProcessIsolationTests
         cluster[1].Post(() =>
         {
             size = NodeHeap.OfProcess.Bytes;
-            hasSpace = HeapPressure.HasSpaceFor(size - (128 << 20));
+            hasSpace = HeapPressure.TryCompactToFit(size - (128 << 20));
         });
         cluster.RunFor(10);
 

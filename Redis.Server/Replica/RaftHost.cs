@@ -403,7 +403,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private void RegisterReleasableMemory(CommandContext context, ServerDigests digests)
     {
         RespWriter reply = context.Reply;
-        reply.HasMemoryFor = HeapPressure.HasSpaceFor;
+        reply.HasMemoryFor = HeapPressure.TryCompactToFit;
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
         Capacity.Heap.AddGrowing(() => digests.IsRunning, digests.Abandon);
         Capacity.Heap.AddGrowing(() => SnapshotPacer.IsCapturing, SnapshotPacer.WriteFrozenValues);

@@ -8,8 +8,15 @@ namespace Redis.Server.Snapshots;
 /// thread only.
 /// </summary>
 /// <remarks>
+/// <para>
 /// The pace is the number of bytes that the snapshot must write for each byte that entries allocate. At a pace of 4,
 /// allocating 1 MB obliges it to write 4 MB more. The pace is 0 while the heap has ample space.
+/// </para>
+/// <para>
+/// The pace is enforced in two ways. This class serializes the bytes that are owed, up to a time limit, and forgets any
+/// shortfall. <see cref="SnapshotBackpressure"/> remembers the same bytes as a "debt" until they reach the file, and
+/// makes a leader's new writes wait while that debt is large.
+/// </para>
 /// </remarks>
 internal sealed class SnapshotPacer(
     ServerApplyLoop applyLoop, IGroupView group, SnapshotBackpressure backpressure, CommandContext context)
@@ -48,7 +55,7 @@ internal sealed class SnapshotPacer(
         _pacedAllocation = applyLoop.AllocatedBytes;
         _pace = MeasurePace(context.Databases.UsedMemory);
         applyLoop.IsSlowed = _pace > 0;
-        AdmitMoreWrites();
+        ReportWithoutDebt();
     }
 
     /// <summary>Returns true once the whole view has been serialized.</summary>
@@ -84,27 +91,29 @@ internal sealed class SnapshotPacer(
         if (isPacingDue)
             _pace = MeasurePace(context.Databases.UsedMemory);
 
-        if (_pace > 0 && !applyLoop.IsSlowed)
+        bool mustSlowApplyLoop = _pace > 0 && !applyLoop.IsSlowed;
+        if (mustSlowApplyLoop)
         {
             // This may be a network thread, which must not wait for the snapshot. IsSlowed moves later batches to the
             // apply loop's own thread, which then catches up.
             applyLoop.IsSlowed = true;
-            AdmitMoreWrites();
+            ReportWithoutDebt();
         }
         else if (isPacingDue)
         {
-            CatchUp(view, allocated);
+            AddDebtAndCatchUp(view, allocated);
         }
         else
         {
-            AdmitMoreWrites();
+            ReportWithoutDebt();
         }
     }
 
-    // The backpressure admits a limited volume of writes after each report, so every batch must be reported.
-    private void AdmitMoreWrites() => backpressure.OnApplied(allocated: 0, _pace);
+    // The backpressure admits a limited volume of writes after each OnApplied, so every batch must call it. Passing 0
+    // adds no debt: what the batch has allocated is left for the next AddDebtAndCatchUp.
+    private void ReportWithoutDebt() => backpressure.OnApplied(allocated: 0, _pace);
 
-    private void CatchUp(SnapshotView view, long allocated)
+    private void AddDebtAndCatchUp(SnapshotView view, long allocated)
     {
         _pacedAllocation += allocated;
         backpressure.OnApplied(allocated, _pace);

@@ -8,6 +8,10 @@ namespace Redis.Server.Engine.Entries;
 /// byte), out-of-memory flag (1 byte), instruction limit and memory limit (8 bytes each, little-endian), inner payload.
 /// The limits are in the entry so that all nodes enforce the same limits, even if their options differ.
 /// </summary>
+/// <remarks>
+/// The flag says that the node had no memory for more data when it accepted the request. It is unrelated to the memory
+/// limit, which is for Lua. It is false by default, so setting it is enough to require a header.
+/// </remarks>
 internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
@@ -36,8 +40,9 @@ internal static class LimitsPayload
         ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long(), IsOutOfMemory: payload[1] != 0);
         payload = payload[HeaderSize..];
 
-        // In older group versions, an entry without this header gets fewer instructions than ScriptLimits.Default has.
-        // IsStated keeps a header with exactly the default values from being mistaken for a missing one.
+        // A header can hold exactly the default values if a release with other defaults wrote it. It must not be
+        // mistaken for a missing header, which gets fewer instructions in older group versions (ScriptLimits.In).
+        // IsStated takes part in the record's ==, so setting it makes these limits unequal to Default.
         return limits with { IsStated = limits == ScriptLimits.Default };
     }
 }

@@ -10,44 +10,23 @@ namespace Redis.Server.Frontend.Memory;
 /// release it, even if that ends a connection or a snapshot. If the heap stays full, DataLimit limits the data.
 /// </summary>
 /// <remarks>
-/// The heap is judged in two ways. An allocation "fits" if the committed memory, including gaps and empty regions,
-/// stays Headroom below the runtime's limit. The runtime may refuse a large array rather than release those gaps, so
-/// this class compacts the heap itself. The heap is "full" if its objects alone leave the collector too little space
-/// (FullAt). ResidentLimit is a separate limit, on the whole process with its native memory.
+/// <para>
+/// MakeSpaceFor prepares one allocation. It "fits" if the committed memory, including gaps and empty regions, stays
+/// AllocationHeadroom below the runtime's limit. The runtime may refuse a large array rather than release those gaps,
+/// so this class compacts the heap itself. ResidentLimit is a separate limit, on the process with its native memory.
+/// </para>
+/// <para>
+/// The heap is "full" if its objects alone leave the collector too little space (FullAt). Measure then lowers
+/// DataLimit. SnapshotPaceFor tells a snapshot how fast it must be to end before the heap is full.
+/// </para>
 /// </remarks>
 internal sealed class HeapPressure
 {
     private const long MaxHeadroom = 128 << 20;
     private const long LargeAllocationBytes = 4 << 20;
 
-    // In a small heap, the young generation and the collector's tables need more than HeapBudget gives the collector.
-    // They get an eighth of the heap, within these bounds.
-    private const int CollectorDivisor = 8;
-    private const long MinCollectorBytes = 20 << 20;
-    private const long MaxCollectorBytes = 24 << 20;
-
     // Compacting a heap above this size could take an election timeout, so it is done only for a large allocation.
     private const long MaxSmallHeap = 1 << 30;
-
-    // The interval between two measurements is 50 times the duration of the last one, and at least 1000 ms.
-    private const int MeasurementSpacing = 50;
-    private const int MinMeasurementInterval = 1000;
-
-    // Without a heap limit, the system needs a part of the machine's memory too.
-    private const int MachineHeadroomDivisor = 8;
-
-    // DataLimit leaves a margin of 1/32 of the heap below the point at which the heap counts as full.
-    private const int MarginDivisor = 32;
-
-    // DataLimit is measured again when the data has grown by 1/128 of the heap.
-    private const int MeasuredGrowthDivisor = 128;
-
-    // DataLimit is at least 1/16 of the heap. Below that, something else fills the heap, and evicting would not help.
-    private const int LeastDataDivisor = 16;
-
-    // The bounds of SnapshotPaceFor, which is the ratio of the data to the free heap. A lower ratio counts as 0.
-    private const int MinSnapshotPace = 3;
-    private const int MaxSnapshotPace = 32;
 
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
     private readonly List<(Func<bool> IsHolding, Action Release)> _growingHolders = [];
@@ -63,10 +42,7 @@ internal sealed class HeapPressure
 
     private static long HeapBytes => NodeHeap.OfProcess.Bytes;
 
-    private static long Headroom => Math.Min(HeapBytes / HeapBudget.HeadroomDivisor, MaxHeadroom);
-
-    private static int FullDivisor =>
-        NodeHeap.OfProcess.IsLimited ? HeapBudget.HeadroomDivisor : MachineHeadroomDivisor;
+    private static long AllocationHeadroom => Math.Min(HeapBytes / HeapBudget.HeadroomDivisor, MaxHeadroom);
 
     /// <summary>Registers something that can give memory back. Holders are asked in the order of these calls.</summary>
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
@@ -83,7 +59,7 @@ internal sealed class HeapPressure
     }
 
     /// <summary>Compacts the heap if the bytes do not fit yet, and returns whether they fit. Thread-safe.</summary>
-    public static bool HasSpaceFor(long bytes)
+    public static bool TryCompactToFit(long bytes)
     {
         ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
         if (FitsNow(bytes))
@@ -103,13 +79,14 @@ internal sealed class HeapPressure
             return;
 
         // With little to gain, a collection for each small allocation would only stall the node.
-        bool mayFreeMemory = CompactableBytesFor(bytes) > Headroom || MayHaveGarbage()
+        bool mayFreeMemory = (IsWorthCompactingFor(bytes) && CompactableBytes() > AllocationHeadroom)
+            || MayHaveGarbage()
             || _holders.Exists(static one => one.IsHolding());
         if (bytes < LargeAllocationBytes && !mayFreeMemory)
             return;
 
-        if (!HasSpaceFor(bytes))
-            ReleaseUntil(HasSpaceFor, bytes);
+        if (!TryCompactToFit(bytes))
+            ReleaseUntil(TryCompactToFit, bytes);
     }
 
     /// <summary>Makes space for memory that a script allocates outside the heap. Apply thread only.</summary>
@@ -126,6 +103,9 @@ internal sealed class HeapPressure
     /// </summary>
     public static long SnapshotPaceFor(long data)
     {
+        const int MinSnapshotPace = 3;
+        const int MaxSnapshotPace = 32;
+
         long pace = data / Math.Max(FullAt(HeapBytes) - ProcessUsage.ObjectBytes, 1);
         return pace < MinSnapshotPace ? 0 : Math.Min(pace, MaxSnapshotPace);
     }
@@ -141,6 +121,12 @@ internal sealed class HeapPressure
     /// </param>
     public void Measure(long data, long groupMemory)
     {
+        // A measurement is due when the data has grown by 1/128 of the heap, or when its interval has passed. That is
+        // 50 times the duration of the last measurement, and at least 1000 ms.
+        const int MeasuredGrowthDivisor = 128;
+        const int MeasurementSpacing = 50;
+        const int MinMeasurementInterval = 1000;
+
         long memory = Math.Max(HeapBytes, groupMemory);
         long start = Platform.TickCount;
         _leastDataSinceMeasuring = Math.Min(_leastDataSinceMeasuring, data);
@@ -184,6 +170,12 @@ internal sealed class HeapPressure
 
     private long FreeAndFindDataLimit(long data, long memory)
     {
+        // DataLimit leaves a margin of 1/32 of the heap below the point at which the heap counts as full.
+        const int MarginDivisor = 32;
+
+        // DataLimit is at least 1/16 of the heap. Below that, something else fills it, and evicting would not help.
+        const int LeastDataDivisor = 16;
+
         long fullAt = FullAt(memory);
         long nearlyFullAt = fullAt - (memory / MarginDivisor);
         long minData = memory / LeastDataDivisor;
@@ -224,9 +216,16 @@ internal sealed class HeapPressure
     /// <summary>The bytes of objects at which a heap of this size counts as full.</summary>
     private static long FullAt(long memory)
     {
-        long collectorBytes = Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes);
-        long reserved = Math.Clamp(collectorBytes, min: memory / FullDivisor, max: memory / 4);
-        return memory - reserved;
+        // In a small heap, the young generation and the collector's tables need more than HeapBudget gives the
+        // collector. They get an eighth of the heap, within these bounds.
+        const long MinCollectorBytes = 20 << 20;
+        const long MaxCollectorBytes = 24 << 20;
+        long collectorBytes = Math.Clamp(memory / 8, MinCollectorBytes, MaxCollectorBytes);
+
+        // Without a heap limit, more is reserved, because the system needs a part of the machine's memory too.
+        long minReserved = NodeHeap.OfProcess.IsLimited ? memory / HeapBudget.HeadroomDivisor : memory / 8;
+        long maxReserved = memory / 4;
+        return memory - Math.Clamp(collectorBytes, minReserved, maxReserved);
     }
 
     private static bool IsFull() => ProcessUsage.ObjectBytes > FullAt(HeapBytes);
@@ -236,7 +235,8 @@ internal sealed class HeapPressure
     /// small allocation may then fail on any thread, and end the process.
     /// </summary>
     private static bool MayHaveGarbage() =>
-        HeapBytes <= MaxSmallHeap && ProcessUsage.ObjectBytes - SurvivorsOfLastFullCollection() > Headroom / 2;
+        HeapBytes <= MaxSmallHeap
+        && ProcessUsage.ObjectBytes - SurvivorsOfLastFullCollection() > AllocationHeadroom / 2;
 
     private static long SurvivorsOfLastFullCollection()
     {
@@ -246,17 +246,25 @@ internal sealed class HeapPressure
         return latest.PromotedBytes;
     }
 
-    private static bool FitsNow(long bytes) =>
-        bytes <= HeapBytes - Headroom - ProcessUsage.ObjectBytes - CompactableBytesFor(bytes);
+    private static bool FitsNow(long bytes)
+    {
+        long available = HeapBytes - AllocationHeadroom - ProcessUsage.ObjectBytes;
+
+        // Gaps count as used only if the allocation justifies the compaction that would remove them.
+        if (IsWorthCompactingFor(bytes))
+            available -= CompactableBytes();
+        return bytes <= available;
+    }
+
+    private static bool IsWorthCompactingFor(long bytes) => bytes >= LargeAllocationBytes || HeapBytes <= MaxSmallHeap;
 
     /// <summary>
     /// The committed memory without objects: what the last collection left unused, and what a background collection has
-    /// freed since. Returns 0 for a small allocation in a large heap, which is not worth a compaction.
+    /// freed since.
     /// </summary>
-    private static long CompactableBytesFor(long bytes)
+    private static long CompactableBytes()
     {
-        bool isWorthCompacting = bytes >= LargeAllocationBytes || HeapBytes <= MaxSmallHeap;
-        if (!isWorthCompacting || Platform.IsSimulated)
+        if (Platform.IsSimulated)
             return 0;
 
         GCMemoryInfo last = GC.GetGCMemoryInfo(GCKind.Any);

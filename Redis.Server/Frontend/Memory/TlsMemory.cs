@@ -29,24 +29,21 @@ internal sealed class TlsMemory(
     /// <summary>What OpenSSL keeps for a connection that has sent and received a full record.</summary>
     public const int ConnectionBytes = 128 << 10;
 
-    // The memory that a connection keeps after its handshake, and what its first long message adds in each direction.
+    // ConnectionBytes is reached in three steps: half at the handshake, a quarter with the first long message that is
+    // received, and a quarter with the first that is sent.
     private const int HandshakeBytes = ConnectionBytes / 2;
     private const int GrowthBytes = ConnectionBytes / 4;
-
-    // The kernel's memory for a socket counts towards the container too, but not towards the size of the process.
-    private const int SocketBytes = 8 << 10;
 
     // Even a full node accepts as many clients as fit into 1/16 of the container. Those beyond them are the "excess".
     private const int GuaranteeDivisor = 16;
 
-    // Measuring stops the process for a collection, so this many checks normally pass between two measurements.
+    // Three delays begin at each measurement, so _checksSinceMeasuring times them all:
+    // - Measuring stops the process for a collection, so the next one waits for the minimum, unless clients must close.
+    // - While a limit applies, the memory is measured again after the maximum.
+    // - Clients are closed right after a measurement. If only exempt ones were left (replicas and those with CLIENT
+    //   NO-EVICT), the next attempt waits for the backoff.
     private const int MinChecksPerMeasurement = 5;
-
-    // While a limit applies, the memory is measured again after this many checks.
     private const int MaxChecksPerMeasurement = 300;
-
-    // Replicas and clients with CLIENT NO-EVICT are exempt from closing. If no others were left, the next attempt waits
-    // for this many checks.
     private const int ClosingBackoffChecks = 100;
 
     // Memory is worth measuring again when the number of clients has changed by 1/8 of the guaranteed ones.
@@ -68,7 +65,10 @@ internal sealed class TlsMemory(
     private int _measuredClients;
     private long _fittingData = MemoryBudget.Unlimited;
 
-    /// <summary>The size to which eviction must reduce the data, to leave memory for the connections.</summary>
+    /// <summary>
+    /// The size to which eviction must reduce the data, to leave memory for the connections. While it is Unlimited, no
+    /// key is evicted for them.
+    /// </summary>
     public long DataLimit => Volatile.Read(ref _dataLimit);
 
     /// <summary>Whether new TLS clients are refused.</summary>
@@ -127,10 +127,14 @@ internal sealed class TlsMemory(
         if (IsClosingDue(clients) || IsWorthMeasuring(clients, wasLimited, data, minDataLimit))
             MeasureAndCloseIfNeeded(clients, excess, data);
 
-        // A DataLimit below maxmemory counts as a limit, but it evicts keys only while the data exceeds it.
         Volatile.Write(ref _dataLimit, Math.Max(_fittingData, minDataLimit));
-        bool refusesOrEvicts = IsExhausted || DataLimit < Math.Min(data, maxData ?? 0);
-        WarnOnce(clients, refusesOrEvicts, wasLimited);
+
+        // A limit can apply without evicting, while the data is below it. Warn when it takes effect, and warn again
+        // only after a check at which no limit applied.
+        if (IsExhausted || CausesEviction(data, maxData))
+            WarnOnce(clients);
+        else if (!wasLimited)
+            _hasWarned = false;
     }
 
     private void LiftDataLimit(int clients)
@@ -166,7 +170,7 @@ internal sealed class TlsMemory(
 
     /// <summary>
     /// The lower bound of DataLimit. Eviction frees at most what the excess clients can take, and at most half of
-    /// maxmemory.
+    /// maxmemory. If this node may not evict (maxData is null), the bound is Unlimited, and so is DataLimit.
     /// </summary>
     private static long MinDataLimitFor(long? maxData, int excess)
     {
@@ -188,6 +192,8 @@ internal sealed class TlsMemory(
     // The threshold for closing clients is well below that for refusing them, so accepting one does not close another.
     private bool MustClose(int clients)
     {
+        // The kernel's memory for a socket counts towards the container, but not towards the size of the process.
+        const int SocketBytes = 8 << 10;
         long kernelBytes = (long)clients * SocketBytes;
         long closeBelow = Math.Min(kernelBytes, _refuseBelow / 2);
         return clients > _guaranteedClients && HasLessFreeThan(closeBelow);
@@ -196,6 +202,9 @@ internal sealed class TlsMemory(
     private bool HasLessFreeThan(long bytes) => FreeAfterRelease < bytes && !IsLimitUnknown;
 
     private bool IsDataLimitBelow(long? maxData) => maxData is { } maxMemory && DataLimit < maxMemory;
+
+    private bool CausesEviction(long data, long? maxData) =>
+        maxData is { } maxMemory && DataLimit < Math.Min(data, maxMemory);
 
     /// <summary>
     /// There are three reasons to measure: more clients have arrived while memory is short, eviction has reached its
@@ -228,9 +237,9 @@ internal sealed class TlsMemory(
         return hasReachedLastLimit && mayLowerLimit && FreeAfterRelease < _evictBelow - toleranceBytes;
     }
 
-    private void WarnOnce(int clients, bool refusesOrEvicts, bool wasLimited)
+    private void WarnOnce(int clients)
     {
-        if (refusesOrEvicts && !_hasWarned)
+        if (!_hasWarned)
         {
             logger.LogWarning("Memory is short: {Clients} TLS clients take up to {Megabytes} MB beside the data, and "
                 + "the process must stay within {Limit} MB. This node evicts keys for them if it may, and otherwise "
@@ -239,10 +248,6 @@ internal sealed class TlsMemory(
                 clients, ((long)clients * ConnectionBytes) >> 20, resident.Container >> 20);
         }
 
-        // Warn again only after a check at which no limit applied.
-        if (refusesOrEvicts)
-            _hasWarned = true;
-        else if (!wasLimited)
-            _hasWarned = false;
+        _hasWarned = true;
     }
 }

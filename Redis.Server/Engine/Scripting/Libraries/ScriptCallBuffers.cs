@@ -7,6 +7,10 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>
 /// Holds the RESP request and reply of the command that a script calls, within a length limit on which all nodes agree.
 /// </summary>
+/// <remarks>
+/// A writer drops (discards) its data for two reasons. In any script, it does so if MayGrowTo refuses a length. If
+/// CanBeDropped is set, it also does so when this node runs out of memory. Both set IsDropped.
+/// </remarks>
 internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext context) : IDisposable
 {
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
@@ -29,6 +33,8 @@ internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext conte
         bool isRead = !context.Step.IsApplying;
         Reply.CanBeDropped = isRead;
         _request.CanBeDropped = isRead;
+
+        // TryAnnounceBuffer refuses a length above MaxLength. Otherwise it lets this node free memory for the buffer.
         Reply.MayGrowTo ??= length => context.Budget.TryAnnounceBuffer(length - SpareBytes, MaxLength);
         _request.MayGrowTo = Reply.MayGrowTo;
     }
@@ -93,14 +99,15 @@ internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext conte
     }
 
     /// <summary>
-    /// Whether the written data exceeds the script's size limit. A writer discards its data (IsDropped) only when it
-    /// has to enlarge its buffer past the limit. Buffer capacities differ between nodes, so on some nodes the oversized
-    /// data may fit and not be discarded. Checking the length too gives the same result on every node.
+    /// Whether the data was dropped or exceeds MaxLength. A writer checks the limit only when it has to enlarge its
+    /// buffer. Buffer capacities differ between nodes, so on some nodes the oversized data may fit and not be dropped.
+    /// Checking the length too gives the same result on every node.
     /// </summary>
     private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > MaxLength;
 
     private void Append(int index, ReadOnlySpan<byte> text)
     {
+        // An argument costs the script as many instructions as reading two table values, plus one for every 8 bytes.
         int instructions = LuaArguments.ValueCost * 2 + text.Length / 8;
         machine.Spend(instructions);
         _request.BulkString(text);

@@ -80,6 +80,9 @@ internal sealed class KeyMigration(
     /// </summary>
     public string BusyReason => (IsBusy ? _failure : null) ?? BusyError;
 
+    /// <summary>The result of a chunked move that has no final outcome, and must be attempted again.</summary>
+    private static ImportOutcome? StartOver => null;
+
     private MigrationFailure InjectedFailure => options.Sharding.MigrationDebug;
 
     /// <summary>Begins a migration, unless one runs or <see cref="Hold"/> is in effect. Apply thread only.</summary>
@@ -190,18 +193,19 @@ internal sealed class KeyMigration(
         {
             for (int attempt = 0; attempt < MaxCopies; attempt++)
             {
-                if (await TryMoveInChunksAsync(link, target, batch.Keys[0]).ConfigureAwait(false) is { } outcome)
-                    return outcome;
+                if (await TryMoveInChunksAsync(link, target, batch.Keys[0]).ConfigureAwait(false) is { } finalOutcome)
+                    return finalOutcome;
             }
         }
 
+        // Small values, and a large one that could not be moved in chunks, are locked for the whole transfer.
         return await MoveWithRetriesAsync(link, target, batch.Keys).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Copies a large value while clients use it, and locks it only for the last changes. Returns null if this attempt
-    /// fails and the caller should try again. That happens, for example, if the value cannot be split, if it was
-    /// replaced in this group, or if the target group deleted the partial copy.
+    /// Copies a large value while clients use it, and locks it only for the last changes. Returns the final success or
+    /// failure, or else <see cref="StartOver"/>: for example, if the value cannot be split, if it was replaced in this
+    /// group, or if the target group deleted the partial copy.
     /// </summary>
     private async Task<ImportOutcome?> TryMoveInChunksAsync(ImportLink link, ShardGroup target, byte[] key)
     {
@@ -215,7 +219,7 @@ internal sealed class KeyMigration(
 
         // OnCopyBegun has run by now. It begins no copy if the value is absent or cannot be split.
         if (copy is null)
-            return null;
+            return StartOver;
 
         try
         {
@@ -225,7 +229,7 @@ internal sealed class KeyMigration(
                 (byte[] chunk, bool isBroken, isCaughtUp) = await applyLoop
                     .RunAsync(() => (copy.Next(), copy.IsBroken, copy.IsCaughtUp)).ConfigureAwait(false);
                 if (isBroken)
-                    return null;
+                    return StartOver;
 
                 byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(entryId, number), key, chunk);
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
@@ -233,7 +237,7 @@ internal sealed class KeyMigration(
                 if (!outcome.IsImported)
                 {
                     bool isTargetUnresponsive = outcome.HasTimedOut || outcome.IsInDoubt;
-                    return isTargetUnresponsive ? outcome : null;
+                    return isTargetUnresponsive ? outcome : StartOver;
                 }
 
                 _failure = null;
@@ -246,7 +250,10 @@ internal sealed class KeyMigration(
             // Even an empty last chunk is sent, because its reply confirms that the target still has the earlier
             // chunks.
             ImportOutcome last = await LockAndMoveAsync(link, target, [key], BuildLastChunk).ConfigureAwait(false);
-            return last.IsImported ? last : null;
+
+            // The copy may have broken before the lock, or the target may have lost the earlier chunks. Any failure
+            // here restarts the whole copy, not only the last chunk.
+            return last.IsImported ? last : StartOver;
 
             // Chunks are numbered within an entry, and this is the only chunk of the Lock entry.
             byte[]? BuildLastChunk(EntryId entry) => copy.IsBroken
@@ -315,8 +322,8 @@ internal sealed class KeyMigration(
     /// <param name="target">The importing group.</param>
     /// <param name="keys">The batch. Keys that no longer exist are removed from it.</param>
     /// <param name="build">
-    /// Serializes the keys, or returns null to cancel the move. It runs right after the Lock entry is applied, so it
-    /// sees exactly what was locked.
+    /// Serializes the keys. It runs right after the Lock entry is applied, so it sees exactly what was locked. If it
+    /// returns null, nothing is sent, the keys are unlocked, and the outcome is a refusal.
     /// </param>
     private async Task<ImportOutcome> LockAndMoveAsync(ImportLink link, ShardGroup target, List<byte[]> keys,
         Func<EntryId, byte[]?> build)
@@ -334,6 +341,8 @@ internal sealed class KeyMigration(
         if (keys.Count == 0)
             return ImportOutcome.Imported;
 
+        // There is no request if a value was too large to serialize, or if a chunked copy broke. The error names only
+        // the first cause, because TryMoveInChunksAsync discards it and starts over.
         ImportOutcome outcome;
         if (request is null)
             outcome = ImportOutcome.Refused("ERR a value is too large to be moved");
