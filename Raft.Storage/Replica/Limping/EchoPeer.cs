@@ -7,11 +7,11 @@ namespace Raft.Storage.Limping;
 /// pings between members. Some echoes ask for a padded reply, whose extra bytes reveal the peer's bandwidth.
 /// </summary>
 /// <remarks>
-/// Three tests tell a peer that is down from one that is slow, and from a broken link:
+/// Three properties tell a peer that is down from one that is slow, and from a broken link:
 /// <code>
 /// IsUp                     frames of any kind arrive from it, so it may be slow, but is not down
 /// HasStoppedAnswering      it answers no echoes, for whatever reason
-/// UnansweredWhileRunning   it answers no echoes although it is known to run, so the link is suspected
+/// UnansweredWhileRunning   counts the echoes that it misses although it runs; many mean a broken link
 /// </code>
 /// </remarks>
 internal sealed class EchoPeer(Member member)
@@ -53,8 +53,10 @@ internal sealed class EchoPeer(Member member)
     /// </summary>
     public RecentMaximum LongestDelay { get; } = new(Thresholds.DelayMemory);
 
+    /// <summary>Whether it lags, and is being sent the entries that it has missed.</summary>
     public CatchUpTracker CatchUp { get; } = new();
 
+    /// <summary>The history of its late answers. A series of them is a streak.</summary>
     public LateEchoes Late { get; } = new();
 
     /// <summary>What this member finds about the peer.</summary>
@@ -94,9 +96,8 @@ internal sealed class EchoPeer(Member member)
         _lastContactAt = now;
         _wholeFrameBytes += length;
 
-        // A completed partial frame must not be counted twice. But large frames have a connection of their own, so a
-        // shorter frame can arrive on the main connection while the large one is still incomplete. The length tells the
-        // two apart well enough for an estimate.
+        // If this frame is the partial one, its bytes must not count twice. A frame that is too short to be that one
+        // has arrived on the peer's other connection.
         if (length >= _partialFrameBytes)
             _partialFrameBytes = 0;
     }
@@ -135,11 +136,16 @@ internal sealed class EchoPeer(Member member)
         UnansweredWhileRunning = 0;
         Distance.Add(roundTrip);
 
-        // Record the time that the distance does not explain. For a delay, DistanceFactor also allows for jitter.
         if (echo.IsPadded)
+        {
             PaddingTime = roundTrip - Distance.UsualRoundTrip;
+        }
         else
-            LongestDelay.Add(roundTrip - (Thresholds.DistanceFactor * Distance.UsualRoundTrip), now);
+        {
+            // Ordinary jitter is no sign of a slow network.
+            TimeSpan usualWithJitter = Thresholds.DistanceFactor * Distance.UsualRoundTrip;
+            LongestDelay.Add(roundTrip - usualWithJitter, now);
+        }
 
         if (slot is { } index && OwesReply(index))
             _samples[index] = _samples[index] with { RoundTrip = roundTrip, BytesAtReply = ReceivedBytes };

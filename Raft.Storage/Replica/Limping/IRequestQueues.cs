@@ -1,8 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// A position in each of the three queues in which a member's requests wait. RequestWaits notes the newest positions,
-/// and measures the time until the completed positions have reached them.
+/// A member's requests wait in the queue of reads, in that of forwarded proposals, and in the log. This is a position
+/// in each. RequestWaits notes the newest positions, and measures the time until the completed ones have reached them.
 /// </summary>
 /// <param name="Reads">The sequence number of a read.</param>
 /// <param name="Proposals">The sequence number of a forwarded proposal.</param>

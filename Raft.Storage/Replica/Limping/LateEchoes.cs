@@ -7,6 +7,12 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// PeerFindings uses this in two ways. To judge this peer, it asks IsFrequent (for a warning) and IsPersistent (for
 /// replacing a leader). To judge another peer, it takes AverageShare and LatencySpikes as a baseline for comparison.
+/// <code>
+/// history        covers                      is cleared
+/// the window     the last 128 echoes         when the echoes stop, if IsFrequent
+/// the streak     the current trouble         when the echoes stop, or after MaxStreakGap
+/// the baseline   about the last 300 echoes   after a streak in which this peer was found slow
+/// </code>
 /// </remarks>
 internal sealed class LateEchoes
 {
@@ -32,14 +38,14 @@ internal sealed class LateEchoes
     /// <summary>The moving average of the share of late answers.</summary>
     public double AverageShare { get; private set; }
 
-    /// <summary>A decaying count of the answers that took far longer than the one before.</summary>
+    /// <summary>A decaying count of the answers that took far longer than the one before: lost packets.</summary>
     public double LatencySpikes { get; private set; }
 
     /// <summary>Whether the peer was late on several occasions, or for many of the remembered echoes.</summary>
     public bool IsFrequent =>
         CountOccasions() >= Thresholds.FrequentOccasions || ShareOf(WindowLength) >= Thresholds.FrequentShare;
 
-    /// <summary>Whether the streak is long, and has enough late answers in both of its halves.</summary>
+    /// <summary>Whether the streak is long, and has enough late answers in both halves, unlike one pause.</summary>
     public bool IsPersistent
     {
         get
@@ -70,6 +76,7 @@ internal sealed class LateEchoes
         AverageShare += (lateBit - AverageShare) / AverageLength;
     }
 
+    /// <summary>Marks the current streak as a fault, which must not stay in the baseline.</summary>
     public void OnFoundSlow() => _wasFoundSlowInStreak = true;
 
     /// <summary>Called when the echoes stop. The fault may be over by the time that they resume.</summary>

@@ -111,7 +111,7 @@ internal readonly record struct LimpVerdict
         return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? CooldownCause.Network : CooldownCause.Processor;
     }
 
-    /// <summary>Votes must be current. The slow leader's reports arrive late, so its last one counts.</summary>
+    /// <summary>The followers' reports must be current. A slow leader's arrive late, so its last one counts.</summary>
     private static bool IsReplacementAgreed(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || !leader.Report.Has(EchoFlags.AgreesToReplacement))

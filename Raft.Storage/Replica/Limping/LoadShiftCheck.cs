@@ -6,8 +6,8 @@ internal enum LoadShift
     /// <summary>No replacement is recent enough to explain a slow leader.</summary>
     None,
 
-    /// <summary>The former leader is still slow, so its load has not left it yet.</summary>
-    NotYet,
+    /// <summary>The load has not left the former leader, but may do so later.</summary>
+    FormerLeaderStillSlow,
 
     /// <summary>The former leader has just been replaced, or has just recovered.</summary>
     Possible,
@@ -20,17 +20,18 @@ internal enum LoadShift
 /// </summary>
 /// <remarks>
 /// Clients move at one of two moments, and a shift is possible for a while after each. Most move with the leadership.
-/// Others stay connected to A and keep it slow, so that their move shows only as A's recovery. Two examples:
+/// Others keep A slow until they too have found the new leader, so their move shows as A's recovery. Two examples:
 /// <code>
-/// second   event                        answer
-///   0      B replaces A                 Possible
-/// 300      A has been fast meanwhile    None       (TimeoutAfterReplacement)
+///                       second   event                            Assess then returns
+/// clients move at once    0      B replaces A                     Possible
+///                       300      TimeoutAfterReplacement passes   None
 ///
-///   0      B replaces A                 Possible
-///  10      A is slow even as follower   NotYet
-///  60      A recovers                   Possible
-///  70      A has been fast meanwhile    None       (TimeoutAfterRecovery)
+/// clients move later      0      B replaces A                     Possible
+///                        10-59   A is slow even as a follower     FormerLeaderStillSlow
+///                        60      A recovers                       Possible
+///                        70      TimeoutAfterRecovery passes      None
 /// </code>
+/// Assess changes nothing. Throughout seconds 10 to 59, the caller records its answer with OnFormerLeaderStillSlow.
 /// </remarks>
 internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
 {
@@ -44,22 +45,23 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
     // Even without clients, A may need this long to work off its queues, so until then its slowness is ignored.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // Null unless A has been slow as a follower. Once A has recovered, this is the time of its recovery.
+    // Null unless A has been slow as a follower.
     private TimeSpan? _lastSlowAt;
 
-    public int FormerLeader { get; } = formerLeader;
-
-    public LoadShift Assess(LimpVerdict verdict, TimeSpan now)
+    public LoadShift Assess(LimpVerdict verdict, int leader, TimeSpan now)
     {
-        if (HasTimedOut(now))
+        bool leadsAgain = leader == formerLeader;
+        if (leadsAgain || HasTimedOut(now))
             return LoadShift.None;
 
-        bool isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(FormerLeader);
-        return isSlowAsFollower ? LoadShift.NotYet : LoadShift.Possible;
+        bool isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(formerLeader);
+        return isSlowAsFollower ? LoadShift.FormerLeaderStillSlow : LoadShift.Possible;
     }
 
-    /// <summary>Records that A is still slow. The caller repeats this while it waits for A to recover.</summary>
-    public void KeepWaiting(TimeSpan now) => _lastSlowAt = now;
+    /// <summary>
+    /// Switches from the long timeout to the short one. Each call restarts the short one, so it runs from A's recovery.
+    /// </summary>
+    public void OnFormerLeaderStillSlow(TimeSpan now) => _lastSlowAt = now;
 
     private bool HasTimedOut(TimeSpan now)
     {

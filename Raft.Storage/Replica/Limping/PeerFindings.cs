@@ -7,14 +7,15 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
 /// the most is late most often, although it is no worse than the others. Therefore, the more packets the links to the
-/// other voters lose, the more often the peer must be late before it is blamed. Its share of late answers must
-/// always be four times the others' share, and at least this:
+/// other voters lose, the more often the peer must be late before it is blamed. LossOnLinkTo grades that loss by the
+/// spikes in a link's latency. There are two degrees of blame: OftenLate raises a warning, and Slow may depose a
+/// leader. The peer's share of late answers must always be four times the others' share, and at least this:
 /// <code>
-/// others' loss   for OftenLate   for Slow                       tested in
+/// others' loss   for OftenLate   for Slow                         tested in
 /// None           no minimum      no minimum
-/// Light          no minimum      two thirds, unless starved     IsLightLossRuledOut
-/// Heavy          95 %            95 %                           IsWorseThan
-/// Extreme        never blamed    never blamed                   IsWorseThan
+/// Light          no minimum      two thirds, unless CPU-starved   IsLightLossRuledOut
+/// Heavy          95 %            95 %                             IsWorseThan
+/// Extreme        never blamed    never blamed                     IsWorseThan
 /// </code>
 /// </remarks>
 internal static class PeerFindings

@@ -18,15 +18,16 @@ internal enum CooldownCause
 /// for each cause, so an overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// For example, leader A is slow, and B replaces it. If A recovers and B turns slow, B has probably inherited A's load.
-/// SuccessorTracker detects that, and the cooldown begins. How long it lasts depends on what follows:
+/// For example, leader A is slow, and B replaces it. ReplacementDetector notices that, and this class begins a
+/// LoadShiftCheck, which watches A for a while. If B turns slow, and the check says that it may have inherited A's
+/// load, the cooldown begins. How long it lasts depends on what follows:
 /// <code>
 /// the leader is                  the cooldown   because
 /// fast for a whole hour          ends           the overload is over
 /// slow for a whole hour          ends           it may have a lasting fault, which is worth another try
 /// slow from time to time         goes on        that looks like a recurring load, such as a periodic job
 /// </code>
-/// Every member keeps track of this in memory, so the others still observe the cooldown when one has restarted.
+/// Every member keeps track of this in memory, so the cooldown outlasts the restart of one member.
 /// </remarks>
 internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
 {
@@ -36,7 +37,10 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     private static readonly TimeSpan CooldownTime = TimeSpan.FromHours(1);
 
     private readonly CooldownCause _cause = cause;
-    private readonly SuccessorTracker _successors = new(cause);
+    private readonly ReplacementDetector _replacements = new(cause);
+
+    // The check for the latest replacement, which times out by itself. Null before the first replacement.
+    private LoadShiftCheck? _loadShift;
 
     // Null if no cooldown is running.
     private Cooldown? _cooldown;
@@ -48,13 +52,14 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
         EndCooldownIfDue(now);
-        _successors.Update(verdict, leader, now);
+        if (_replacements.Update(verdict, leader, now) is { } replacedLeader)
+            _loadShift = new LoadShiftCheck(replacedLeader, replacedAt: now);
 
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
-        LoadShift shift = _successors.AssessLoadShift(verdict, leader, now);
+        LoadShift shift = _loadShift?.Assess(verdict, leader, now) ?? LoadShift.None;
         if (isLeaderSlow && _cooldown is { } running)
         {
-            // The cooldown already protects this leader, so only its length is left to decide.
+            // The cooldown already protects this leader, so a shift of load no longer matters.
             RecordSlowness(running, now);
         }
         else if (isLeaderSlow && shift == LoadShift.Possible)
@@ -62,10 +67,10 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
             // The slowness has followed the leadership, so the replacement has not helped.
             BeginCooldown(leader, now);
         }
-        else if (shift == LoadShift.NotYet)
+        else if (shift == LoadShift.FormerLeaderStillSlow)
         {
-            // The former leader is still slow, so it is too early to judge the replacement.
-            _successors.KeepWaitingForShift(now);
+            // It is too early to judge the replacement, so keep the check open until the former leader recovers.
+            _loadShift!.OnFormerLeaderStillSlow(now);
         }
     }
 

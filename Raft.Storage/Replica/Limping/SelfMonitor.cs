@@ -12,7 +12,8 @@ namespace Raft.Storage.Limping;
 /// <item>Is it in use, and how long do its requests wait? See PollNewRequests and SampleWaits.</item>
 /// <item>Could it take over from a slow leader? See CanLead.</item>
 /// <item>What may explain its late answers? See SeesNetworkDelay and MayBeDelayedByCatchUp.</item>
-/// <item>Does it agree to replacing a slow leader, which may be itself? See VetoesReplacement.</item>
+/// <item>Does it agree to replacing a slow leader? A follower's answer is its vote, and the leader's is its consent.
+/// See MayReplacementHelp.</item>
 /// </list>
 /// Measure takes the samples once in each round of echoes. UpdateReport runs before each use of the report.
 /// </remarks>
@@ -75,7 +76,7 @@ internal sealed class SelfMonitor(
 
         bool seesNetworkDelay = SeesNetworkDelay(now);
         Report.Flags = extraFlags;
-        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !VetoesReplacement(seesNetworkDelay, now));
+        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && MayReplacementHelp(seesNetworkDelay, now));
         Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
@@ -108,12 +109,13 @@ internal sealed class SelfMonitor(
 
     /// <summary>
     /// If leader-only work slows the leader, replacing it is useless, because the work moves to the successor. So a
-    /// member that has run such work lately does not agree, unless it sees that its network is the cause.
+    /// member that has run such work lately does not agree, unless it sees that its network is the cause. Only the
+    /// leader runs such work, so a follower agrees unless it was the leader until a few seconds ago.
     /// </summary>
-    private bool VetoesReplacement(bool seesNetworkDelay, TimeSpan now)
+    private bool MayReplacementHelp(bool seesNetworkDelay, TimeSpan now)
     {
         bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
-        return hasWorkedRecently && !seesNetworkDelay;
+        return seesNetworkDelay || !hasWorkedRecently;
     }
 
     private bool CanLead(RaftServer server)
@@ -148,7 +150,7 @@ internal sealed class SelfMonitor(
         if (server.Role != RaftRole.Leader || !peers.IsAnyCatchingUp)
             return false;
 
-        // Raft limits the data in flight, so that delay is short. It excuses neither a starved process nor long waits.
+        // Raft limits the data in flight, so that delay is short. Starvation or long waits have another cause.
         return !processor.IsStarved && waits.Current < Thresholds.LongWait;
     }
 }

@@ -20,7 +20,8 @@ internal static class Thresholds
     /// <summary>The allowance for a process that uses a whole core, because requests queue in it.</summary>
     public static readonly TimeSpan FullLoadAllowance = TimeSpan.FromMilliseconds(200);
 
-    // 2. When are late answers more than noise? See LateEchoes.
+    // 2. When are late answers more than noise? See LateEchoes. A "streak" is a series of late answers with only short
+    // gaps between them.
 
     /// <summary>A longer gap between late answers ends a streak, so occasional garbage collections form none.</summary>
     public static readonly TimeSpan MaxStreakGap = TimeSpan.FromSeconds(3);
@@ -45,7 +46,8 @@ internal static class Thresholds
     /// <summary>Such a jump in latency suggests a lost packet, which TCP repeats after 200 ms or more.</summary>
     public static readonly TimeSpan MinLatencySpike = TimeSpan.FromMilliseconds(150);
 
-    // A link's count of such spikes grades its packet loss. The count decays, so each limit is below a whole number.
+    // A link's count of such spikes grades its packet loss. The count fades with time, so the limits for one, two and
+    // five spikes are a little lower than those numbers.
 
     /// <summary>The count stays above this for about ten seconds after a single spike.</summary>
     public const double LightLossSpikes = 0.7;
@@ -56,10 +58,10 @@ internal static class Thresholds
     /// <summary>A link with five recent spikes is too bad to compare another member with.</summary>
     public const double ExtremeLossSpikes = 4.5;
 
-    /// <summary>A light loss of packets does not make this share of the answers late.</summary>
+    /// <summary>The share of late answers that a light loss of packets can no longer explain.</summary>
     public const double MostlyLate = 2.0 / 3;
 
-    /// <summary>Even a heavy loss does not make this share late, whereas a steady delay does.</summary>
+    /// <summary>The share that even a heavy loss cannot explain, whereas a steady delay can.</summary>
     public const double NearlyAlwaysLate = 0.95;
 
     // 4. What follows from the reports of all members? See LimpVerdict.
