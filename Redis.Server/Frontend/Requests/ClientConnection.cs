@@ -361,24 +361,22 @@ internal sealed class ClientConnection
     {
         ConnectionState state = Lifecycle.State;
         bool waitsUntilIdle = state is > ConnectionState.Open and <= ConnectionState.Dismissed;
-        bool isDismissed = state == ConnectionState.Dismissed;
-        if (!waitsUntilIdle || OwesReply(isDismissed))
+        if (!waitsUntilIdle || OwesReply(state))
             return;
 
         bool sparesWaitingClients = state is ConnectionState.Retiring or ConnectionState.Stopping;
         if (sparesWaitingClients && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
-        if (state == ConnectionState.Stopping)
-            Lifecycle.EndStream(ConnectionState.Stopping); // the node has already paused new requests
-        else if (TryBeginLingering(isDismissed))
-            Lifecycle.EndStream(ConnectionState.Lingering);
+        // A stopping node has already paused new requests.
+        if (state == ConnectionState.Stopping || TryBeginLingering(state))
+            Lifecycle.EndStream(state); // shuts the output down after the queued replies
     }
 
     /// <summary>Stops further requests, and gives the client a limited time to read its replies.</summary>
-    private bool TryBeginLingering(bool isDismissed)
+    private bool TryBeginLingering(ConnectionState state)
     {
-        if (!TryQuiesce(isDismissed) || !Lifecycle.TryBecome(ConnectionState.Lingering))
+        if (!TryQuiesce(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
             return false;
 
         _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
@@ -386,40 +384,32 @@ internal sealed class ClientConnection
     }
 
     /// <summary>Lets no further request begin. Returns false if one may have begun just before.</summary>
-    private bool TryQuiesce(bool isDismissed)
+    private bool TryQuiesce(ConnectionState state)
     {
         // After the memory barrier, either the network thread sees the new state, or this thread sees IsSubmitting.
         // In the second case, the network thread posts EndIfIdle again after its batch.
         Lifecycle.TryBecome(ConnectionState.Quiescing);
         Interlocked.MemoryBarrierProcessWide();
-        return !Requests.IsSubmitting && !OwesReply(isDismissed);
+        return !Requests.IsSubmitting && !OwesReply(state);
     }
 
-    /// <summary>Whether the connection must stay open for a reply.</summary>
-    private bool OwesReply(bool isDismissed)
-    {
-        if (!isDismissed)
-            return Requests.InFlight > 0;
+    /// <summary>
+    /// Whether the connection must stay for a reply. A dismissed client is owed those of pops and scripts that may take
+    /// effect (AnyWaits), but not every reply, because a request such as WAIT could keep it forever.
+    /// </summary>
+    private bool OwesReply(ConnectionState state) => state != ConnectionState.Dismissed
+        ? Requests.InFlight > 0
+        : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || AwaitsProposalsInOutage();
 
-        // A dismissed client is not owed every reply, because a request such as WAIT could keep it here forever.
-        bool popOrScriptMayTakeEffect = OutageRules.AnyWaits(OutageEvent.Dismissal, Requests);
-        return popOrScriptMayTakeEffect || AwaitsProposalsInOutage();
-    }
-
-    /// <summary>Whether this node has given up on the client in an outage, but requests have yet to end.</summary>
-    private bool AwaitsProposalsInOutage()
-    {
-        if (Lifecycle.MayPropose)
-            return false; // this node has not given up
-
-        // Replies go out in order, so nothing is awaited behind a request that may never end, such as WAIT.
-        if (Requests.Head?.State == RequestState.Deferred)
-            return false;
-
-        // Raft must first drop a Proposed request, or it could resend it after the connection has ended. A Resolved
-        // request already has its reply, which only remains to be sent.
-        return Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved);
-    }
+    /// <summary>
+    /// Whether this node has given up on the client in an outage (MayPropose is false), but requests have yet to end.
+    /// Raft must first drop a Proposed one, or it could resend it after the connection has ended. A Resolved one still
+    /// gets its reply, because the connection ends only at the request that has expired. Neither is awaited behind a
+    /// Deferred request, such as WAIT.
+    /// </summary>
+    private bool AwaitsProposalsInOutage() => !Lifecycle.MayPropose
+        && Requests.Head?.State != RequestState.Deferred
+        && Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved);
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string purpose) => _node.Logger.LogWarning(
