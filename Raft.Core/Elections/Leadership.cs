@@ -221,6 +221,7 @@ internal sealed class Leadership
     /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
 
+    /// <summary>A peer's depth is the number of requests worth sending to it per round trip.</summary>
     private int MaxDepthOfVotersThatAnswered(long round)
     {
         int depth = 0;

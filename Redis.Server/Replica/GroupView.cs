@@ -145,6 +145,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         if (need == Need.LeaderOrProxy && ForwardsRequests && !IsHeld)
             return null;
 
+        // A node that is configured to forward gets here only if it is held, or the group version is still too low.
         bool isConfiguredToForward = need == Need.LeaderOrProxy && options.FollowerProxy;
         Refusal? refusal = Replica.Read(
             server => RefusalUnlessLeader(server, willForward: isConfiguredToForward && server.Leader != 0),
@@ -155,8 +156,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     /// <summary>Null if this node is up and leads; otherwise the error for a request that needs the leader.</summary>
     /// <param name="server">Null if Raft is not running; otherwise the caller must hold its lock.</param>
     /// <param name="willForward">
-    /// Whether this node will forward the request once it has caught up. It then redirects nobody, because its clients
-    /// may not understand MOVED.
+    /// Whether this node cannot forward the request yet, but soon will. It then answers LOADING, so that the client
+    /// retries here. It redirects nobody, because its clients may not understand MOVED.
     /// </param>
     public Refusal? RefusalUnlessLeader(RaftServer? server, bool willForward) => nodeStatus.State switch
     {

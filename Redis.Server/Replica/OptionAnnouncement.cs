@@ -95,9 +95,10 @@ internal sealed class OptionAnnouncement
         bool needsSecondAnnouncement = !Configuration.SequenceEqual(inFile);
         IsDueAsFollower = hasUncommittedConfigSet || needsSecondAnnouncement || !IsRecorded;
 
-        // A leader also announces in order to set the initial configuration. This tests maySetInitial, and not
-        // SetsInitialAsLeader, because a leader with AwaitsDefaults must record one too: the empty one.
-        IsDueAsLeader = IsDueAsFollower || (maySetInitial && !MatchesConfiguration(group.Initial));
+        // A leader also announces in order to set the initial configuration. GroupOptions proposes the node's own
+        // values for that (SetsInitialAsLeader), or else the empty configuration (AwaitsDefaults).
+        bool isInitialDue = maySetInitial && !MatchesConfiguration(group.Initial);
+        IsDueAsLeader = IsDueAsFollower || isInitialDue;
     }
 
     public RecordedOptions Group { get; }

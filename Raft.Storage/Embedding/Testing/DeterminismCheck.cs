@@ -20,7 +20,8 @@ internal sealed record TestBuild<TResult>(
 /// <remarks>
 /// This class records the entries and the final states, and ReplayComparison replays them. A difference is a failure,
 /// and throws. What could not be checked is a gap. Gaps cause a warning if there was a deploy, which is the restart of
-/// a node with another build.
+/// a node with another build. A deploy adds a third check: the newest build restores snapshots of the nodes' final
+/// states, which are compared with its replay.
 /// </remarks>
 internal sealed class DeterminismCheck<TResult>
 {
@@ -32,7 +33,7 @@ internal sealed class DeterminismCheck<TResult>
     // A state is added when a node stops, so a node that is restarted has several.
     private readonly List<FinalState<TResult>> _states = [];
 
-    // For each stopped node, the instance that still holds its final state.
+    // For each stopped node, the instance that still holds its final state. State is the same object as in _states.
     private readonly Dictionary<int, (FinalState<TResult> State, IStateMachine<TResult> Machine)> _stopped = [];
     private readonly SortedSet<string> _gaps = new(StringComparer.Ordinal);
     private ILoggerFactory? _loggers;
@@ -77,7 +78,7 @@ internal sealed class DeterminismCheck<TResult>
                 return;
             }
 
-            _failure ??= machine.FindLoss();
+            _failure ??= machine.FindLoss(); // data that a snapshot of this state would lose
             if (!_cannotReplay && node.HasState && machine.Digest() is { } digest)
             {
                 FinalState<TResult> state = new(
@@ -119,6 +120,7 @@ internal sealed class DeterminismCheck<TResult>
     }
 
     /// <summary>Runs the check, once.</summary>
+    /// <param name="isEnabled">If false, nothing is compared or thrown, but gaps are still reported.</param>
     /// <exception cref="InvalidOperationException">States differ.</exception>
     public void Verify(bool isEnabled)
     {

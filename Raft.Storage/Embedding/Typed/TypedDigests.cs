@@ -73,6 +73,9 @@ internal sealed class TypedDigests<TState, TCommand>(
     /// With this digest, the test cluster compares a state restored from an earlier build's snapshot with a replay of
     /// the log by the new build. Null makes it use the digest by which it compares its nodes.
     /// </summary>
+    /// <param name="state">The restored or the replayed state.</param>
+    /// <param name="captureProgramDigest">The program's own digest, which a custom serializer needs.</param>
+    /// <param name="coversAllFields">Whether the state's private fields are compared too.</param>
     public Action<Stream>? CaptureForDeploy(
         TState state, Func<Action<Stream>?> captureProgramDigest, bool coversAllFields)
     {

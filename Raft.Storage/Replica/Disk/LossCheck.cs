@@ -111,14 +111,15 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         // leaves a note without a log position. But ApplyMark's file is created only once Raft runs. If it exists, the
         // member has since had a log, under an earlier release that does not update the note.
         bool wasTermSavedBeforeLog = notes.Length > 0 && notes.All(note => note.Synced == default);
-        return !wasTermSavedBeforeLog || _names.Contains(ApplyMark.FileName);
+        bool hasRaftRun = _names.Contains(ApplyMark.FileName);
+        return hasRaftRun || !wasTermSavedBeforeLog;
     }
 
     private Loss? FindMissingSegment(DurableNote[] notes, LogRecovery log)
     {
         uint newest = log.Segments[^1].Sequence;
         bool isNoted = notes.Any(note => note.Segment > newest);
-        bool isImplied = HasOwnScratchFiles(log) && _names.Any(name => SegmentProvenBy(name) > newest);
+        bool isImplied = MayHaveMadeScratchFiles(log) && _names.Any(name => SegmentProvenBy(name) > newest);
         if (!isNoted && !isImplied)
             return null;
 
@@ -131,8 +132,12 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
     /// for reuse (.spare). A log makes none until its first segment is a quarter full (SegmentMaintenance), so any that
     /// exist earlier may be left over from a log that a recovery has replaced.
     /// </summary>
-    private static bool HasOwnScratchFiles(LogRecovery log) =>
-        log.Segments[^1].Sequence != 1 || log.End.Offset - SegmentFile.HeaderSize >= log.Segments[0].Length / 4;
+    private static bool MayHaveMadeScratchFiles(LogRecovery log)
+    {
+        bool isPastFirstSegment = log.Segments[^1].Sequence != 1;
+        bool isQuarterFull = log.End.Offset - SegmentFile.HeaderSize >= log.Segments[0].Length / 4;
+        return isPastFirstSegment || isQuarterFull;
+    }
 
     /// <summary>
     /// The number of a segment that must have existed for a file to get this name, or 0. For example, an unfinished

@@ -51,17 +51,17 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Encodes the node id, earlierBytes unless it is null, and bytes. Releases up to 0.6.0 get a smaller heap in the
-    /// same container, and earlierBytes is its size. It counts until <see cref="GroupVersion.LargerShares"/>, so that
-    /// the data still fits after a rollback. Those releases read only the first size.
+    /// Releases up to 0.6.0 get a smaller heap in the same container, and legacyBytes is its size. It counts until
+    /// <see cref="GroupVersion.LargerShares"/>, so that the data still fits after a rollback. Those releases read only
+    /// the first size, so the layout is (node, legacyBytes, bytes), or (node, bytes) if legacyBytes is null.
     /// </summary>
-    public static byte[] Encode(int node, long bytes, long? earlierBytes)
+    public static byte[] Encode(int node, long bytes, long? legacyBytes)
     {
-        if (earlierBytes is not { } earlier)
+        if (legacyBytes is not { } legacy)
             return Encode(node, bytes);
 
         byte[] encoded = new byte[MemberLength + sizeof(long)];
-        new ByteWriter(encoded).Put(node).Put(earlier).Put(bytes).End();
+        new ByteWriter(encoded).Put(node).Put(legacy).Put(bytes).End();
         return encoded;
     }
 
@@ -83,8 +83,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     public void Apply(ReadOnlySpan<byte> encoded)
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
-        bool skipsEarlierBytes = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
-        int sizeAt = skipsEarlierBytes ? MemberLength : sizeof(int);
+        bool skipsLegacyBytes = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
+        int sizeAt = skipsLegacyBytes ? MemberLength : sizeof(int);
         long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeAt..]);
 
         SortedList<int, long> records = new(_state.Memory) { [sender] = bytes };
@@ -126,8 +126,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
             return;
         }
 
-        // Missing records cannot be left to a later call: a node that loads a snapshot applies its configuration once
-        // more, and would then have records that the other nodes lack.
+        // Find the majority's memory from the known records, and give it to the other members at once. A node that
+        // loads a snapshot applies its configuration once more, and must then find no record left to add.
         State known = new(members, quorums, RecordsOf(members, records, ifMissing: 0));
         _state = new State(members, quorums, RecordsOf(members, known.Memory, ifMissing: known.OfMajority));
     }

@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Frontend.Requests;
 

@@ -70,7 +70,7 @@ internal sealed class HealthCondition
     /// <summary>How long it must hold before it is logged.</summary>
     public TimeSpan LogAfter { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>Whether other code logs its beginning, so that this row adds only the daily reminder.</summary>
+    /// <summary>Whether other code logs its beginning, so that this row is silent until its daily reminder.</summary>
     public bool IsLoggedElsewhere { get; init; }
 
     public bool Holds(Reading reading) => Threshold.IsCrossedBy(reading);

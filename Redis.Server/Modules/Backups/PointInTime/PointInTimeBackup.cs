@@ -30,11 +30,14 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         _sources.Add(new StoreHistory(downloads.Open(path, context.Error, stop), stop) { Output = context.Report });
     }
 
+    /// <summary>Chooses a cluster among the sources, replays its groups, and writes them as one backup.</summary>
     /// <param name="target">The moment to restore.</param>
     /// <param name="cluster">
     /// A prefix of a group's id, or empty. If the target is a log index, it refers to this group's log.
     /// </param>
-    /// <param name="replacedGroups">Returns the ids of the groups whose data will be replaced.</param>
+    /// <param name="replacedGroups">
+    /// Returns the ids of the groups whose data will be replaced. It is called only if there is a choice to make.
+    /// </param>
     /// <exception cref="IOException">The moment cannot be restored; the message says why.</exception>
     public (IBackupStore Store, string Name) Build(
         RecoveryTarget target, string cluster, Func<IEnumerable<string>> replacedGroups)
@@ -44,7 +47,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         Dictionary<(string, RecoveryTarget), Lazy<ReplayedGroup>> replays = [];
         return Write(new ClusterReplay(history, target, Replay, context.Report).Run(cluster, replacedGroups));
 
-        // Lazy remembers a failure too.
+        // A group may be needed twice: to choose the cluster, and for the backup itself. A replay is slow, so Lazy
+        // keeps its result or its failure.
         ReplayedGroup Replay(string group, RecoveryTarget moment)
         {
             replays.TryAdd((group, moment), new(() =>

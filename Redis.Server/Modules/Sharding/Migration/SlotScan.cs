@@ -7,10 +7,12 @@ namespace Redis.Server.Modules.Sharding;
 /// <remarks>
 /// The scan uses the keyspace's index of keys by slot, if there is one. A cursor has one of three forms:
 /// <code>
-/// 0                          the start, or the end
-/// below 2^32                 an ordinary SCAN cursor over the whole keyspace
-/// (slot + 1) * 2^32 + left   continue in the index, with the "left" oldest keys of that slot
+/// 0                               the start, or the end
+/// below 2^32                      an ordinary SCAN cursor over the whole keyspace
+/// (slot + 1) * 2^32 + remaining   continue in the index, where that many keys of the slot remain
 /// </code>
+/// A slot's keys are visited from the newest to the oldest, so the remaining ones are its oldest. Adding a key does not
+/// affect them, and deleting one can only make the next page repeat a key.
 /// </remarks>
 internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRange> ranges, int size)
 {
@@ -39,11 +41,11 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRan
 
         index.Step(IndexingStep);
         if (!index.IsComplete)
-            return CursorOf(slot: 0, left: int.MaxValue); // the start again; a cursor of 0 would end the scan
+            return CursorOf(slot: 0, remaining: int.MaxValue); // the start again; a cursor of 0 would end the scan
         return NextOfSlots(index, cursor);
     }
 
-    private static long CursorOf(int slot, int left) => ((long)(slot + 1) << SlotShift) | (uint)left;
+    private static long CursorOf(int slot, int remaining) => ((long)(slot + 1) << SlotShift) | (uint)remaining;
 
     private long NextOfSlots(SlotIndex index, long cursor)
     {
@@ -54,17 +56,17 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRan
             if (index.CountOf(slot) == 0 || !Includes(slot))
                 continue;
 
-            int left = index.CountOf(slot);
+            int remaining = index.CountOf(slot);
             if (slot == first && cursor != 0)
-                left = Math.Min((int)cursor, left); // resume within the slot
+                remaining = Math.Min((int)cursor, remaining); // resume within the slot
 
-            foreach (int entry in index.EnumerateOldest(slot, left))
+            foreach (int entry in index.EnumerateOldest(slot, remaining))
             {
                 if (examined == size)
-                    return CursorOf(slot, left);
+                    return CursorOf(slot, remaining);
 
                 examined++;
-                left--;
+                remaining--;
                 Add(entry);
             }
         }

@@ -66,7 +66,8 @@ internal sealed class ProxiedClient : IRequester
     public void Respond(RespWriter reply)
     {
         // The sender's group may have been removed after its metadata change was admitted. That group may then never
-        // receive the change, so reply with an error instead of a success.
+        // receive the change, so reply with an error instead of a success. Only the last change's number is kept, so
+        // every request up to it is treated as a change.
         long number = Requests.LastAnswered + 1;
         if (number <= Volatile.Read(ref _lastChange) && !_crossGroup.IsSenderMember
             && reply.Head is not [(byte)'-', ..])
@@ -87,7 +88,8 @@ internal sealed class ProxiedClient : IRequester
     public ClientPresence Probe(EntryPosition waiter)
     {
         // Only a node that answers probes sets MayBlock in its requests.
-        if (!Requests.Head!.MayBlock)
+        bool senderAnswersProbes = Requests.Head!.MayBlock;
+        if (!senderAnswersProbes)
             return ClientPresence.Present; // a node before release 0.4.0 cannot be asked
 
         if (_probe.Waiter != waiter)

@@ -231,7 +231,8 @@ internal sealed class Reshard
     /// </remarks>
     private void ReverseDirection(SlotBatch batch)
     {
-        (int groupA, int groupB) = (batch.From, batch.To);
+        int groupA = batch.From;
+        int groupB = batch.To;
         bool areBothReachable = !_groups[groupA].IsUnreachable && !_groups[groupB].IsUnreachable;
         while (true)
         {
