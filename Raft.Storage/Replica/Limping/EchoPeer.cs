@@ -97,7 +97,7 @@ internal sealed class EchoPeer(Member member)
         _wholeFrameBytes += length;
 
         // If this frame is the partial one, its bytes must not count twice. A frame that is too short to be that one
-        // has arrived on the peer's other connection.
+        // has overtaken it, which is possible because large frames have a connection of their own.
         if (length >= _partialFrameBytes)
             _partialFrameBytes = 0;
     }

@@ -114,6 +114,7 @@ internal readonly record struct LimpVerdict
     /// <summary>The followers' reports must be current. A slow leader's arrive late, so its last one counts.</summary>
     private static bool IsReplacementAgreed(Evidence evidence)
     {
+        // The leader vetoes by not agreeing.
         if (evidence.Find(evidence.Leader) is not { } leader || !leader.Report.Has(EchoFlags.AgreesToReplacement))
             return false;
 

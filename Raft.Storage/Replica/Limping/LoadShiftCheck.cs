@@ -1,5 +1,11 @@
 namespace Raft.Storage.Limping;
 
+/// <summary>What is known about a leader that was replaced for being slow.</summary>
+/// <param name="Id">Its node id.</param>
+/// <param name="ReplacedAt">When it was replaced.</param>
+/// <param name="SlowUntil">The latest time at which it was noted to be slow even as a follower; null if never.</param>
+internal sealed record FormerLeader(int Id, TimeSpan ReplacedAt, TimeSpan? SlowUntil = null);
+
 /// <summary>Whether the load that slowed a former leader can have moved to its successor.</summary>
 internal enum LoadShift
 {
@@ -9,31 +15,25 @@ internal enum LoadShift
     /// <summary>The load has not left the former leader, but may do so later.</summary>
     FormerLeaderStillSlow,
 
-    /// <summary>The former leader has just been replaced, or has just recovered.</summary>
+    /// <summary>The former leader was replaced in the last minutes, or has just recovered.</summary>
     Possible,
 }
 
 /// <summary>
 /// Leader A was slow, and B has replaced it. If B is slow now, could that be because A's clients have moved to B? This
-/// class answers that question by looking at A. If so, replacing B would not help either, and the caller lets it stay.
-/// This class has no clock.
+/// pure function answers that question by looking at A. If so, replacing B would not help either.
 /// </summary>
 /// <remarks>
 /// Clients move at one of two moments, and a shift is possible for a while after each. Most move with the leadership.
-/// Others keep A slow until they too have found the new leader, so their move shows as A's recovery. Two examples:
+/// Others keep A slow until they too have found the new leader, so their move shows as A's recovery.
 /// <code>
-///                       second   event                            Assess then returns
-/// clients move at once    0      B replaces A                     Possible
-///                       300      TimeoutAfterReplacement passes   None
-///
-/// clients move later      0      B replaces A                     Possible
-///                        10-59   A is slow even as a follower     FormerLeaderStillSlow
-///                        60      A recovers                       Possible
-///                        70      TimeoutAfterRecovery passes      None
+/// as a follower, A       so its clients            a shift is possible
+/// has not been slow      moved at once             for five minutes after ReplacedAt
+/// is still slow          have not moved            not yet
+/// has recovered          may have moved just then  for ten seconds after SlowUntil
 /// </code>
-/// Assess changes nothing. Throughout seconds 10 to 59, the caller records its answer with OnFormerLeaderStillSlow.
 /// </remarks>
-internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
+internal static class LoadShiftCheck
 {
     // A load that builds up gradually may take minutes to slow B.
     private static readonly TimeSpan TimeoutAfterReplacement = TimeSpan.FromMinutes(5);
@@ -45,30 +45,25 @@ internal sealed class LoadShiftCheck(int formerLeader, TimeSpan replacedAt)
     // Even without clients, A may need this long to work off its queues, so until then its slowness is ignored.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // Null unless A has been slow as a follower.
-    private TimeSpan? _lastSlowAt;
-
-    public LoadShift Assess(LimpVerdict verdict, int leader, TimeSpan now)
+    public static LoadShift Assess(FormerLeader? former, LimpVerdict verdict, int leader, TimeSpan now)
     {
-        bool leadsAgain = leader == formerLeader;
-        if (leadsAgain || HasTimedOut(now))
+        // There is no successor if no leader has been replaced, or if A has been elected again.
+        if (former is null || former.Id == leader)
             return LoadShift.None;
 
-        bool isSlowAsFollower = now >= replacedAt + DrainTime && verdict.Slow.Contains(formerLeader);
+        if (now >= DeadlineFor(former))
+            return LoadShift.None;
+
+        bool isSlowAsFollower = now >= former.ReplacedAt + DrainTime && verdict.Slow.Contains(former.Id);
         return isSlowAsFollower ? LoadShift.FormerLeaderStillSlow : LoadShift.Possible;
     }
 
-    /// <summary>
-    /// Switches from the long timeout to the short one. Each call restarts the short one, so it runs from A's recovery.
-    /// </summary>
-    public void OnFormerLeaderStillSlow(TimeSpan now) => _lastSlowAt = now;
-
-    private bool HasTimedOut(TimeSpan now)
+    private static TimeSpan DeadlineFor(FormerLeader former)
     {
-        // The second example: the load did not move with the leadership, so only the time since A's recovery counts.
-        if (_lastSlowAt is { } lastSlowAt)
-            return now >= lastSlowAt + TimeoutAfterRecovery;
+        // Each time that A is noted to be still slow, SlowUntil advances, and so does this deadline.
+        if (former.SlowUntil is { } slowUntil)
+            return slowUntil + TimeoutAfterRecovery;
 
-        return now >= replacedAt + TimeoutAfterReplacement;
+        return former.ReplacedAt + TimeoutAfterReplacement;
     }
 }

@@ -11,7 +11,7 @@ namespace Raft.Storage.Limping;
 /// spikes in a link's latency. There are two degrees of blame: OftenLate raises a warning, and Slow may depose a
 /// leader. The peer's share of late answers must always be four times the others' share, and at least this:
 /// <code>
-/// others' loss   for OftenLate   for Slow                         tested in
+/// others' loss   for OftenLate   for Slow                         enforced by
 /// None           no minimum      no minimum
 /// Light          no minimum      two thirds, unless CPU-starved   IsLightLossRuledOut
 /// Heavy          95 %            95 %                             IsWorseThan

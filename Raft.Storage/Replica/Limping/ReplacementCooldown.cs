@@ -18,16 +18,15 @@ internal enum CooldownCause
 /// for each cause, so an overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// For example, leader A is slow, and B replaces it. ReplacementDetector notices that, and this class begins a
-/// LoadShiftCheck, which watches A for a while. If B turns slow, and the check says that it may have inherited A's
-/// load, the cooldown begins. How long it lasts depends on what follows:
+/// For example, leader A is slow, and B replaces it, which ReplacementDetector notices. If B turns slow too, and
+/// LoadShiftCheck says that it may have inherited A's load, the cooldown begins. Its length depends on what follows:
 /// <code>
 /// the leader is                  the cooldown   because
 /// fast for a whole hour          ends           the overload is over
 /// slow for a whole hour          ends           it may have a lasting fault, which is worth another try
 /// slow from time to time         goes on        that looks like a recurring load, such as a periodic job
 /// </code>
-/// Every member keeps track of this in memory, so the cooldown outlasts the restart of one member.
+/// Every member keeps track of this in memory, so if one restarts, the others still refuse a replacement.
 /// </remarks>
 internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
 {
@@ -39,8 +38,8 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     private readonly CooldownCause _cause = cause;
     private readonly ReplacementDetector _replacements = new(cause);
 
-    // The check for the latest replacement, which times out by itself. Null before the first replacement.
-    private LoadShiftCheck? _loadShift;
+    // The slow leader that was last replaced; null before the first replacement.
+    private FormerLeader? _formerLeader;
 
     // Null if no cooldown is running.
     private Cooldown? _cooldown;
@@ -53,10 +52,10 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     {
         EndCooldownIfDue(now);
         if (_replacements.Update(verdict, leader, now) is { } replacedLeader)
-            _loadShift = new LoadShiftCheck(replacedLeader, replacedAt: now);
+            _formerLeader = new FormerLeader(replacedLeader, ReplacedAt: now);
 
         bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
-        LoadShift shift = _loadShift?.Assess(verdict, leader, now) ?? LoadShift.None;
+        LoadShift shift = LoadShiftCheck.Assess(_formerLeader, verdict, leader, now);
         if (isLeaderSlow && _cooldown is { } running)
         {
             // The cooldown already protects this leader, so a shift of load no longer matters.
@@ -69,8 +68,8 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         }
         else if (shift == LoadShift.FormerLeaderStillSlow)
         {
-            // It is too early to judge the replacement, so keep the check open until the former leader recovers.
-            _loadShift!.OnFormerLeaderStillSlow(now);
+            // It is too early to judge the replacement. Note the time, to learn when the former leader recovers.
+            _formerLeader = _formerLeader! with { SlowUntil = now };
         }
     }
 
