@@ -38,7 +38,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     // Every skip that was decided so far is at or before this index. Valid only if _hasCommittedInTerm.
     private long _decidedThrough;
 
-    // A healthy cluster sends no polls. A report or the end of an attempt makes one due, and sending it clears this.
+    // A healthy cluster sends no polls. One is due after a report that wants polls, or the end of an attempt.
     private bool _isPollDue;
 
     private long Now => replica.Time.Milliseconds();

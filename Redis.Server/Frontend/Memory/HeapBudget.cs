@@ -20,7 +20,7 @@ namespace Redis.Server.Frontend.Memory;
 /// </code>
 /// The bounds of those uses add up to more than 88, because they are rarely reached together:
 /// <code>
-///  78  the data's real size, which is taken to be a quarter above its count       MemoryRules.FreeHeap
+///  78  what the data takes beyond its count, assumed to be a quarter              MemoryRules.FreeHeap
 ///  36  the temporary memory of the running command                                MemoryRules.FreeHeap
 ///  19  the cache of the Raft log                                                  LogCacheDivisor
 ///  19  entries that wait to be committed                                          QueueDivisor

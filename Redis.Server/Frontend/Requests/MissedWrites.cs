@@ -28,7 +28,8 @@ internal sealed class MissedWrites(ApplyLoop<Work> loop, PopReplies pops)
             // GiveUp only records what the client gets if no reply turns up. The write may still wait for one.
             write.GiveUp(OutageEvent.Snapshot);
 
-            // The snapshot brings the replies to pops, except to those with an idempotency token.
+            // The write's Policy says whether it is a pop. The snapshot brings the replies to pops, except to those
+            // with a RAFT.ONCE token, whose clients get the reply by retrying.
             bool mayStillGetReply = !write.HasToken;
             if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayStillGetReply))
                 _waitingPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
@@ -45,7 +46,8 @@ internal sealed class MissedWrites(ApplyLoop<Work> loop, PopReplies pops)
 
     /// <summary>
     /// Answers a write that this node never ran, because its entry is in the snapshot that has just been loaded. A pop
-    /// gets its reply if the snapshot has kept it. For any other write, the reply is lost.
+    /// gets its reply if the snapshot has kept it. For any other write, the reply is lost. Consensus also calls this,
+    /// for the writes whose entries never reached the loop.
     /// </summary>
     public void Answer(MissedWrite write)
     {

@@ -15,8 +15,8 @@ namespace Redis.Server.Modules.Sharding;
 /// Coordinator   the group that orders changes; empty at the start of the first epoch
 /// Owner         the Coordinator, or the Author while there is none
 /// </code>
-/// Positions are ordered by Epoch, then Author, then Version. The exception is two branches of one lineage: there, a
-/// position is later only if its Superseded list covers the other.
+/// From epoch 1 on, positions are ordered by Epoch, then Author, then Version. The exception is two branches of one
+/// lineage: there, a position is later only if its Superseded list covers the other.
 /// <para>
 /// One group is the coordinator, and its log orders every change. Other groups forward commands that change metadata to
 /// the coordinator. A group that is ahead sends a lagging group the missing changes as one entry, so each group holds a
