@@ -6,6 +6,11 @@ namespace Raft.Storage.Limping;
 /// <summary>
 /// What the members' reports mean. <see cref="Of"/> is a pure function: it has no clock, no state and no side effects.
 /// </summary>
+/// <remarks>
+/// A member that is often late only causes a warning (Limping). If a leader is persistently late (Slow), the members
+/// may agree that it should hand over (ShouldReplaceLeader). If it does not, they elect another without its help
+/// (AcceptsForcedElection). IsLeaderSuspected and CooldownCause serve to judge afterwards whether that has helped.
+/// </remarks>
 internal readonly record struct LimpVerdict
 {
     /// <summary>

@@ -1,9 +1,12 @@
 namespace Raft.Storage.Limping;
 
-/// <summary>What is known about a leader that was replaced for being slow.</summary>
+/// <summary>What ReplacementCooldown has recorded about a leader that was replaced for being slow.</summary>
 /// <param name="Id">Its node id.</param>
 /// <param name="ReplacedAt">When it was replaced.</param>
-/// <param name="SlowUntil">The latest time at which it was noted to be slow even as a follower; null if never.</param>
+/// <param name="SlowUntil">
+/// When it was last seen slow as a follower; null if never. ReplacementCooldown keeps setting this to the present time
+/// while it waits for that member to recover, so afterwards this is the time of the recovery.
+/// </param>
 internal sealed record FormerLeader(int Id, TimeSpan ReplacedAt, TimeSpan? SlowUntil = null);
 
 /// <summary>Whether the load that slowed a former leader can have moved to its successor.</summary>
@@ -27,11 +30,12 @@ internal enum LoadShift
 /// Clients move at one of two moments, and a shift is possible for a while after each. Most move with the leadership.
 /// Others keep A slow until they too have found the new leader, so their move shows as A's recovery.
 /// <code>
-/// as a follower, A       so its clients            a shift is possible
-/// has not been slow      moved at once             for five minutes after ReplacedAt
-/// is still slow          have not moved            not yet
-/// has recovered          may have moved just then  for ten seconds after SlowUntil
+/// as a follower, A              its clients           result                  until
+/// is within DrainTime, or fast  may have moved        Possible                five minutes after ReplacedAt
+/// is slow after DrainTime       have not moved        FormerLeaderStillSlow   it recovers
+/// has then recovered            may just have moved   Possible                ten seconds after SlowUntil
 /// </code>
+/// After either deadline, the result is None.
 /// </remarks>
 internal static class LoadShiftCheck
 {
@@ -60,7 +64,7 @@ internal static class LoadShiftCheck
 
     private static TimeSpan DeadlineFor(FormerLeader former)
     {
-        // Each time that A is noted to be still slow, SlowUntil advances, and so does this deadline.
+        // The second and third rows. In the second, SlowUntil is only a moment ago, so the deadline is not reached.
         if (former.SlowUntil is { } slowUntil)
             return slowUntil + TimeoutAfterRecovery;
 

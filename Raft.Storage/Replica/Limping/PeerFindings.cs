@@ -9,11 +9,12 @@ namespace Raft.Storage.Limping;
 /// the most is late most often, although it is no worse than the others. Therefore, the more packets the links to the
 /// other voters lose, the more often the peer must be late before it is blamed. LossOnLinkTo grades that loss by the
 /// spikes in a link's latency. There are two degrees of blame: OftenLate raises a warning, and Slow may depose a
-/// leader. The peer's share of late answers must always be four times the others' share, and at least this:
+/// leader. The peer must be late frequently or persistently (see LateEchoes), and four times as often as the other
+/// voter. The loss on the link to that voter adds this minimum share of late answers:
 /// <code>
-/// others' loss   for OftenLate   for Slow                         enforced by
-/// None           no minimum      no minimum
-/// Light          no minimum      two thirds, unless CPU-starved   IsLightLossRuledOut
+/// link's loss    for OftenLate   for Slow                         enforced by
+/// None           none            none
+/// Light          none            two thirds, unless CPU-starved   IsLightLossRuledOut
 /// Heavy          95 %            95 %                             IsWorseThan
 /// Extreme        never blamed    never blamed                     IsWorseThan
 /// </code>
