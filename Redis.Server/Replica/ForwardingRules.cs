@@ -12,13 +12,17 @@ internal sealed class ForwardingRules(NodeCapacity capacity, WriteBackpressure b
 {
     /// <summary>
     /// Returns None to append the write, and Deferred to leave it queued while it must wait for the disk, eviction or a
-    /// snapshot. Any other result refuses it. The server's writes carry no condition.
+    /// snapshot. Any other result refuses it. The Raft library lets a proposal carry a precondition for the leader to
+    /// check. This server uses none, so <paramref name="condition"/> is ignored.
     /// </summary>
     public ProposalRefusal Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload)
     {
-        // Backpressure allows for the largest recent write, so that one huge write does not pause all other clients.
+        // This only records the size of the largest recent write, so repeating it for a retry is harmless.
         backpressure.OnProposed(payload.Length);
+
+        // TryReserve may count the write's size as used memory until it is applied. If Check then refuses the write,
+        // that reservation lapses with the next one, or once the index that the write would have had is applied.
         return capacity.Admission.TryReserve(server.Cursors.Last, payload, payload.Length, isQueued: true)
             ? capacity.Admission.Check(payload) : ProposalRefusal.Deferred;
     }

@@ -3,12 +3,13 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// The value of TIME in a script or a transaction, in microseconds. It is chosen when a step (a read, or one request of
-/// a log entry) first asks for it, and then stays the same until the next step, as in Redis.
+/// Keeps TIME constant within a script or a transaction, as in Redis, and equal on all nodes that apply it. The value,
+/// in microseconds, is chosen when a step (a read, or one request of a log entry) first needs it.
 /// </summary>
 /// <remarks>
-/// An entry's timestamp has only milliseconds. The replicated ScriptClock adds the same microseconds on all nodes.
-/// Reads cannot advance that clock, so they count on their own. For example, in millisecond 7:
+/// An entry uses the replicated ScriptClock, which adds microseconds to the entry's timestamp. Reads cannot advance
+/// that clock. A transaction that only reads uses the node's clock. A script that only reads uses the leader's
+/// milliseconds, and counts the microseconds on this node. For example, for scripts in millisecond 7:
 /// <code>
 /// read    7042   the first read gets a value early in the millisecond
 /// read    7043   each further read adds 1

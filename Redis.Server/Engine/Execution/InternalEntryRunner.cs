@@ -65,6 +65,9 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
     private void ApplySessionEnded(ReadOnlySpan<byte> payload)
     {
         (int node, long currentSession) = SessionEndedPayload.Read(payload);
+
+        // This also resumes the current session's blocked commands that an election has suspended. With sharding,
+        // RefusalOf checks them again, because their keys may have been locked for migration meanwhile.
         context.State.Waiting.EndSessions(
             node, currentSession, context.State.Slots is { } guard ? guard.RefusalOf : null);
     }
@@ -78,11 +81,13 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
 
     private void RaiseVersion(ReadOnlySpan<byte> payload)
     {
-        // The proposer's memory follows the kind, the version, and a byte that only release 0.4.0 reads.
+        // The payload has one byte each for the kind, the version, and a field that only release 0.4.0 reads. A report
+        // of the proposer's memory may follow, as in a MemberMemory entry.
         const int MemoryAt = 3;
         if (context.Version < GroupVersion.OrderedRights)
             ReplicatedUsers.Of(context).ResetRevision(); // earlier releases have no revision of the users
 
+        // An entry that does not raise the version has its memory report ignored, but still invokes VersionRaised.
         int former = context.Version;
         int proposed = payload[1];
         context.Version = Math.Max(context.Version, proposed);

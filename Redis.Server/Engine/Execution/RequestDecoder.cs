@@ -42,10 +42,10 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
     private readonly CallerCache _callers = new(context);
 
     /// <summary>
-    /// Fills in a new <paramref name="request"/>, and returns whether it is cheap enough for a network thread.
-    /// A caller that has already parsed the payload passes its command and the positions of its arguments. Any other
-    /// caller passes null and no ranges.
+    /// Fills in a new <paramref name="request"/>. A caller that has already parsed the payload passes its command and
+    /// the positions of its arguments. Any other caller passes null and no ranges.
     /// </summary>
+    /// <returns>Whether the request is quick enough for a network thread. False does not mean failure.</returns>
     public bool Decode(
         ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
     {
@@ -76,6 +76,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         return bytes.Length < LongPayload && known.IsQuickCall(request.Args);
     }
 
+    /// <summary>Like Decode, returns whether the request is quick.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)] // inlining would make the fast path zero this method's locals
     private bool DecodeUnparsed(ReadOnlySpan<byte> bytes, ref PreparedRequest request)
     {
@@ -97,6 +98,9 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
     {
         CommandArgs args = Parse(bytes, out _);
         request.Command = Resolve(args);
+
+        // This overwrites what Unwrap has set. A single command contains its own token, and its header gives only the
+        // RESP version. Only a transaction has its token in the header.
         request.HasToken = OnceCommand.WrapsCommand(request.Command, args);
         if (request.HasToken)
         {
@@ -176,6 +180,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
             ResumedDeadline = envelope.ResumedDeadline,
         };
 
+        // ReplyVersion is 0 without a OncePayload header, which only a request with a token can have.
         bool hasToken = envelope.ReplyVersion > 0;
         if (hasToken && context.Version < GroupVersion.Once)
         {

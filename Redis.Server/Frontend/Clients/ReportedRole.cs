@@ -11,8 +11,13 @@ namespace Redis.Server.Frontend.Clients;
 /// answers agree.
 /// </summary>
 /// <remarks>
-/// A client relies on the role until it reconnects. The role is therefore recorded in its session, and the client is
-/// disconnected when that role becomes wrong.
+/// A client relies on the role until it reconnects. The role is therefore recorded in its session, and the client may
+/// be disconnected when that role becomes wrong:
+/// <code>
+/// was told   would now be told   is disconnected
+/// replica    master              always
+/// master     replica             StackExchange.Redis unless ServesWrites; any other client unless CanForward
+/// </code>
 /// </remarks>
 internal sealed class ReportedRole(ServerOptions options, CommandContext context, Channels channels,
     IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClientRegistry clients, ModuleHooks hooks)
@@ -51,6 +56,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     private bool ServesWrites => CanForward && (group.State.Leader != 0 || KnewLeaderRecently);
 
+    /// <summary>Whether forwarding is enabled and this node is up. Unlike ServesWrites, it needs no leader.</summary>
     private bool CanForward => options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;
 
     // Under REPLICAOF, the whole cluster is a replica of an external Redis.
@@ -148,8 +154,9 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// While this node merely lacks a leader, most clients stay, until <see cref="OutageRules"/> closes them.
-    /// StackExchange.Redis does not, because it is connected to all nodes, and can move to another at once.
+    /// Whether a client that was told "master" may stay, although it would now be told "replica". While this node
+    /// merely lacks a leader, most clients stay, until <see cref="OutageRules"/> closes them. StackExchange.Redis does
+    /// not, because it is connected to all nodes, and can move to another at once.
     /// </summary>
     private bool MayKeepWritingHere(ClientSession session) => session.IsStackExchange ? ServesWrites : CanForward;
 

@@ -42,10 +42,10 @@ internal sealed class DeferredWrites(CommandContext context)
     private long _target = MemoryBudget.Unlimited;
     private volatile bool _isDeferring;
 
-    // When a write that had waited for a snapshot was last admitted. That restarts MaxOvertakingTime. A snapshot holds
-    // back even writes that fit, so the other nodes' writes may be past that time too, and the writes queued after this
-    // one could not follow it. A wait for eviction restarts nothing: there, overtaking writes take the freed space that
-    // the oldest one needs.
+    // When a write that had waited for a snapshot was last admitted, which restarts MaxOvertakingTime. For example, a
+    // snapshot holds back the writes of nodes A and B for 200 ms, and then A's is admitted. Without the restart, A's
+    // next writes would wait for B's retry, although they fit. A wait for eviction restarts nothing, because overtaking
+    // writes would take the freed space that the oldest one needs.
     private long _snapshotWaitEndedAt = long.MinValue;
 
     /// <summary>Called when <see cref="Target"/> has fallen.</summary>
@@ -155,9 +155,11 @@ internal sealed class DeferredWrites(CommandContext context)
         UpdateTarget();
     }
 
+    // The time counts from when the oldest write was deferred or, if that is later, from _snapshotWaitEndedAt.
     private bool MayOvertakeOldest(long now) =>
         now - Math.Max(_deferred[0].Since, _snapshotWaitEndedAt) <= MaxOvertakingTime;
 
+    // Removes the record of an admitted write. If a snapshot first deferred it, MaxOvertakingTime restarts.
     private void EndWait(int position, long now)
     {
         if (_deferred[position].FirstWaitedForSnapshot)

@@ -27,7 +27,8 @@ internal sealed class Lookahead(ClientConnection client)
             return false;
         if (command is not LocalCommand local)
             return !MayBlock(command, args);
-        // Subscriptions, MONITOR, RESET and CLIENT TRACKING change which writes the client observes.
+        // Subscriptions, MONITOR, RESET and CLIENT TRACKING are prompt, except for tracking with REDIRECT.
+        // Subscriptions skip that test, because a channel may be named "redirect".
         if (local.ChangesObserver)
             return local.Subscription is not null || !Redirects(args);
 
@@ -37,7 +38,9 @@ internal sealed class Lookahead(ClientConnection client)
     /// <summary>
     /// The length of the unread input up to the end of the last request that must keep its place; 0 if there is none.
     /// </summary>
-    /// <param name="includesWrites">Whether writes keep their place too, not only requests such as SUBSCRIBE.</param>
+    /// <param name="includesWrites">
+    /// Whether writes keep their place too, as they do until the connection's first read or write is staged.
+    /// </param>
     public int Measure(bool includesWrites)
     {
         ReadOnlySpan<byte> input = client.Socket.Unread.Span[..Math.Min(client.Socket.Length, MaxBytes)];
@@ -70,7 +73,8 @@ internal sealed class Lookahead(ClientConnection client)
         if (command is LocalCommand local)
             return local.ChangesObserver;
 
-        // Inside MULTI, a request takes effect only at EXEC. It may be earlier in this scan, or already queued.
+        // Inside MULTI, a request such as SUBSCRIBE takes effect only at EXEC, so EXEC must keep its place too. That
+        // request was either found earlier in this scan, or is already queued in the transaction.
         if (TransactionControl.IsExec(command) && (followsKeptRequest || client.Transaction.ChangesObserver))
             return true;
 

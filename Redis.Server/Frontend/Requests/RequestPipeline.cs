@@ -137,6 +137,8 @@ internal sealed class RequestPipeline
             return _requests.Stage(kind, command, bytes);
 
         _batchHasWrite |= kind == RequestKind.Write;
+
+        // From now on, this connection's unread writes hold no place in the ArrivalOrder.
         _arrival.HasUsedData = true;
         if (_client.IsAsking)
         {
@@ -151,7 +153,8 @@ internal sealed class RequestPipeline
     /// <summary>Stages a command that may block. No later request is staged until it is answered.</summary>
     public void StageBlocking(Command command, ReadOnlyMemory<byte> bytes)
     {
-        // If the client is presumed gone, a popped element could be lost. Close the connection without a reply.
+        // If the client is presumed gone, a popped element could be lost. An empty reply, which sends no bytes, takes
+        // the command's place, and the connection closes.
         if (!_client.Lifecycle.MayBeginBlocking)
         {
             Stage(RequestKind.Reply, command: null, bytes: default);
@@ -289,6 +292,7 @@ internal sealed class RequestPipeline
                 }
                 else if (mayHaveToWait || !_gate.TryStagePlain(command, args, frame))
                 {
+                    // A request that must wait is not consumed, so the next batch parses it again.
                     if (!TryStageWithAllChecks(command, args, frame, _bytesParsed + length))
                         return false;
 
@@ -299,6 +303,8 @@ internal sealed class RequestPipeline
 
             _socket.Consume(length);
             _bytesParsed += length;
+
+            // Here the request is consumed, so the next batch begins after it.
             if (endsBatch)
                 return false;
         }
@@ -349,11 +355,15 @@ internal sealed class RequestPipeline
         if (reason != WaitReason.None)
             return false;
 
+        // RequestEnd shows the gate whether an earlier barrier covers this request. Stage may change WaitsFor: to
+        // Barrier if this request must wait, or to Replies if the next one must (DrainAfterThis).
         _gate.Barrier.RequestEnd = endInInput;
         _gate.Stage(command, args, frame);
         if (_client.WaitsFor == WaitReason.Barrier)
             return false; // the gate has stopped the request instead of staging it
 
+        // While the connection waits for a reply that is not prompt, such as BLPOP's, its unread requests hold no place
+        // in the ArrivalOrder. Other clients would otherwise wait for that reply too.
         _arrival.AwaitsSlowReply = _client.WaitsFor == WaitReason.Replies && inner is not null
             && !Lookahead.IsPrompt(inner, innerArgs);
 
@@ -407,9 +417,9 @@ internal sealed class RequestPipeline
             return;
         }
 
-        // The header also records when the client was let in without a password, and a request is rejected if one was
-        // required by then. A client that is not logged in gets the latest possible time, so that its requests are
-        // rejected as soon as a password is required.
+        // AdmittedAt is when the client was let in without a password, or 0 if there is no such time to check. A
+        // request is rejected if a password was required by then. A client that is not logged in gets the latest
+        // possible time, so that its requests are rejected as soon as a password is required.
         string user = session.User.Name;
         long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
         _requests.UserHeader = _userHeaders.ForClient(user, admittedAt);

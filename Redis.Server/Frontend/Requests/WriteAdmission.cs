@@ -30,11 +30,15 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
     /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>
     /// <param name="length">The length of the entry.</param>
-    /// <param name="isQueued">Whether the write is in a queue of proposals, which retries it.</param>
+    /// <param name="isQueued">
+    /// Whether this write is already in a queue of proposals, which retries it. The leader first tries its own clients'
+    /// writes unqueued, and queues those for which this method returns false.
+    /// </param>
     public bool TryReserve(long lastIndex, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
-        // The queue is the one that forwards writes. It needs proposal ids, which entries may carry from OldestPeer on.
-        // A group is below that version only if it is new or has opened old data, until a leader raises it.
+        // Unlike isQueued, this is about the group: whether it supports the queue that forwards writes. That queue
+        // needs proposal ids, which entries may carry from OldestPeer on. A group is below that version only if it is
+        // new or has opened old data, until a leader raises it.
         bool hasProposalQueue = context.Version >= GroupVersion.OldestPeer;
         bool waitsForSlowDisk = hasProposalQueue && replica().Steps.Backlog.IsFull;
         if (waitsForSlowDisk)

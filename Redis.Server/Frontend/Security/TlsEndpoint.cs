@@ -7,8 +7,9 @@ namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Establishes this node's inbound and outbound TLS connections. CONFIG SET tls-* applies from the next handshake, and
-/// is rejected as a whole if any file is invalid. The files of the node's own certificates are polled, so a renewal
-/// needs no command. Those of the trusted CAs are read only at startup and by CONFIG SET.
+/// is rejected as a whole if the new settings cannot be loaded. The files of the node's own certificates are polled, so
+/// a renewal needs no command. An invalid renewal leaves the old certificate in use. The files of the trusted CAs are
+/// read only at startup and by CONFIG SET.
 /// </summary>
 internal sealed class TlsEndpoint : IDisposable
 {
@@ -147,7 +148,8 @@ internal sealed class TlsEndpoint : IDisposable
 
         try
         {
-            // After a failed reload, the old certificates are still in use. Their files may be bad by now.
+            // Load the certificates anew only if one of their options has changed, or none is loaded yet. The rollback
+            // of a failed reload keeps them too: the old ones are still in use, and their files may be bad by now.
             bool keepsCertificates = undoesFailedReload || !changed.Any(IsCertificateOrKey);
             _settings = keepsCertificates && _settings is { } current
                 ? LoadKeepingCertificates(current)

@@ -8,7 +8,9 @@ namespace Redis.Server.Engine.Types;
 /// <summary>Computes the result of BITOP. Shorter sources are padded with zeros to the longest.</summary>
 /// <remarks>
 /// Budget.NewArray ends the command with an OOM reply if the array does not fit. With isTemporary, the array needs only
-/// free heap, and does not count towards the limit for stored data.
+/// free heap, and is not checked against the limit for stored data. A temporary array that is returned still counts as
+/// used memory once it is stored. For DIFF and ANDOR, another array of the same length is checked in its place. For
+/// ONE, none is.
 /// </remarks>
 internal static class BitCombination
 {

@@ -2,7 +2,15 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>A set of event classes, written with the letters of notify-keyspace-events.</summary>
+/// <summary>A set of event classes, written as letters, for notify-keyspace-events and change-stream-events.</summary>
+/// <remarks>
+/// The value is rendered in three ways:
+/// <code>
+/// Format      for CONFIG GET                              may omit letters, as Redis does
+/// FullText    to detect changes and share with the group  omits nothing
+/// FileLines   for CONFIG REWRITE                          the name, and FullText with any quotes that it needs
+/// </code>
+/// </remarks>
 internal sealed class KeyspaceEventsOption(
     string name, OptionFlags flags, string summary, EventClass initial = EventClass.None)
     : Option<EventClass>(name, initial, flags, summary)
@@ -57,8 +65,8 @@ internal sealed class KeyspaceEventsOption(
         return null;
     }
 
-    // When the class A is set, Redis omits the classes n, o and c from CONFIG GET. FileLines keeps them, so that a
-    // rewrite loses nothing.
+    // When A is set, Redis omits n, o and c, although A does not include them. An option that Redis lacks, such as
+    // change-stream-events, keeps them.
     protected override string Format(EventClass value) => LettersOf(value,
         Has(OptionFlags.NotInRedis) ? default : EventClass.New | EventClass.Overwritten | EventClass.TypeChanged);
 

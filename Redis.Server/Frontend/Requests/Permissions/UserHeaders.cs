@@ -8,6 +8,15 @@ namespace Redis.Server.Frontend.Requests;
 /// checked again when the entry is applied. The last header built is cached, and reused while the user name and the
 /// revision of the users (which changes with every ACL change) stay the same.
 /// </summary>
+/// <remarks>
+/// The header has three forms:
+/// <code>
+/// DefaultUser   one byte                   the default user, while the users have never changed
+/// Anonymous     revision, admittedAt       a client without a password, which may turn out to need one
+/// User          revision, isShared, name   any other case
+/// </code>
+/// isShared means that the user is replicated through the log, and not only in one node's configuration.
+/// </remarks>
 internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
     UserDirectory users)
 {
@@ -20,7 +29,8 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
     /// </summary>
     /// <param name="user">The name of the client's user.</param>
     /// <param name="admittedAt">
-    /// When the connection was accepted without a password, by the leader's clock; otherwise 0.
+    /// When the connection was accepted without a password, by the leader's clock. It is long.MaxValue if the client is
+    /// not logged in, and 0 if there is no time to check.
     /// </param>
     public byte[]? ForClient(string user, long admittedAt = 0)
     {
@@ -53,12 +63,12 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
     {
         byte[]? own = ForClient(user);
 
-        // Keep the one-byte DefaultUser header: it means that the users have never changed, so they cannot be stale. In
-        // a full header, isShared marks the user as replicated through the log. A user that this node does not know is
-        // also marked as replicated. When the entry is applied, that user is missing from the replicated users, and so
-        // counts as deleted.
+        // Keep the one-byte DefaultUser header: it means that the users have never changed, so they cannot be stale.
         if (own is null or [EntryPayload.DefaultUser])
             return own;
+
+        // An unknown user is marked as shared, so that it counts as deleted if it is still missing when the entry is
+        // applied.
         bool isShared = users.Replicated.TryFind(user, out _) || users.Find(user) is null;
         return UserPayload.Header(user, revision: -1, isShared);
     }

@@ -76,7 +76,8 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
 
     /// <summary>
     /// The number of commands in the EXEC that awaits its reply, and their memory. The count is -1 if there is no such
-    /// EXEC. Thread-safe.
+    /// EXEC. Other threads may read it, but not atomically, so CLIENT LIST may show a count and a size from different
+    /// moments.
     /// </summary>
     public (int Count, long Bytes) InFlight { get; set; } = (-1, 0);
 

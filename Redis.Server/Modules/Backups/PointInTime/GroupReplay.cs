@@ -220,6 +220,10 @@ internal sealed class GroupReplay(
     /// Whether a log whose last entry has this index and time has everything up to the target. "end" is the last log
     /// file that can be reached without a gap, if any.
     /// </summary>
+    /// <remarks>
+    /// FetchBase calls this with the end that the listing promises, to fail before it downloads the snapshot. Run calls
+    /// it with the last entry that was really read, because a listed file may turn out to be unreadable.
+    /// </remarks>
     private bool ReachesTarget(long index, long time, LogRange? end)
     {
         if (target.IsLatest)

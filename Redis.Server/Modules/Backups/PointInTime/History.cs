@@ -41,8 +41,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         field ??= [.. sources.SelectMany(source => source.ListBackedUpClusters())];
 
     /// <summary>
-    /// Whether a range goes beyond this entry. A damaged one does not count, because a leader that is lost during an
-    /// upload leaves a truncated file at the end of the archive.
+    /// Whether a range ends after this entry, by timestamp or, if those are equal, by index. A damaged range does not
+    /// count, because a leader that is lost during an upload leaves a truncated file at the end of the archive.
     /// </summary>
     public bool HasEntriesAfter(string group, long index, long time) => RangesOf(group).Any(range =>
         (range.To, range.Last).CompareTo((time, index)) > 0 && !_damaged.Contains(range.Name));
@@ -165,6 +165,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             if (range.Last <= highestRead)
                 continue; // ranges may overlap
 
+            // Read the part of this range that is still unread. Without Take, ReadUntilGap would go on into later
+            // ranges. Starting anew for each range is what crosses the gaps.
             long before = Math.Max(highestRead, range.First - 1);
             IEnumerable<LogEntry> entries = ReadUntilGap(group, before, expected: null, files, problems);
             foreach (LogEntry entry in entries.Take((int)(range.Last - before)))
@@ -191,7 +193,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             if (range.First >= lowestRead)
                 continue; // ranges may overlap
 
-            // A range that began earlier may reach further. Its later entries must be returned now, to keep the order.
+            // Entries are read forward and then reversed. A range that began earlier may reach further: with 1-80 and
+            // 40-50, this step must return 80 down to 40, to keep the order. The next returns 39 down to 1.
             long last = Containing(group, range.First).Append(range).Max(other => other.Last);
             long count = Math.Min(last, lowestRead - 1) - range.First + 1;
             IEnumerable<LogEntry> entries = ReadUntilGap(group, range.First - 1, expected: null, files, problems);
@@ -293,7 +296,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         if (failure is InvalidDataException)
             _damaged.Add(range.Name);
 
-        // A running leader may have replaced its newest segment with a longer one, which is no problem.
+        // List the files again, because a running leader may have replaced its newest segment with a longer one. A file
+        // that is no longer listed is not reported, and Open looks for its replacement in the new listing.
         _listings = [.. sources.Select(source => source.ListRanges())];
         bool isStillListed = Containing(group, index).Any(listed => listed.Name == range.Name);
         if (!isStillListed)

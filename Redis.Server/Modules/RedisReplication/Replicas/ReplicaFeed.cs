@@ -19,14 +19,16 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     // The auxiliary RDB field in which snapshots store the feed's state, as "id offset leaseEnd".
     private const string Field = "raft-replica-feed";
 
-    // A full sync may send extra commands after the RDB file (FullSyncSupplement). Those commands use the offsets just
-    // below the snapshot's offset. To leave room for them, the feed starts far above 0.
+    // After the RDB file, a full sync may send commands for state that has no common RDB encoding, such as the expiries
+    // of hash fields (FullSyncSupplement). Those commands use the offsets just below the snapshot's offset, so the feed
+    // starts far above 0.
     private const long FirstOffset = 1_000_000_000_000;
 
     private const int ReplicationIdSize = 20;
 
     private readonly OffsetIndex _offsets = new();
-    // Reports what each log entry has changed, as commands that a replica can replay.
+    // Reports what each log entry has changed, as commands that a replica can replay. Its Recorder is not null while
+    // the feed runs, because subscribing to EntryApplied creates it.
     private readonly EffectStream _effects = EffectStream.Of(context);
 
     // Whether only a part of the current entry's effects has been appended so far.
@@ -38,7 +40,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private bool IsRunning { get => context.State.FeedsReplicas; set => context.State.FeedsReplicas = value; }
 
-    // Whether a full sync may send extra commands (see FirstOffset). They came with the replication of field expiries.
+    // Whether the group version lets a full sync send commands after the RDB file (see FirstOffset).
     private bool HasSupplements => context.Version >= GroupVersion.ReplicatedFieldExpiries;
 
     public static ReplicaFeed Of(CommandContext context) =>
@@ -151,9 +153,13 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             End();
     }
 
-    /// <summary>Wraps an entry's effects in a transaction, so that replicas apply them atomically too.</summary>
+    /// <summary>
+    /// Appends an entry's effects, as a transaction if there are several, so that replicas apply them atomically too.
+    /// Long effects arrive in several calls: the first writes MULTI, and the last writes EXEC.
+    /// </summary>
     private void Append(ReadOnlySpan<byte> commands)
     {
+        // Count covers the whole entry so far, and exceeds 1 before any part is sent, so all parts agree on this.
         bool isTransaction = _effects.Recorder!.Output.Count > 1;
         if (isTransaction && !_isWithinEntry)
             Backlog.Append("*1\r\n$5\r\nMULTI\r\n"u8);

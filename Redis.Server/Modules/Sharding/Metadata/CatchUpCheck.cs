@@ -36,9 +36,11 @@ internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<Gr
 
     public bool MayClearStaleMark(ShardTable table)
     {
+        // IsCatchingUp means that the group is fenced as Restored or Joining. That fence must be lifted first.
         if (!Coordination.MayBeStale || state.IsCatchingUp || !HasCaughtUpWithAllGroups(table))
             return false;
 
+        // A peer without a digest has passed the check above, so it is exempt and another group has removed it.
         return peers().All(peer => peer.Digest is null || (peer.IsFresh && WaitsForThisGroup(peer.Digest, table)));
     }
 
@@ -89,6 +91,7 @@ internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<Gr
     /// </summary>
     private bool HasCaughtUpWithAllGroups(ShardTable table) => peers().All(peer => HasCaughtUpWith(peer, table));
 
+    /// <summary>Whether the peer's group lists this one, and has no slots or metadata that are newer.</summary>
     private bool HasCaughtUpWith(GroupMessenger peer, ShardTable table)
     {
         // A group that has never answered is skipped only if it is exempt, and another group no longer lists it.
@@ -98,13 +101,16 @@ internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<Gr
         if (!ListsGroup(theirs, table.Own.Id))
             return false;
 
-        // Positions diverge if both sides of a split cluster make changes. IsBehind compares the timestamps of gossip.
+        // This group lacks changes if the other is ahead, if both sides of a split cluster have made changes, or if the
+        // other has later timestamps from gossip (see HasJoined).
         bool lacksChanges = IsAhead(theirs)
             || Coordination.Position.HasDivergedFrom(theirs.Position)
             || state.SharedItems.IsBehind(theirs);
         return !lacksChanges && !HasLaterTable(theirs, table);
     }
 
+    // A missing group proves no removal if the digest is from a restored group, whose table may be outdated, or if
+    // Nodes is empty, which means that the request for a digest was refused.
     private static bool HasRemoved(GroupDigest? digest, string group) =>
         digest is { IsRestored: false, Nodes.Count: > 0 } && !ListsGroup(digest, group);
 

@@ -14,8 +14,9 @@ namespace Redis.Server.Modules.Sharding;
 /// the coordinator serves no slots             HandOver to another group  that group becomes the coordinator
 /// </code>
 /// <para>
-/// A position is a point in the history of changes. Each peer is the connection to another group, and its Digest is
-/// that group's latest report.
+/// A <see cref="MetadataPosition"/> is a point in the history of changes. Its Lineage identifies the cluster's history,
+/// its Branch identifies one side of a split, and its Epoch rises with each takeover. Its Coordinator is empty while
+/// the first Owner merges. Each peer is the connection to another group, and its Digest is that group's latest report.
 /// </para>
 /// </remarks>
 internal sealed class CoordinatorSuccession(Coordination coordination, Func<GroupMessenger[]> peers)
@@ -68,7 +69,8 @@ internal sealed class CoordinatorSuccession(Coordination coordination, Func<Grou
         .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
     // The sides of a split cluster have different branches of the history, and may lack each other's changes. There
-    // are no branches until the first takeover sets IsOrdered.
+    // are no branches until the first takeover sets IsOrdered. From then on, a peer whose position is unknown also
+    // counts as being on another branch. This group never does, because it is not among the peers.
     private bool IsOnOtherBranch(ShardGroup group, MetadataPosition own) =>
         own.IsOrdered && peers().Any(peer => peer.Group == group.Id && peer.Digest?.Position?.Branch != own.Branch);
 

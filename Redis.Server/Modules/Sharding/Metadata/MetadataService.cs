@@ -204,7 +204,8 @@ internal sealed class MetadataService : IDisposable
 
     /// <summary>
     /// A position from before the first coordinator cannot be compared with later ones. But if this group serves slots,
-    /// that coordinator has merged its changes, so the current position includes them.
+    /// that coordinator has merged its changes, so the current position includes them. A group without a table is
+    /// alone, and serves all slots.
     /// </summary>
     private bool WasMergedByFirstCoordinator(MetadataPosition position) =>
         !position.IsOrdered && Coordination.IsOrdered && _state.Table is null or { Own.ServesSlots: true };
@@ -250,7 +251,8 @@ internal sealed class MetadataService : IDisposable
 
     /// <summary>
     /// Lists the groups that have not reached a position and that have slots according to another group's table; null
-    /// if there is none.
+    /// if there is none. Without this check, a change such as ACL DELUSER could be acknowledged while a group whose
+    /// slots are unknown here still serves clients with the old users.
     /// </summary>
     /// <remarks>
     /// For example, this group is A, and B (the reporter) says that C has slots. C has not confirmed the change:

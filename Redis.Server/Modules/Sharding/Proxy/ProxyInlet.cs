@@ -72,7 +72,8 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         byte[]? loginError = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
-            // TryAdmit refuses a change of users, functions or scripts from a group that was removed from the cluster.
+            // A refused request is staged as its error reply, which keeps the replies in order. TryAdmit fails only for
+            // a change of users, functions or scripts from a group that was removed from the cluster.
             if (loginError is not null)
                 client.Requests.Stage(RequestKind.Reply, command: null, loginError);
             else if (client.TryAdmit(request))
@@ -161,9 +162,13 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     /// </summary>
     private void ClassifyForOutage(ClientRequest staged, RequestKind kind, ReadOnlyMemory<byte> payload)
     {
+        // A read has the default policy, Plain.
         OutagePolicy ofCommands = kind == RequestKind.Read ? default : _commands.Aggregate<OutagePolicy>(payload.Span,
             static (most, command, args) => OutageRules.Max(most, OutageRules.PolicyOf(command, args)));
         bool isTransaction = new Envelope(payload.Span).Request is [EntryPayload.Transaction, ..];
+
+        // A token can only lower the policy to Plain, so a plain command is not searched for one. getsNoError means
+        // that an outage closes the client's connection instead of sending an error.
         staged.HasToken = (ofCommands != OutagePolicy.Plain || isTransaction) && _commands.HasToken(payload.Span);
         staged.Classify(ofCommands, getsNoError: isTransaction);
     }

@@ -1,8 +1,13 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>One client's state for routing its requests to other shard groups.</summary>
+/// <summary>
+/// One client's routing state, which ClientRoute, GroupProxy and Redirections share through its RequestQueue. A request
+/// is "relayed" when this node sends it to another shard group for the client. It is "redirected" when this node sends
+/// it again after a refusal such as MOVED or ASK.
+/// </summary>
 internal sealed class RoutingState
 {
+    /// <summary>Chooses the shard group for each request. ShardingService creates it on first use.</summary>
     public ClientRoute? Route { get; set; }
 
     /// <summary>The tick count at which the latest batch was relayed.</summary>

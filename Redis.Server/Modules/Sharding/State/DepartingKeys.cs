@@ -15,6 +15,8 @@ namespace Redis.Server.Modules.Sharding;
 /// Moved       source   deletes the keys of an attempt that has succeeded
 /// Release     source   unlocks the keys of an attempt that has failed, or whose outcome is "in doubt"
 /// </code>
+/// An attempt is in doubt if the target may have imported its keys anyway. This group then keeps serving those keys,
+/// even deleted ones, so that clients do not see the target's outdated copies.
 /// </remarks>
 internal sealed class DepartingKeys(CommandContext context, ShardState state)
 {
@@ -48,12 +50,16 @@ internal sealed class DepartingKeys(CommandContext context, ShardState state)
         return ShardState.Success;
     }
 
-    /// <summary>The earlier table is null if this group was alone and had all slots.</summary>
+    /// <summary>
+    /// Updates keys and clients after a change of the slot table. <paramref name="before"/> is null if this group was
+    /// alone and had all slots.
+    /// </summary>
     public void OnSlotsChanged(ShardTable? before, ShardTable next)
     {
         // Keys left behind when a slot was given away are outdated once the slot is imported again.
         RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
 
+        // Invalidate client-side caches if any slot departs, and end shard subscriptions in slots that are elsewhere.
         context.Observers.OnSlotsChanged(Departs, slot => next.PlaceOf(slot) == SlotPlace.Elsewhere);
         RedirectBlockedClients();
 
@@ -75,8 +81,10 @@ internal sealed class DepartingKeys(CommandContext context, ShardState state)
         }
     }
 
+    /// <summary>Deletes all keys of the slots for which <paramref name="isOutdated"/> returns true.</summary>
     public void RemoveKeysOf(Func<int, bool> isOutdated)
     {
+        // The index of keys by slot is always enabled while the group has a slot table.
         if (Keyspace.Slots is not { } index)
             return;
 

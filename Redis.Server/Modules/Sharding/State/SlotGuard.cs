@@ -53,9 +53,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     }
 
     /// <summary>
-    /// Returns whether the caller may run the command, and otherwise writes the refusal as its reply. Outside the
-    /// coordinator, SCRIPT LOAD both runs and is refused. Running it lets EVALSHA work here at once. The refusal makes
-    /// the client's node relay it to the coordinator, from which all groups get the script.
+    /// Returns whether the caller may run the command, and otherwise writes the refusal as its reply.
     /// </summary>
     public bool Admits(Command command, CommandArgs args)
     {
@@ -69,6 +67,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         _request.Reset(context.Request.IsAsking);
         _request.Inspect(command, args);
+
+        // Outside the coordinator, SCRIPT LOAD runs here, so that EVALSHA works at once, and is then refused below. The
+        // refusal makes the client's node relay it to the coordinator, from which all groups get the script.
         if (InspectedRequest.IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
             CacheScript(command, args);
 
@@ -166,8 +167,11 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private bool MayScriptAccessMigratingKey(Command command, ReadOnlySpan<byte> key)
     {
+        // A declared key was checked when the script was admitted. The script may delete it and create it again.
         if (_request.IsDeclared(key))
             return true;
+
+        // An absent key has moved to the target group, or must be created there.
         if (!_request.IsPresent(key))
             return false;
 
