@@ -6,6 +6,15 @@ namespace Raft.Core;
 /// arrived before it was first sent. Later reads share the next one, which waits for the reply unless the link is
 /// pipelined.
 /// </summary>
+/// <remarks>
+/// A voter's request also confirms the leader's term, so the leader may count it toward the majority that the read
+/// needs. There are three special cases:
+/// <list type="bullet">
+/// <item>If this follower's disk was wiped, its confirmation is invalid, and its reads fail (_mustFail).</item>
+/// <item>A follower probes an idle leader by repeating its latest request (IsReplyOverdue).</item>
+/// <item>The leader may reply to a request a second time, with a lower read index (LowerIndexes).</item>
+/// </list>
+/// </remarks>
 internal sealed class FollowerReads(RaftState state)
 {
     // Batches of reads that have their read index: the batch's highest read id, the index that it waits for, and the
@@ -53,6 +62,7 @@ internal sealed class FollowerReads(RaftState state)
 
     private bool HasPending => _lastRegisteredRead > _lastConfirmedRead || _confirmed.Count > 0;
 
+    // Reads have their read index, but still wait for its entries an election timeout after the last request was sent.
     private bool AreEntriesOverdue => _confirmed.Count > 0 && state.Now - _sentAt >= state.Options.ElectionTimeout;
 
     // An idle leader is silent for long periods, so a follower that suspects a failure probes it: it repeats the latest

@@ -114,7 +114,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly RaftNodeOptions _options;
     private readonly IStateMachine<TResult> _stateMachine;
     private readonly ILogger _logger;
-    private readonly NodeMember _member;
+    private readonly NodeMember _member; // hosts the replica, and connects it to the apply loop and the network
     private readonly INodeBound<TResult>? _typed; // null on a witness, and for a state machine of plain bytes
     private readonly RequestQueue _requests;
     private readonly CallDrain _drain;
@@ -122,8 +122,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly IdleHeartbeats _idleHeartbeats;
     private readonly CancellationTokenSource _catchUpCancellation = new();
     private readonly Lock _openLock = new();
-    private readonly NodeMembership _membership;
-    private readonly MembershipCalls<TResult> _membershipCalls;
+    private readonly NodeMembership _membership; // bootstraps or joins a cluster, and starts Raft
+    private readonly MembershipCalls<TResult> _membershipCalls; // implements LeadAsync, LeaveAsync and the like
     private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
@@ -156,9 +156,11 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             options, _logger);
         _member = new NodeMember(
             options, _loop, _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
-        _member.Upgrades.Entries = _typed;
+        _member.Upgrades.Entries = _typed; // converts proposals that older members could not read
         ConnectApplicationVersions();
         _member.Replica.Housekeeping += server => _loop.Watchdog.Check(server, _member.Replica.Acknowledgers);
+
+        // An installed snapshot may include ("cover") pending proposals. Retrying them must not change their order.
         _member.Replica.Driver.Forwarding.OnCovered = _loop.ForbidOutOfOrderRetries;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _drain = new CallDrain(_member, _requests, options.Timeout);
@@ -604,6 +606,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 _typed?.CheckInitialState();
 
             _loop.Open(files);
+
+            // A member with damaged files may rejoin as a new one, but only with a state machine in its initial state.
+            // A loaded snapshot or a database of the machine's own rules that out.
             _membership.Resume(isStateUntouched: () =>
                 !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
             _member.Network.Listen();

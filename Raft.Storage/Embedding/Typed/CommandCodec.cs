@@ -75,7 +75,7 @@ internal sealed class CommandCodec<TCommand>(
 
     /// <summary>
     /// Encodes an image if the cluster reads images or is about to, and otherwise an older form. A custom serializer
-    /// never writes an image.
+    /// never writes an image. This call does not wait for an upgrade: the node defers the proposal instead.
     /// </summary>
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
@@ -96,8 +96,8 @@ internal sealed class CommandCodec<TCommand>(
     }
 
     /// <summary>
-    /// Serializes a timer's command. All nodes must come to the same bytes and the same refusals, so the entry that
-    /// sets the timer decides the format.
+    /// Serializes a timer's command. All nodes must set or refuse the same timers, so the entry that sets the timer
+    /// decides the format. The bytes of an image may still differ between nodes (see <see cref="DigestOf"/>).
     /// </summary>
     /// <remarks>
     /// <code>

@@ -187,6 +187,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) =>
         _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesProtocol : 0;
 
+    // Called for a proposal that was encoded as an image, if the cluster has not been upgraded after all. It keeps the
+    // command's header, and encodes only the value again.
     byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol)
     {
         int offset = DictionaryState.ValueOffset(payload.Span);
@@ -222,6 +224,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         ?? throw new RaftWatchEndedException(
             $"the changes after version {version} are no longer kept, or that version was lost in a restore");
 
+    // Release 0.5.0 reads images, but not their later extensions, which the codec leaves out while this is true. A
+    // cluster with an even older protocol gets no images at all.
     private bool MayMemberRunRelease05() => _node?.Member.Protocol.Required == NodeCodec.ImagesProtocol;
 
     private Task<DictionaryState> ReadStateAsync(CancellationToken cancellation) =>
@@ -233,6 +237,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
         try
         {
+            // This call does not wait for an upgrade. If one is expected, the node defers the proposal instead.
             byte[] entry = Node.Member.Upgrades.AllowImagesOrBeginWait()
                 ? _values.Encode(value, header)
                 : _values.EncodeLegacy(value, header, Node.Member.Protocol.Required);

@@ -12,13 +12,14 @@ namespace Raft.Storage.Typed;
 /// neither fails its first caller nor stops the node.
 /// </summary>
 /// <remarks>
-/// Stored results travel in snapshots, so the oldest member must be able to read them. With a JSON serializer, a result
-/// is stored as an "image", the exact JSON of its object graph, once the cluster uses the protocol of release 0.5.0
-/// (ImagesProtocol). Until then, it is stored as the legacy JSON of release 0.4.0 (TypedProtocol).
-/// <para>
-/// Later releases have extended the images, and hasOlderReaders turns those extensions off while a member may run
-/// 0.5.0. The owner is the state machine's class, which shows for which release the program was compiled.
-/// </para>
+/// Stored results travel in snapshots, so the oldest member must be able to read them. With a JSON serializer:
+/// <code>
+/// oldest member             a result is stored as
+/// before 0.5.0              the legacy JSON of release 0.4.0 (TypedProtocol)
+/// 0.5.0 (ImagesProtocol)    an "image", the exact JSON of its object graph; hasOlderReaders returns true
+/// later                     an image, with the extensions that 0.5.0 cannot read
+/// </code>
+/// <c>owner</c> is the state machine's class. Its assembly shows for which release the program was compiled.
 /// </remarks>
 internal sealed class ResultCodec<TResult>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
@@ -59,8 +60,8 @@ internal sealed class ResultCodec<TResult>(
     {
         try
         {
-            // The legacy form gets an empty header. Passing TypedProtocol, even in an older cluster, skips the check
-            // that release 0.3.0 would read all of the data.
+            // A result needs no header, hence the []. EncodeLegacy gets TypedProtocol even in an older cluster, so it
+            // does not refuse a result that release 0.3.0 would read only in part.
             return protocol >= NodeCodec.ImagesProtocol
                 ? _codec.Encode(result) : _codec.EncodeLegacy(result, [], NodeCodec.TypedProtocol);
         }
@@ -68,8 +69,9 @@ internal sealed class ResultCodec<TResult>(
         {
             WarnCannotBe(result, "stored, so a retry with the same token does not get it", exception);
 
-            // Store the marker and the reason, so that Read throws for a retry. Release 0.3.0 does not know the marker,
-            // so it gets whatever the serializer writes, even if that loses data.
+            // Store the marker and the reason, so that Read throws for a retry. Below TypedProtocol, a member may run
+            // release 0.3.0, which does not know the marker. Then store what the serializer writes, even if it loses
+            // data.
             return protocol >= NodeCodec.TypedProtocol
                 ? [.. LostMarker, .. Encoding.UTF8.GetBytes(exception.Message)] : serializer.ToBytes(result);
         }

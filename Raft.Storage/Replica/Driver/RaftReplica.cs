@@ -168,7 +168,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         RaftLog log = files.OpenLog(ConfigureLog, _options.Logger);
         log.Synced = () => OnLogSynced(log);
         log.Failed = OnLogFailed;
-        log.Prefetched = () => Step(static server => server.Replicate());
+        log.Prefetched = () => Step(static server => server.Replicate()); // a large entry was loaded and can be sent
         return log;
     }
 
@@ -361,8 +361,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private void PrepareForStart(RaftLog log, RaftSnapshot? snapshot)
     {
-        // From here on, the log tolerates damaged entries, because the Scrubber compacts them away. The snapshot's
-        // timestamp stands in for theirs.
+        // From here on, replication and compaction tolerate damaged entries, because the Scrubber compacts them away.
+        // Compaction needs the time of the snapshot's last entry, and gets SnapshotTime if that entry is damaged.
         log.SnapshotTime = snapshot?.Time ?? 0;
         log.CanRepairDamage = true;
         if (snapshot is not null)
@@ -397,14 +397,14 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private void OnServerStarted(RaftServer server, RaftLog log, RaftSnapshot? snapshot)
     {
-        Holds?.Start(server);
+        Holds?.Start(server); // puts the recorded skips into effect before any entry is delivered
 
         // A member can bootstrap a cluster from existing data, which is then in its snapshot but in no log entry. A new
         // member that only replayed the log would lack that data.
         bool mayHaveUnloggedData = snapshot is not null && BeginsWithOwnBootstrap(log);
 
-        // The members compare hashes of their states, and new members with the same wrong state must not outvote the
-        // "origin", from which the cluster's state comes. So at first only the origin's hash counts.
+        // The members compare hashes of their states. At first only the hash of the "origin" counts, the member that
+        // the cluster's state comes from. Otherwise new members with the same wrong state could outvote it.
         bool isOrigin = mayHaveUnloggedData || IsBootstrappingOrAlone(server);
         Digests.Start(server, isOrigin);
         if (mayHaveUnloggedData)
@@ -414,7 +414,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             Snapshots.Reported?.Invoke(server, snapshot.Id); // notifies the host that Raft has this snapshot
     }
 
-    /// <summary>Discards the first entry, so that no member can replay the log onto an empty state.</summary>
+    /// <summary>Discards the first entry, so that a new member must be sent the snapshot.</summary>
     private static void ForceSnapshotForNewMembers(RaftServer server) => server.CompactLog(1);
 
     private bool IsBootstrappingOrAlone(RaftServer server) =>
@@ -422,6 +422,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private bool IsAloneIn(ClusterConfiguration members) => members.Members is [var only] && only.Id == NodeId;
 
+    /// <summary>Whether the log still has entry 1, and that is a configuration with only this member.</summary>
     private bool BeginsWithOwnBootstrap(RaftLog log)
     {
         bool hasFirstEntry = log.Base.Index == 0 && log.Last.Index != 0;

@@ -37,10 +37,14 @@ public enum BatchContent
 /// request ends, one callback of <see cref="IReplicaHost{TWaiter}"/> returns the waiter with the outcome.
 /// </summary>
 /// <remarks>
-/// A "step" is one input to Raft, processed under the consensus lock. <see cref="TryPropose"/> (on any member),
-/// <c>Propose</c> (only on the leader) and <see cref="TryRead"/> take one step for each request.
-/// <see cref="Submit{TState}"/> takes one step for a whole batch, and does not copy payloads. Within a batch, the
-/// counterparts of those three are <see cref="Forward"/>, <see cref="Append"/> and <see cref="RequestRead"/>.
+/// A "step" is one input to Raft, processed under the consensus lock. A request either takes a step of its own, or is
+/// part of a batch, which <see cref="Submit{TState}"/> runs as one step without copying payloads:
+/// <code>
+/// request                   in its own step    within a batch
+/// propose on any member     TryPropose         Forward
+/// propose on the leader     Propose            Append
+/// read                      TryRead            RequestRead
+/// </code>
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -140,8 +144,9 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     internal override DurabilityTracker Durability => Driver.Durability;
 
     /// <summary>
-    /// Within a step, on a follower: whether the leader that appended an entry is known to have committed it. That
-    /// leader then applies the entry, and does not get it in a snapshot.
+    /// Within a step, on a follower: whether the leader that appended an entry is known to have committed it. If so,
+    /// that leader applies the entry itself and computes its result. If not, it may be deposed and get the entry only
+    /// in a snapshot, so that it never computes the result for its client.
     /// </summary>
     public bool IsCommittedByItsLeader(EntryId entry) =>
         entry.Term == Driver.LeaderCommit.Term && entry.Index <= Driver.LeaderCommit.Index;
@@ -205,6 +210,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
             }
         }
 
+        // Send the messages and signal the apply loop. Deliver would only repeat the TryDefer above before doing so.
         if (!isDeferred)
             Driver.DeliverNow();
     }

@@ -93,11 +93,14 @@ internal sealed class ApplyMark
     public static ApplyMark Open(ReplicaFiles files, long lastIndex)
     {
         ApplyMark mark = Read(files);
+
+        // Begin saves the mark before each new command up to this position. That includes the suspect, even if the log
+        // now ends before it. Whole is the highest position within an entry.
         long lastKnownIndex = Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect));
         mark._logEndAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
 
-        // The file lags behind the apply loop. So unless it names a suspect, a run that did not stop cleanly may have
-        // applied any command of the log.
+        // The file lags behind the apply loop, so a killed run may have applied commands beyond Passed. Unless there is
+        // a suspect, assume that it may have reached the end of the log. NoteFailure uses this bound.
         bool wasKilled = mark._page.IsOpen != 0;
         if (wasKilled && mark.Suspect == 0)
             mark._page.PossiblyAppliedThrough = mark._logEndAtStart;
@@ -141,11 +144,11 @@ internal sealed class ApplyMark
         if (isReplay)
             return;
 
-        // In these two cases the file may name the command as running, so a later kill would be blamed on it.
+        // If the file still named this command as running, a later kill would be blamed on it.
         if (WasInLogAtStart(position))
-            Save();
+            Save(); // Begin has written it to the file
         else if (position == Volatile.Read(ref _runningAtTwoTicks))
-            _file.SaveWithTimeout();
+            _file.SaveWithTimeout(); // a tick may have written it; a stalled disk delays this call only briefly
     }
 
     /// <summary>Saves the mark in the background if it has changed. The time is in monotonic milliseconds.</summary>
@@ -166,7 +169,8 @@ internal sealed class ApplyMark
     /// <summary>Leaves the mark for the next run. A stop that abandons a command counts as a death.</summary>
     public void Close()
     {
-        Volatile.Write(ref _runningAtTwoTicks, Running); // so that the file names the running command, however quick
+        // Treat the running command as one that has lasted two ticks, so that PageToSave does not leave it out.
+        Volatile.Write(ref _runningAtTwoTicks, Running);
         _page.IsOpen = 0;
         _file.SaveWithTimeout();
         _file.Close();
@@ -266,6 +270,7 @@ internal sealed class ApplyMark
         _page.SlowCommand = 0;
     }
 
+    /// <summary>Counts a death in a command, and updates the suspect. An unrelated death restarts the count.</summary>
     private void Blame(long position, Evidence evidence)
     {
         if (!RepeatsLastDeath(position, evidence))
@@ -287,8 +292,8 @@ internal sealed class ApplyMark
         if (EntryPart.IndexOf(position) == EntryPart.IndexOf(Suspect))
             return true;
 
-        // A heap that fills up over many entries does not run out at the same one each time. So a failure also counts
-        // if it comes before the previous one.
+        // A heap that fills up over many entries does not run out at the same one each time. So a death in an earlier
+        // entry than the suspect's also counts, if both commands threw an exception.
         bool haveBothFailed = (evidence & _page.Evidence).HasFlag(Evidence.Failed);
         return haveBothFailed && position < Suspect;
     }

@@ -3,15 +3,21 @@ using Raft.Core;
 namespace Raft.Storage.Holds;
 
 /// <summary>
-/// Finds the skips in the log, and passes them to <see cref="EntryHolds"/>. A skip is an entry that makes all members
-/// omit an earlier command, which crashes or hangs them. A member that is stuck in that command, or has stopped before
-/// it (is "held"), never reaches the skip, so the scan can read ahead of the apply loop. Used under the consensus lock.
+/// Has two jobs: it finds the skips in the log for <see cref="EntryHolds"/>, and it previews the entries that it reads
+/// ahead to the host (OnLookAhead). A skip is an entry that makes all members omit an earlier command, which crashes or
+/// hangs them. A member that is stuck in that command, or has stopped before it (is "held"), finds the skip by reading
+/// ahead of the apply loop. Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// An entry is examined when it is delivered to the host for applying, or when it is read ahead, whichever comes first.
-/// Reading ahead also previews the entry to the host (OnLookAhead), because a running command, such as a long script,
-/// may be waiting for it. The host cannot count on a preview: it gets none of an entry that is delivered first, or that
-/// is read while the member is offline or idle before a held entry. After a snapshot, it may get a preview again.
+/// EntryHolds reads ahead on each tick while the member is held, runs a slow command or takes part in a skip. It also
+/// does so when a poll about skips needs it, and when an offline member starts.
+/// <para>
+/// A running command, such as a long script, may be waiting for a later entry. An entry that is delivered first gets no
+/// preview, so the host must also check entries on delivery. Redis.Server does that before it queues them, which keeps
+/// the script from hanging. There is no preview either while the member is offline or idle before a held entry. After a
+/// snapshot, a preview may be repeated.
+/// </para>
 /// </remarks>
 internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHost host)
 {

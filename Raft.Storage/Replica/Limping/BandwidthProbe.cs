@@ -5,15 +5,18 @@ namespace Raft.Storage.Limping;
 /// help. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// For example, this member gets leader L's answer to an echo (ping) after 200 ms, queued behind 1 MB of entries, the
-/// backlog. If voter B would also need 200 ms to send that to every member, the answer does not count as late.
-/// The estimate is learned over several echoes:
+/// Bandwidth is measured with padding: 16 KiB of filler that a peer adds, on request, to its reply to an echo (ping).
+/// The backlog is the data that was queued ahead of an answer. The estimate is learned over several echoes:
 /// <list type="number">
 /// <item>An answer is late behind a backlog (<see cref="OnLateAnswer"/>).</item>
 /// <item>The next echo asks possible successors to pad their replies (<see cref="TryRequestPadding"/>).</item>
 /// <item>The extra time that such a reply takes becomes its sender's <see cref="EchoPeer.PaddingTime"/>.</item>
 /// <item>For later echoes, <see cref="TimeToSendAsLeader"/> scales that time to the size of the backlog.</item>
 /// </list>
+/// PeerComparison.IsLate uses the estimate. For example, in a cluster of three, the leader answers after 200 ms, behind
+/// a backlog of 1 MiB. Voter B answers in 5 ms, and needs 1 ms for a padding. Sending the backlog to two peers equals
+/// 128 paddings, or 128 ms. The limit thus rises from 30 ms to 2 * (5 + 128) + 20 = 286 ms, and the leader's answer is
+/// not late.
 /// </remarks>
 internal sealed class BandwidthProbe(EchoPeers peers)
 {

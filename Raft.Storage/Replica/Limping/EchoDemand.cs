@@ -2,7 +2,7 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// Decides whether echoes are worth sending. They are while clients use any member, and a little longer if something
-/// looks slow. An idle cluster sends none.
+/// looks slow. An idle cluster sends them only to learn the usual round trip to a new peer.
 /// </summary>
 internal sealed class EchoDemand(
     EchoPeers peers, EchoExchange exchange, RequestWaits waits, LeaderReplacement replacement)

@@ -400,6 +400,9 @@ internal static class PeerCodec
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long snapshotPermit)
     {
         ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(snapshotPermit);
+
+        // The fields have fixed positions, so QuietFor is written even if it is zero when Announced follows it.
+        // TailSize has allowed for that in the length of the span.
         if (tail.Length > MinAppendTailSize)
             writer = writer.Put(m.QuietFor.Ticks);
 

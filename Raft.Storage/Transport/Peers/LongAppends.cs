@@ -200,6 +200,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         return -1;
     }
 
+    // This also holds if the follower rejects the main connection's heartbeat, and that names the same previous entry
+    // as a large frame. The follower lacks that entry, so the rejection counts for the frame too.
     private bool RejectsLargeFrame(in AppendReply reply) => !reply.Success && HasLargeFrameRightAfter(reply.Match);
 
     private bool HasLargeFrameRightAfter(long index) => _largeFrames.Any(frame => frame.IndexBefore == index);

@@ -40,14 +40,17 @@ internal sealed class StateMachineSnapshots<TResult>(
         Action<Stream> writeResults = results.Capture();
         StateWriter state = CaptureState(isBackup);
 
+        // A snapshot records its version so that the entries of earlier ones can be retired. A backup replaces no
+        // entries, so it does not count.
         int active = version.Active;
         if (!isBackup)
-            version.InSnapshot = active; // lets the node compact the entries of earlier application versions
+            version.InSnapshot = active;
 
         NodeSnapshotContent content = ChooseLayout(active, hasProposals: proposals.Length > 0);
 
-        // If the program has left Save empty, a snapshot would lose the state. A snapshot that is taken only to shorten
-        // the replay at a restart is optional. It therefore fails if nothing is written, and the log is kept.
+        // If the program has left Save empty, a snapshot would lose the state. So an optional snapshot, which only
+        // shortens the replay at a restart, fails if the state machine writes nothing, and the log is kept. Other
+        // snapshots and backups are not checked, nor is NoState, which has nothing to write.
         bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay && machine is not NoState;
         return new SnapshotCapture(WriteFile, state.IsConcurrent, state.Release);
 
@@ -67,11 +70,13 @@ internal sealed class StateMachineSnapshots<TResult>(
     /// <summary>Freezes a copy of the state if the machine can. Otherwise Save will write the live state.</summary>
     private StateWriter CaptureState(bool isBackup)
     {
+        // A durable machine saves its files into a staging directory, which Release disposes of. Any other machine
+        // returns a writer for its frozen state, or null if it cannot freeze it.
         (Action<Stream>? writeFrozen, StagingDirectory? staging) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
 
-        // Only a typed state machine has a writer for backups. During an upgrade, its snapshots must keep the format
-        // that older members read, whereas a backup may use the new format if the old one would lose data.
+        // A typed state machine has a separate writer for backups, which takes precedence. During an upgrade, snapshots
+        // keep the format that older members read, but a backup may use the new one if the old one would lose data.
         Action<Stream>? writeBackup = isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null;
         return new StateWriter(
             Write: writeBackup ?? writeFrozen ?? machine.Save,
@@ -160,8 +165,11 @@ internal sealed class StateMachineSnapshots<TResult>(
 
         // Records that this application version is committed, and throws if this build does not support it.
         version.Require(active);
+
+        // Restart restarts nothing here. It throws if the snapshot does not fit the log or the term, while the state
+        // machine is still untouched.
         if (!replica().IsStarted)
-            Files.Restart(snapshot); // throws on a log mismatch, before the state machine is touched
+            Files.Restart(snapshot);
 
         HasLoaded = true;
         version.InSnapshot = active;
@@ -174,11 +182,11 @@ internal sealed class StateMachineSnapshots<TResult>(
             throw new SnapshotDamagedException(store.Path, "is that of a witness, and has no data");
 
         // Keep the state machine's own database if it already includes the snapshot's last entry, and has not diverged
-        // from the majority's state.
+        // from the majority's state. The active version then stays that of the database.
         if (durable?.CheckpointIndex >= snapshot.Id.Last.Index && !replica().Digests.IsDiverged)
             return snapshot;
 
-        version.Restore(active);
+        version.Restore(active); // makes the version active, whereas Require only recorded it
         if (durable is null)
             machine.Restore(machineState);
         else

@@ -48,7 +48,8 @@ internal sealed class VersionCoordinator(
     /// <summary>
     /// Whether calls (reads and proposals) wait, because this node has just started with a new offer, and may be
     /// elected and raise the version. When all nodes are restarted at once, the leader's first call thus sees the new
-    /// version. The wait ends once the offer is committed, or at ReleaseCalls.
+    /// version. The wait ends once the offer is committed, or at ReleaseCalls. On a node that stays a follower,
+    /// ApplicationUpgrades.OnStepCompleted calls that as soon as the leader is known.
     /// </summary>
     public bool DefersCalls => !_hasReleasedCalls && OwnOffer > CommittedVersion;
 
@@ -71,7 +72,10 @@ internal sealed class VersionCoordinator(
     /// <summary>Whether this build has dropped the code of the committed version.</summary>
     private bool IsCommittedVersionTooOld => CommittedVersion < options.OldestApplicationVersion;
 
-    /// <summary>What a joining node must offer. That includes a version that this leader has just appended.</summary>
+    /// <summary>
+    /// What a joining node must offer. It will have to apply every committed version, even one that this node has not
+    /// applied yet, and also a version that this leader has just appended.
+    /// </summary>
     public int RequiredToJoin(RaftServer server) => Math.Max(CommittedVersion, ProposedIn(server));
 
     /// <summary>On a leader, chooses the version to append now, or postpones it, which may release the calls.</summary>
@@ -82,6 +86,9 @@ internal sealed class VersionCoordinator(
     public int ChooseOrPostpone(RaftServer server, int protocol, bool isNewCluster = false)
     {
         Affinity.Require(ThreadRole.Consensus);
+
+        // The applied version suffices here, although it lags behind the committed one during a replay. The leader
+        // waits for its own replay below, and VersionState.Raise ignores an entry that repeats a version.
         int current = Math.Max(AppliedVersion, ProposedIn(server));
         if (OwnOffer <= current)
             return NoVersion;
@@ -197,6 +204,7 @@ internal sealed class VersionCoordinator(
         ReportOnce(blocker);
     }
 
+    /// <summary>Logs a new blocker, and stores it as the reason that <see cref="Obstacle"/> gives.</summary>
     private void ReportOnce(Blocker blocker)
     {
         if (_loggedBlocker is { } logged && logged.NodeId == blocker.NodeId && logged.Version == blocker.Version)

@@ -8,13 +8,15 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(5);
 
     private readonly ConditionLog _log = new(node.Loggers.CreateLogger<NodeHealth>());
-    private readonly Dictionary<HealthCondition, Func<Reading>> _measuredByModules = [];
+    private readonly Dictionary<HealthCondition, Func<Reading>> _measuredByModules = []; // and by the class Node
     private readonly Lock _checking = new();
     private IDisposable? _thread;
 
     private string NodeName => node.Group.Self.NodeId > 0 ? $"node {node.Group.Self.NodeId}" : "this node";
 
-    /// <summary>Lets a module measure a condition. Call it before the node starts.</summary>
+    /// <summary>
+    /// Lets a module or the class Node supply a condition's measurement. Call it before the node starts.
+    /// </summary>
     public void RegisterMeasurement(HealthCondition condition, Func<Reading> measure) =>
         _measuredByModules.Add(condition, measure);
 
