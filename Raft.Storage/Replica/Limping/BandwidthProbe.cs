@@ -13,10 +13,9 @@ namespace Raft.Storage.Limping;
 /// <item>The extra time that such a reply takes becomes its sender's <see cref="EchoPeer.PaddingTime"/>.</item>
 /// <item>For later echoes, <see cref="TimeToSendAsLeader"/> scales that time to the size of the backlog.</item>
 /// </list>
-/// PeerComparison.IsLate uses the estimate. For example, in a cluster of three, the leader answers after 200 ms, behind
-/// a backlog of 1 MiB. Voter B answers in 5 ms, and needs 1 ms for a padding. Sending the backlog to two peers equals
-/// 128 paddings, or 128 ms. The limit thus rises from 30 ms to 2 * (5 + 128) + 20 = 286 ms, and the leader's answer is
-/// not late.
+/// For example, the leader of three members answers after 128 ms, behind a backlog of 1 MiB. Voter B needs 1 ms for
+/// 16 KiB, and so would also need 128 ms to send that backlog to two peers. PeerComparison.IsLate therefore does not
+/// count the leader's answer as late.
 /// </remarks>
 internal sealed class BandwidthProbe(EchoPeers peers)
 {

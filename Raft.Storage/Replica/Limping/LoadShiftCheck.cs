@@ -3,10 +3,7 @@ namespace Raft.Storage.Limping;
 /// <summary>What ReplacementCooldown has recorded about a leader that was replaced for being slow.</summary>
 /// <param name="Id">Its node id.</param>
 /// <param name="ReplacedAt">When it was replaced.</param>
-/// <param name="SlowUntil">
-/// When it was last seen slow as a follower; null if never. ReplacementCooldown keeps setting this to the present time
-/// while it waits for that member to recover, so afterwards this is the time of the recovery.
-/// </param>
+/// <param name="SlowUntil">When ReplacementCooldown last saw it slow as a follower; null if never.</param>
 internal sealed record FormerLeader(int Id, TimeSpan ReplacedAt, TimeSpan? SlowUntil = null);
 
 /// <summary>Whether the load that slowed a former leader can have moved to its successor.</summary>
@@ -30,12 +27,15 @@ internal enum LoadShift
 /// Clients move at one of two moments, and a shift is possible for a while after each. Most move with the leadership.
 /// Others keep A slow until they too have found the new leader, so their move shows as A's recovery.
 /// <code>
-/// as a follower, A              its clients           result                  until
-/// is within DrainTime, or fast  may have moved        Possible                five minutes after ReplacedAt
-/// is slow after DrainTime       have not moved        FormerLeaderStillSlow   it recovers
-/// has then recovered            may just have moved   Possible                ten seconds after SlowUntil
+///                       second   event                            result from then on
+/// clients move at once    0      B replaces A                     Possible
+///                       300      TimeoutAfterReplacement passes   None
+///
+/// clients move later      0      B replaces A                     Possible
+///                        10      A is slow even as a follower     FormerLeaderStillSlow
+///                        60      A recovers (SlowUntil is 60)     Possible
+///                        70      TimeoutAfterRecovery passes      None
 /// </code>
-/// After either deadline, the result is None.
 /// </remarks>
 internal static class LoadShiftCheck
 {
@@ -64,7 +64,7 @@ internal static class LoadShiftCheck
 
     private static TimeSpan DeadlineFor(FormerLeader former)
     {
-        // The second and third rows. In the second, SlowUntil is only a moment ago, so the deadline is not reached.
+        // The load did not move with the leadership, so only the time since A was last seen slow counts.
         if (former.SlowUntil is { } slowUntil)
             return slowUntil + TimeoutAfterRecovery;
 

@@ -5,16 +5,17 @@ namespace Raft.Storage.Limping;
 /// It has no side effects.
 /// </summary>
 /// <remarks>
-/// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
-/// the most is late most often, although it is no worse than the others. Therefore, the more packets the links to the
-/// other voters lose, the more often the peer must be late before it is blamed. LossOnLinkTo grades that loss by the
-/// spikes in a link's latency. There are two degrees of blame: OftenLate raises a warning, and Slow may depose a
-/// leader. The peer must be late frequently or persistently (see LateEchoes), and four times as often as the other
-/// voter. The loss on the link to that voter adds this minimum share of late answers:
+/// A peer is blamed if it is late four times as often as other voters. If it is late frequently, the finding is
+/// OftenLate, which raises a warning. If it is late persistently, the finding is Slow, which may depose a leader.
+/// <para>
+/// Packet loss needs a correction, because a lost packet delays all that follows it on a TCP connection. If all links
+/// lose packets, the member that sends the most is late most often, although it is no worse than the others. So the
+/// more packets the links to the other voters lose, the larger the peer's share of late answers must be:
+/// </para>
 /// <code>
-/// link's loss    for OftenLate   for Slow                         enforced by
-/// None           none            none
-/// Light          none            two thirds, unless CPU-starved   IsLightLossRuledOut
+/// others' loss   for OftenLate   for Slow                         enforced by
+/// None           no correction   no correction
+/// Light          no correction   two thirds, unless CPU-starved   IsLightLossRuledOut
 /// Heavy          95 %            95 %                             IsWorseThan
 /// Extreme        never blamed    never blamed                     IsWorseThan
 /// </code>

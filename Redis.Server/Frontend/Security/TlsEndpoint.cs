@@ -148,8 +148,9 @@ internal sealed class TlsEndpoint : IDisposable
 
         try
         {
-            // Load the certificates anew only if one of their options has changed, or none is loaded yet. The rollback
-            // of a failed reload keeps them too: the old ones are still in use, and their files may be bad by now.
+            // Load the certificates anew only if one of their paths was set (even to the same value), a passphrase has
+            // changed, or none is loaded yet. The rollback of a failed reload keeps them: the old ones are still in
+            // use, and their files may be bad by now.
             bool keepsCertificates = undoesFailedReload || !changed.Any(IsCertificateOrKey);
             _settings = keepsCertificates && _settings is { } current
                 ? LoadKeepingCertificates(current)

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Requests;
 /// <remarks>
 /// The header has three forms:
 /// <code>
-/// DefaultUser   one byte                   the default user, while the users have never changed
+/// DefaultUser   one byte                   the default user, unless Anonymous applies or the users have ever changed
 /// Anonymous     revision, admittedAt       a client without a password, which may turn out to need one
 /// User          revision, isShared, name   any other case
 /// </code>
