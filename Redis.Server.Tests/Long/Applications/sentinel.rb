@@ -25,7 +25,7 @@ def redis_rb
   Thread.new do
     loop do
       Redis.new(**OPTIONS).subscribe('news:ruby') { |on| on.message { |_, number| say "! #{number}" } }
-    rescue Redis::BaseError
+    rescue Redis::BaseError, Errno::ECONNRESET # redis-rb 4 does not wrap a reset during connect
       sleep 0.1 # looks for the next one
     end
   end
