@@ -21,7 +21,7 @@ internal sealed class GrowthTests() : FreshSimulation(
     // The chunks of PopReplyStore fill up to KeptBytes, which ten times the usual use does not reach. A leader keeps
     // one chunk of the last snapshot that it has sent, and the node's reply writers keep up to 64 KB each.
     private static readonly string[] FixedBuffers =
-        ["Source.<Newer>k__BackingField", "SnapshotStore._chunk", "RespWriter._buffer"];
+        ["Generations.<Newer>k__BackingField", "SnapshotStore._chunk", "RespWriter._buffer"];
 
     /// <summary>Each request list runs on a connection of its own, with # replaced by a new number.</summary>
     private static readonly TestCaseData[] Visits =
