@@ -18,8 +18,8 @@ internal static class GroupVersion
     /// <summary>Release 0.3.0. Older nodes are refused as peers, although their files still open.</summary>
     public const int OldestPeer = 4;
 
-    /// <summary>The highest version that this release supports. Release 0.8.0 supports it too.</summary>
-    public const int Newest = 9;
+    /// <summary>The highest version that this release supports.</summary>
+    public const int Newest = 10;
 
     /// <summary>
     /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="Rdb.HashFieldExpiries"/>).
