@@ -31,7 +31,8 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
     ];
 
     private static readonly ObjectGraph Graph = new((type, name) =>
-        Exemptions.UnsavedField(name) || Array.Exists(Services, service => service.IsAssignableFrom(type)));
+        Exemptions.UnsavedField(name) || Array.Exists(Services, service => service.IsAssignableFrom(type)),
+        ViewOf);
 
     private readonly Random _random = new(seed);
     private readonly OracleEngine _twin = new(log, file: null);
@@ -72,6 +73,16 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
         _running?.View.Dispose();
         _twin.Dispose();
     }
+
+    private static object ViewOf(object value) => value switch
+    {
+        Command command => command.FullName,
+        _ when value.GetType() is { IsGenericType: true } type && type.GetGenericTypeDefinition() == typeof(Dict<>) =>
+            Enumerable.Range(0, (int)type.GetProperty("Count")!.GetValue(value)!).ToDictionary(
+                index => type.GetMethod(nameof(Dict<>.KeyArrayAt))!.Invoke(value, [index])!,
+                index => type.GetMethod(nameof(Dict<>.ValueAt))!.Invoke(value, [index])),
+        _ => value,
+    };
 
     private static object[] StateOf(CommandContext context) =>
     [

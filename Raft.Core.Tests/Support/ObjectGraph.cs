@@ -1,23 +1,24 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Reflection;
-using Redis.Server.Engine.Commands;
-using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Tests.Simulation;
+namespace Raft.Core.Tests.Harness;
 
 /// <summary>
 /// Compares two objects field by field, and so without the code that saves or hashes them. Order counts in lists and
-/// queues, but not in dictionaries and sets. In a dictionary, an empty collection equals a missing one.
+/// queues, but not in dictionaries and sets. In a dictionary, an empty view equals a missing one.
 /// </summary>
 /// <param name="isLeftOut">Selects fields by their type, and by their name in the form <c>Class.Field</c>.</param>
-internal sealed class ObjectGraph(Func<Type, string, bool> isLeftOut)
+/// <param name="viewOf">Returns what to compare in place of an object, which is usually the object itself.</param>
+internal sealed class ObjectGraph(Func<Type, string, bool> isLeftOut, Func<object, object>? viewOf = null)
 {
     private readonly ConcurrentDictionary<Type, (string Name, FieldInfo Field)[]> _fields = [];
 
     /// <summary>The path to the first difference, and both values; null if there is none.</summary>
     public string? FindDifference(object? expected, object? actual)
     {
+        expected = ViewOf(expected);
+        actual = ViewOf(actual);
         if (IsLeaf(expected) || IsLeaf(actual))
         {
             (object? left, object? right) = (ValueOf(expected), ValueOf(actual));
@@ -41,34 +42,30 @@ internal sealed class ObjectGraph(Func<Type, string, bool> isLeftOut)
     }
 
     private static bool IsLeaf(object? value) =>
-        value is null or string or Enum or byte[] or ReadOnlyMemory<byte> or Command || value.GetType().IsPrimitive;
+        value is null or string or Enum or byte[] or ReadOnlyMemory<byte> || value.GetType().IsPrimitive;
 
     private static object? ValueOf(object? leaf) => leaf switch
     {
         byte[] bytes => Convert.ToHexString(bytes),
         ReadOnlyMemory<byte> bytes => Convert.ToHexString(bytes.Span),
-        Command command => command.FullName,
         _ => leaf,
     };
 
     private static bool Is(object value, Type generic) =>
         value.GetType() is { IsGenericType: true } type && type.GetGenericTypeDefinition() == generic;
 
-    private static int CountOf(object dict) => (int)dict.GetType().GetProperty("Count")!.GetValue(dict)!;
+    private object? ViewOf(object? value) => value is null || viewOf is null ? value : viewOf(value);
 
-    private static List<(object Name, object? Value)> Sorted(IEnumerable<(object? Key, object? Value)> pairs) =>
+    private List<(object Name, object? Value)> Sorted(IEnumerable<(object? Key, object? Value)> pairs) =>
     [
-        .. pairs.Where(pair => pair.Value is not { } value || !Is(value, typeof(Dict<>)) || CountOf(value) > 0)
-            .Select(pair => (Name: $"{ValueOf(pair.Key)}", pair.Value))
+        .. pairs.Where(pair => pair.Value is IDictionary || ViewOf(pair.Value) is not IDictionary { Count: 0 })
+            .Select(pair => (Name: $"{ValueOf(ViewOf(pair.Key))}", pair.Value))
             .OrderBy(pair => pair.Name, StringComparer.Ordinal).Select(pair => ((object)pair.Name, pair.Value)),
     ];
 
     private List<(object Name, object? Value)> ChildrenOf(object parent) => parent switch
     {
         IDictionary map => Sorted(map.Keys.Cast<object?>().Select(key => (key, map[key!]))),
-        _ when Is(parent, typeof(Dict<>)) => Sorted(Enumerable.Range(0, CountOf(parent)).Select(index => (
-            parent.GetType().GetMethod(nameof(Dict<>.KeyArrayAt))!.Invoke(parent, [index]),
-            parent.GetType().GetMethod(nameof(Dict<>.ValueAt))!.Invoke(parent, [index])))),
         IEnumerable set when Is(set, typeof(HashSet<>)) => Sorted(set.Cast<object?>().Select(item => (item, item))),
         IEnumerable list => [.. list.Cast<object?>().Select((item, index) => ((object)index, item))],
         _ => [.. _fields.GetOrAdd(parent.GetType(), FieldsOf).Select(one => (one.Name, one.Field.GetValue(parent)))],
