@@ -78,7 +78,7 @@ gate() {
 publish() {
     local kept=$PWD/artifacts/unpacked digest=
     local unpublished=(':!*.Tests/*' ':!benchmarks' ':!README.md' ':(exclude,glob)docs/*.md' ':!docs/cluster-*'
-        ':(exclude,glob).ci/*')
+        ':!docs/library' ':!docs/internals' ':(exclude,glob).ci/*')
     if [ -e .git ]; then digest=$(digest_of_sources "${unpublished[@]}"); fi
     if [ -z "$digest" ] || [ ! -e "$kept/$digest" ]; then
         step "Pack and publish"

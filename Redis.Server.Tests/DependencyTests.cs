@@ -20,7 +20,7 @@ internal sealed class DependencyTests
     [LongInGate(DefaultCases = 1)]
     public void AFolder_UsesNoLaterOne_OfTheDocumentedOrder(string project, string row)
     {
-        string order = File.ReadLines(SourceTree.PathOf("docs", "architecture.md"))
+        string order = File.ReadLines(SourceTree.PathOf("docs", "internals", "architecture.md"))
             .Single(line => line.StartsWith($"| {row} | `", StringComparison.Ordinal));
         Dictionary<string, int> layers = order.Split(';').Index()
             .SelectMany(layer => Regex.Matches(layer.Item, @"`(\w+)`").Select(at => (at.Groups[1].Value, layer.Index)))

@@ -38,7 +38,7 @@ Task("Arm64")
     .Does(() =>
 {
     var qemu = Argument("qemu", Context.Tools.Resolve("qemu-aarch64")?.FullPath)
-        ?? throw new CakeException("qemu-aarch64 is not installed: see docs/development.md.");
+        ?? throw new CakeException("qemu-aarch64 is not installed: see docs/internals/development.md.");
     var directory = MakeAbsolute(artifacts + Directory("arm64"));
     CleanDirectory(directory);
     Unpack(directory.FullPath, "linux-arm64");

@@ -21,9 +21,9 @@ public sealed class ExampleListingTests
     }
 
     [TestCase("raft-core.md")]
-    [TestCase("raft-differences.md")]
+    [TestCase("library/raft-differences.md")]
     [TestCase("embedding.md")]
-    [TestCase("embedding-deploys.md")]
+    [TestCase("library/embedding-deploys.md")]
     public void QuotedCodeIsInItsExample(string page)
     {
         MatchCollection quotes = Regex.Matches(Read(page), @"(?s)<!-- From (\S+) --> ```(?:csharp|text) (.*?) ```");

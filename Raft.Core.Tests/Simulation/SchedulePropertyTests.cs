@@ -56,7 +56,7 @@ public sealed class SchedulePropertyTests
         IEnumerable<string> method = lines.SkipWhile(line => line != "{").Skip(1).SkipLast(1)
             .Select(line => line.Length == 0 ? line : line[4..]);
 
-        Assert.That(File.ReadAllText(Path.Combine(SourceTree.Root, "docs", "development.md")).ReplaceLineEndings("\n"),
-            Does.Contain(string.Join('\n', method)));
+        string page = Path.Combine(SourceTree.Root, "docs", "internals", "development.md");
+        Assert.That(File.ReadAllText(page).ReplaceLineEndings("\n"), Does.Contain(string.Join('\n', method)));
     }
 }

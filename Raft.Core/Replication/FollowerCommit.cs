@@ -9,7 +9,7 @@ namespace Raft.Core;
 /// <remarks>
 /// A client may thus see an entry beyond the leader's commit index. Every read index therefore covers
 /// <see cref="Leadership.Announced"/>, until replies show that no follower was ahead. The safety argument is in
-/// docs/raft-differences.md.
+/// docs/library/raft-differences.md.
 /// </remarks>
 internal static class FollowerCommit
 {

@@ -8,7 +8,7 @@ internal static partial class CommandLineExamples
     public static IEnumerable<string> Documents =>
     [
         SourceTree.PathOf("README.md"),
-        .. Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Order(StringComparer.Ordinal),
+        .. Manual.Pages,
         .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal),
     ];
 

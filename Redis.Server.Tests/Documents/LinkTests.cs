@@ -10,7 +10,7 @@ internal sealed partial class LinkTests
         [SourceTree.PathOf("README.md"), SourceTree.PathOf("benchmarks", "README.md"),
             SourceTree.PathOf("docs", "examples", "README.md"),
             SourceTree.PathOf("Redis.Server", "Engine", "Formats", "README.md"),
-            .. Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Order(StringComparer.Ordinal),
+            .. Manual.Pages,
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];
 
     [TestCaseSource(nameof(Documents))]
@@ -34,9 +34,9 @@ internal sealed partial class LinkTests
     public void TheIndex_ListsEveryPage()
     {
         string index = SourceTree.PathOf("docs", "README.md");
-        IEnumerable<string> listed = LocalLink().Matches(File.ReadAllText(index)).Select(link => link.Groups[1].Value);
-        IEnumerable<string> pages = Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Where(page => page != index);
-        Assert.That(pages.Select(Path.GetFileName), Is.SubsetOf(listed));
+        IEnumerable<string> listed = LocalLink().Matches(File.ReadAllText(index))
+            .Select(link => Path.GetFullPath(link.Groups[1].Value, SourceTree.PathOf("docs")));
+        Assert.That(Manual.Pages.Where(page => page != index), Is.SubsetOf(listed));
     }
 
     /// <summary>Sources are named as `Folder/File.cs`; the name has to be that of a file.</summary>

@@ -1,6 +1,6 @@
 #!/bin/bash
 # make.sh SERVER ARCHIVE: the data of three nodes of this server program, killed amid their work, for ReleaseTests: snapshots, and entries
-# of the log behind them. docs/development.md says when one is due. Needs redis-cli, and the ports free.
+# of the log behind them. docs/internals/development.md says when one is due. Needs redis-cli, and the ports free.
 set -euo pipefail
 server=$1 archive=$(realpath "$2") ports=(10971 10972 10973)
 directory=$(mktemp -d)

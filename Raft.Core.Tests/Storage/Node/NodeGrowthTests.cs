@@ -6,7 +6,9 @@ using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Node;
 
-/// <summary>The tables of a node stay level at ten times their usual use. docs/architecture.md lists them.</summary>
+/// <summary>
+/// The tables of a node stay level at ten times their usual use. docs/internals/architecture.md lists them.
+/// </summary>
 internal sealed class NodeGrowthTests
 {
     private const long Node = 2L << 32;

@@ -1,5 +1,5 @@
 # Three replicas of ConfigurationService that form a cluster by themselves. Clients use http://settings.
-# docs/embedding-deploys.md explains how to build the image, deploy a new version, replace a volume and add replicas.
+# docs/library/embedding-deploys.md explains how to build the image, deploy, replace a volume and add replicas.
 # The project's tests run these pods as plain processes. No real Kubernetes cluster has run this file.
 ---
 apiVersion: v1

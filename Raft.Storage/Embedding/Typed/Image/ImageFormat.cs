@@ -37,7 +37,7 @@ namespace Raft.Storage.Typed;
 /// </para>
 /// <para>
 /// The format is frozen: it gains no further shapes, and infers nothing more about a program. A case that it does not
-/// cover is a limit in docs/serialization.md, and its remedy is a converter or an <see cref="IRaftSerializer"/>.
+/// cover is a limit in docs/library/serialization.md, and needs a converter or an <see cref="IRaftSerializer"/>.
 /// </para>
 /// </remarks>
 internal sealed class ImageFormat

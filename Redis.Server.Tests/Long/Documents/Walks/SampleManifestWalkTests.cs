@@ -7,7 +7,7 @@ using Raft.Storage;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>Follows "Kubernetes" in docs/embedding-deploys.md, with the sample's pods as processes.</summary>
+/// <summary>Follows "Kubernetes" in docs/library/embedding-deploys.md, with the sample's pods as processes.</summary>
 [TestFixture]
 [UnsupportedOSPlatform("windows")]
 [Category("Long")]
