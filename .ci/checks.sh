@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The checks of .ci/run, and the stages that they form.
 : "${work:?the temporary folder of .ci/run}" "${results:?steps.sh comes first}"
-previous_release=8ba5686f
+previous_release=52c898eb
 benchmarks=benchmarks/bin/Release/net10.0/benchmarks
 tools=$(realpath -m "${CI_TOOLS:-artifacts/tools}")
 # An image has links into /proc, which a tool that searches the sources would follow. So it is not kept among them.

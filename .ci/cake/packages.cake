@@ -24,7 +24,7 @@ Task("ApiCompatibility")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    var commit = Argument("release", "8ba5686f");
+    var commit = Argument("release", "52c898eb");
     var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");

@@ -101,7 +101,8 @@ void MakeRelease(IEnumerable<string> names)
         CopyFiles(new FilePath[] { "LICENSE", "THIRD-PARTY-NOTICES" }, content);
         var runtime = IsNative(platform) ? $"nativeaot.{RuntimeOf(platform)}" : platform;
         var notices = GetFiles($"{NuGetPackages()}/microsoft.netcore.app.runtime.{runtime}/*/THIRD-PARTY-NOTICES.TXT");
-        CopyFile(notices.Last(), content + File("dotnet-notices.txt"));
+        var newest = notices.MaxBy(file => Version.Parse(file.GetDirectory().GetDirectoryName().Split('-')[0]));
+        CopyFile(newest, content + File("dotnet-notices.txt"));
         CopyDirectory("docs/deploy", content + Directory("docs/deploy"));
         if (platform.StartsWith("win"))
         {

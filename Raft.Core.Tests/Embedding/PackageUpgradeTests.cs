@@ -27,8 +27,10 @@ namespace Raft.Core.Tests.Embedding;
 [TestFixture("e2c6eb50", "dictionary", "Start the newer release", Category = "Nightly")]
 [TestFixture("d11294ae", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("d11294ae", "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture("8ba5686f", "typed", null)]
+[TestFixture("8ba5686f", "typed", null, Category = "Nightly")]
 [TestFixture("8ba5686f", "dictionary", null, Category = "Nightly")]
+[TestFixture("52c898eb", "typed", null)]
+[TestFixture("52c898eb", "dictionary", null, Category = "Nightly")]
 public sealed class PackageUpgradeTests(string release, string kind, string? refusal)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.

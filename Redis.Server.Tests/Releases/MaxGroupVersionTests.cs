@@ -15,9 +15,9 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [Test]
     public void TheLimit_OutlastsElectionsAndRestarts_UntilItIsLifted()
     {
-        Form(Previous);
+        Form(GroupVersion.ChangeStream - 1);
         Cluster.Leader.Restart();
-        AssertVersion(Previous);
+        AssertVersion(GroupVersion.ChangeStream - 1);
         Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Does.Contain(Option));
 
         Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));

@@ -6,10 +6,13 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>
-/// A retired application version as release 0.8.0 has stored it. The archive holds the program. Ten tickets each were
-/// applied under versions 1 (retired), 2 and 3, by two voters and a learner. The third node is a witness.
+/// A retired application version as releases 0.8.0 and 0.9.0 have stored it. Each archive holds the program. Ten
+/// tickets each were applied under versions 1 (retired), 2 and 3, by two voters and a learner. The third node is a
+/// witness.
 /// </summary>
-public sealed class Release080Tests() : StoredRelease("8ba5686f")
+[TestFixture("8ba5686f")]
+[TestFixture("52c898eb")]
+public sealed class Release080Tests(string commit) : StoredRelease(commit)
 {
     private const int Witness = 2;
 

@@ -10,7 +10,8 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture("1fcecc38", Category = "Nightly")]
 [TestFixture("e2c6eb50", Category = "Nightly")]
 [TestFixture("d11294ae", Category = "Nightly")]
-[TestFixture("8ba5686f")]
+[TestFixture("8ba5686f", Category = "Nightly")]
+[TestFixture("52c898eb")]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)
 {

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 internal sealed class OrdinaryUseTests
 {
-    private const string Previous = "8ba5686f";
+    private const string Previous = "52c898eb";
 
     // The most that the previous release holds in a container of 128 MB.
     private const int MaxMemory = 42 << 20;

@@ -19,6 +19,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf060 = "+17b72ac696e84abd4bffaf3d0e09651098e12fad";
     private const string DigestOf070 = "+8725da0bee39bbc8fb539bc6b8da977a56e32cb2";
     private const string DigestOf080 = "+0281f4b2dcc443d0c2648c99542bb00788eff3d7";
+    private const string DigestOf090 = "+c055729614ab358f2953a82ec7364162d39d74ed";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -134,6 +135,22 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE nine-log INCR v9:visits", ":2"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf090 =
+    [
+        ("DBSIZE", ":913"),
+        ("LINDEX r9:log:claims 0", "$ann 129 1 3df6b0c6253d; bob 0 1 da39a3ee5e6b; cy 0 1 da39a3ee5e6b"),
+        ("LINDEX r9:log:claims -1", "$ann 1190 1 69a3342896d2; bob 422 1 151c6cc6e781; cy 366 1 e24b83ace9fe"),
+        ("XLEN r9:log:ordered", ":4"),
+        ("XLEN r9:log:unordered", ":5"),
+        ("LRANGE r9:log:lua 2 3", "[$a d, $4 4]"),
+        ("GET r9:log:failed", "$kept"),
+        ("LINDEX r9:log:rights -1", "$OK:true denied:false denied:false 9"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE r9-snap INCR r9:visits", ":1"),
+        ("RAFT.ONCE r9-log INCR r9:visits", ":2"),
+        ("AUTH r9-log secret", "+OK"),
+    ];
+
     [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -211,26 +228,25 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. The replay must record, order and trim the stream of changes alike.</summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease080_ReplaysToTheSameResults() =>
         AssertReplayAsync("8ba5686f", DigestOf080, ReadsOf080, "v9:none");
 
+    /// <summary>
+    /// Upgraded once more. The log has claims of pending entries, idempotent producers, and scripts that store the
+    /// order of tables and what ACL rules allow.
+    /// </summary>
     [Test]
-    public async Task TheArchiveOfRelease080_IsRestored_WithAResetInItsStreamOfChanges()
-    {
-        await UnpackAsync("8ba5686f");
-        TestNode node = await Cluster.AddAsync("--once-retention", "1000000000");
+    [Category("Smoke")]
+    public Task TheLogOfRelease090_ReplaysToTheSameResults() =>
+        AssertReplayAsync("52c898eb", DigestOf090, ReadsOf090, "r9:none");
 
-        await Tool.RunAsync(ExitCode.Success, "restore",
-            node.Address, "--from", Path.Combine(Cluster.Root, "backups"), "--until", "latest");
+    [Test]
+    public Task TheArchiveOfRelease080_IsRestored_WithAResetInItsStreamOfChanges() =>
+        AssertRestoredWithResetAsync("8ba5686f", ReadsOf080);
 
-        using TestClient client = await node.ConnectAsync();
-        Reply last = (await client.CallAsync("XREVRANGE", "v9:changes", "+", "-", "COUNT", "1")).Elements[0];
-        Assert.That(ReplyText.Of(last), Does.Contain("$reset"));
-        await client.CallAsync("XDEL", "v9:changes", last.Elements[0].AsString);
-        foreach ((string command, string reply) in ReadsOf080)
-            Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
-    }
+    [Test]
+    public Task TheArchiveOfRelease090_IsRestored_WithAResetInItsStreamOfChanges() =>
+        AssertRestoredWithResetAsync("52c898eb", ReadsOf090);
 
     [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
     [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]
@@ -249,6 +265,22 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         Assert.That(await Tool.RunAsync(ExitCode.Success, "restore", [.. source, "--before", lastWrite, "--replace"]),
             Does.Contain($": {keysBefore} keys"));
         Assert.That(await node.AskAsync("EXISTS", lastKey), Is.EqualTo(":0"));
+    }
+
+    private async Task AssertRestoredWithResetAsync(string commit, (string, string)[] reads)
+    {
+        await UnpackAsync(commit);
+        TestNode node = await Cluster.AddAsync("--once-retention", "1000000000");
+
+        await Tool.RunAsync(ExitCode.Success, "restore",
+            node.Address, "--from", Path.Combine(Cluster.Root, "backups"), "--until", "latest");
+
+        using TestClient client = await node.ConnectAsync();
+        Reply last = (await client.CallAsync("XREVRANGE", "v9:changes", "+", "-", "COUNT", "1")).Elements[0];
+        Assert.That(ReplyText.Of(last), Does.Contain("$reset"));
+        await client.CallAsync("XDEL", "v9:changes", last.Elements[0].AsString);
+        foreach ((string command, string reply) in reads)
+            Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
     }
 
     private async Task AssertReplayAsync(string commit, string digest, (string, string)[] reads, string awaitedKey)

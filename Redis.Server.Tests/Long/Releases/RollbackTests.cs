@@ -9,7 +9,9 @@ namespace Redis.Server.Tests.Releases;
 /// lower group version needs raft.max-group-version for that.
 /// </summary>
 [Category("Long")]
-[TestFixture("8ba5686f", 9, 1)]
+[TestFixture("52c898eb", 9, 1)]
+[TestFixture("52c898eb", 9, 2, Category = "Nightly")]
+[TestFixture("8ba5686f", 9, 1, Category = "Nightly")]
 [TestFixture("d11294ae", 8, 1, Category = "Nightly")]
 [TestFixture("d11294ae", 8, 2, Category = "Nightly")]
 internal sealed class RollbackTests(string release, int version, int groupCount)

@@ -14,7 +14,8 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture("1fcecc38", 6, Category = "Nightly")]
 [TestFixture("e2c6eb50", 7, Category = "Nightly")]
 [TestFixture("d11294ae", 8, Category = "Nightly")]
-[TestFixture("8ba5686f", 9)]
+[TestFixture("8ba5686f", 9, Category = "Nightly")]
+[TestFixture("52c898eb", 9)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;

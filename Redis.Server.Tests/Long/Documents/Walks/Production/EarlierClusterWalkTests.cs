@@ -15,7 +15,7 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 [UnsupportedOSPlatform("windows")]
 internal sealed class EarlierClusterWalkTests
 {
-    private const string PreviousRelease = "8ba5686f", Edit = "# edited by the operator";
+    private const string PreviousRelease = "52c898eb", Edit = "# edited by the operator";
 
     [Test]
     public async Task ThePreviousRelease_IsUpgraded_WithARollback()
