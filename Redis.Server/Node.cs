@@ -35,6 +35,8 @@ internal sealed class Node : INode
         Context = engine.Context;
         ILogger scriptLog = loggers.CreateLogger<Scripts>();
         Scripts.Of(Context).Log = (level, text) => scriptLog.Log(ScriptLogLevels[level], "{Text}", text);
+        ILogger loadLog = loggers.CreateLogger<DataReplacement>();
+        DataReplacement.Of(Context).Repaired = warning => loadLog.LogWarning("{Warning}", warning);
         options.Table.OnApply(
             option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(engine.Users, options.Security));
 

@@ -117,6 +117,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             KeyRead = new LoadingDelay(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             DatabaseLimit = isImport ? options.Data.Databases : int.MaxValue,
+            Repaired = warning => logger.LogWarning("{Warning}", warning),
         };
         Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
         Progress = new LoadingProgress(reader, file.Length);

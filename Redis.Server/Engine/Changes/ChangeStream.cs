@@ -390,7 +390,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         {
             CommandArgs fields = new(_pending.Frame, words[..count]);
             _lastEventId = new StreamId(time, _lastEventId.Sequence + 1);
-            stream.Append(_lastEventId, fields, NodeLimits);
+            stream.Append(_lastEventId, fields, NodeLimits, context.Version);
             context.Step.Effects?.OnChangeAppended(_key, _lastEventId, fields);
         }
 

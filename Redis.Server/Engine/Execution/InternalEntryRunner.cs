@@ -94,6 +94,9 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
         if (proposed > former && payload.Length > MemoryAt)
             context.Budget.Members.Apply(payload[MemoryAt..]);
 
+        if (former < GroupVersion.WholeSnapshots && proposed >= GroupVersion.WholeSnapshots)
+            StateAlignment.Apply(context);
+
         context.State.VersionRaised?.Invoke(former);
     }
 }

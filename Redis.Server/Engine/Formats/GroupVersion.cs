@@ -351,4 +351,10 @@ internal static class GroupVersion
 
     /// <summary>Members exchange probe messages ("echoes"), to find a member that is slow.</summary>
     public const int Echoes = 9;
+
+    /// <summary>
+    /// A node that has loaded a snapshot equals one that has not (<see cref="Execution.StateAlignment"/>). Streams get
+    /// no empty nodes, and those of a restored backup are repaired.
+    /// </summary>
+    public const int WholeSnapshots = 10;
 }

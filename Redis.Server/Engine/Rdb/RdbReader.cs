@@ -38,6 +38,7 @@ internal sealed class RdbReader
     private ulong _databaseNumber;
     private long _keysLeftToPresize; // at first, as many as the file's length could hold
     private Databases? _target; // set only by Load
+    private byte[] _key = []; // the one whose value is being read
     private int _version;
     private int? _listFill; // the node size of the next list
 
@@ -45,7 +46,7 @@ internal sealed class RdbReader
     {
         _input = new RdbInput(source);
         _keysLeftToPresize = source.CanSeek ? source.Length / MinKeyBytes : 0;
-        _values = new RdbValueReader(options);
+        _values = new RdbValueReader(options) { Repaired = ReportRepair };
     }
 
     /// <summary>The auxiliary fields and function libraries met so far, in order.</summary>
@@ -74,11 +75,17 @@ internal sealed class RdbReader
     public bool KeepsKeys { get; init; } = true;
 
     /// <summary>
-    /// Whether each list regains the node size (list-max-listpack-size) with which it was saved, as it must when a
-    /// member loads a snapshot. It is false for a file that is imported through the log: all releases give those lists
-    /// the receiving cluster's setting, and must agree.
+    /// Whether values regain details such as a list's node size, as they must when a member loads a snapshot. It is
+    /// false for a file that is imported through the log, on which releases that ignore those details must agree.
     /// </summary>
-    public bool RestoresListFill { get; init; } = true;
+    public bool RestoresLayout
+    {
+        get => _values.RestoresLayout;
+        init => _values.RestoresLayout = value;
+    }
+
+    /// <summary>Receives a warning for each value that a known bug of an earlier release has damaged.</summary>
+    public Action<string>? Repaired { get; init; }
 
     /// <inheritdoc cref="RdbInput.Allocating"/>
     public Action<long>? Allocating
@@ -308,7 +315,7 @@ internal sealed class RdbReader
 
     private void RecordListFill(byte[] value)
     {
-        if (RestoresListFill)
+        if (RestoresLayout)
         {
             _listFill = int.TryParse(value, CultureInfo.InvariantCulture, out int fill)
                 ? fill : throw _input.CorruptionError("The node size of a list is not a number");
@@ -363,7 +370,7 @@ internal sealed class RdbReader
 
     private void ReadKey(IKeyLoader keys, RdbType type, long expiry)
     {
-        byte[] key = _input.ReadString();
+        byte[] key = _key = _input.ReadString();
         RedisValue value;
         try
         {
@@ -392,6 +399,9 @@ internal sealed class RdbReader
         Volatile.Write(ref _keysRead, _keysRead + 1);
         KeyRead?.Invoke();
     }
+
+    private void ReportRepair(string what) => Repaired?.Invoke(
+        $"A bug of an earlier release has damaged key '{Printable(_key)}' in database {_databaseNumber}: {what}");
 
     private void ReadChecksum()
     {

@@ -41,6 +41,12 @@ internal sealed class RdbValueReader(DataOptions options)
     /// </summary>
     public int GroupVersion { get; set; } = Formats.GroupVersion.Newest;
 
+    /// <inheritdoc cref="RdbReader.RestoresLayout"/>
+    public bool RestoresLayout { get; set; } = true;
+
+    /// <summary>Receives a description of each repair of the value that is being read.</summary>
+    public Action<string>? Repaired { get; set; }
+
     /// <summary>Reads a value of this type.</summary>
     public RedisValue Read(RdbInput input, RdbType type) => type switch
     {
@@ -56,9 +62,8 @@ internal sealed class RdbValueReader(DataOptions options)
         RdbType.SortedSet or RdbType.SortedSet2 or RdbType.SortedSetZipList or RdbType.SortedSetListPack =>
             ValueOf(_sortedSets.Read(input, type, Origin)),
         RdbType.StreamListPacks or RdbType.StreamListPacks2 or RdbType.StreamListPacks3 or RdbType.StreamListPacks4 =>
-            new RedisValue(StreamRdb.Read(input, type, GroupVersion)),
-        RdbType.StreamListPacks5 when GroupVersion >= Formats.GroupVersion.Redis88 =>
-            new RedisValue(StreamRdb.Read(input, type, GroupVersion)),
+            ReadStream(input, type),
+        RdbType.StreamListPacks5 when GroupVersion >= Formats.GroupVersion.Redis88 => ReadStream(input, type),
         RdbType.Module2 or RdbType.ModulePreRelease =>
             throw new RdbUnsupportedException($"of the module type '{RdbModuleData.NameOf(input.ReadLength())}', and this server has no modules"),
         RdbType.HashMetadataPreRelease or RdbType.HashListPackExpiryPreRelease =>
@@ -79,6 +84,24 @@ internal sealed class RdbValueReader(DataOptions options)
     /// </summary>
     public bool MayNameUnsupportedFeature(int sinceVersion) =>
         Version >= sinceVersion && Version < RdbFormat.Valkey && GroupVersion >= Formats.GroupVersion.Redis88Details;
+
+    private RedisValue ReadStream(RdbInput input, RdbType type)
+    {
+        bool mayRepair = Origin == RdbOrigin.Snapshot && GroupVersion >= Formats.GroupVersion.WholeSnapshots;
+        StreamValue stream = StreamRdb.Read(input, type, GroupVersion, mayRepair, out StreamFaults faults);
+        if ((faults & StreamFaults.PendingLists) != 0)
+            Repaired?.Invoke("its consumers' pending entries have been corrected to match those of their group");
+
+        if ((faults & StreamFaults.EmptyNodes) != 0)
+        {
+            // A member must equal those that have not loaded this file, so it keeps the nodes until StateAlignment.
+            if (!RestoresLayout)
+                stream.Align(options);
+            Repaired?.Invoke("it has empty blocks, which are removed at group version 10, and loses no entry");
+        }
+
+        return new RedisValue(stream);
+    }
 
     private static RedisValue ValueOf(RedisObject? value) => value is { Count: > 0 } ? new RedisValue(value) : default;
 

@@ -512,6 +512,16 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Returns the value of the key at an index.</summary>
     public RedisValue ValueAt(int index) => _keys.ValueAt(index);
 
+    /// <summary>The collection at an index, or null if the value is a string or lies in its key's record.</summary>
+    public RedisObject? OutOfLineObjectAt(int index) => _keys.OutOfLineValueAt(index).Object;
+
+    /// <summary>Returns the value at an index for modifying in place, even if its key has expired.</summary>
+    public RedisValue ValueForWriteAt(int index)
+    {
+        BeforeModify(index);
+        return _keys.ValueForWrite(index);
+    }
+
     /// <summary>Returns the expiry time of the key at an index, or -1 if it has none.</summary>
     public long ExpiryAt(int index)
     {

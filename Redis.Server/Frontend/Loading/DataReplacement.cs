@@ -27,6 +27,9 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     /// </summary>
     public bool IsApplyingUpstream { get; set; }
 
+    /// <inheritdoc cref="RdbReader.Repaired"/>
+    public Action<string>? Repaired { get; set; }
+
     public static DataReplacement Of(CommandContext context) => context.State.Parts.Get(static owner =>
     {
         DataReplacement replacement = new(owner);
@@ -40,7 +43,7 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
     public IncomingCopy BeginCopy()
     {
         DropCopy();
-        return Copy = new IncomingCopy(context.Options, context.Now, context.Version);
+        return Copy = new IncomingCopy(context.Options, context.Now, context.Version, Repaired);
     }
 
     public void DropCopy()

@@ -28,7 +28,8 @@ internal sealed class IncomingCopy : IDisposable
     /// <param name="options">The options as of the current entry, which determine the encoding of values.</param>
     /// <param name="now">The leader's timestamp in the current entry, in Unix milliseconds.</param>
     /// <param name="groupVersion">The feature level that all members support, as of the current entry.</param>
-    public IncomingCopy(DataOptions options, long now, int groupVersion)
+    /// <param name="repaired">See <see cref="RdbReader.Repaired"/>.</param>
+    public IncomingCopy(DataOptions options, long now, int groupVersion, Action<string>? repaired = null)
     {
         Databases = new Databases { Now = now };
         _reader = new RdbReader(_chunks, options)
@@ -37,7 +38,8 @@ internal sealed class IncomingCopy : IDisposable
             // From this group version on, the file may use any database number, regardless of the configured limit.
             DatabaseLimit = groupVersion >= GroupVersion.SourceBypassesLimits ? int.MaxValue : options.Databases,
             GroupVersion = groupVersion,
-            RestoresListFill = false,
+            RestoresLayout = false,
+            Repaired = repaired,
             Allocating = new HeapGuard().OnAllocating,
         };
         _thread = BackgroundThread.Start(ThreadName, Load);

@@ -121,7 +121,7 @@ internal static class StreamAdd
             context.Keyspace.Set(key, new RedisValue(stream));
         }
 
-        stream.Append(id, pairs, context.Options);
+        stream.Append(id, pairs, context.Options, context.Version);
         if (addition.Producer.IsSpecified)
             stream.GetOrCreateProducers().Add(addition.Producer.Name, addition.Producer.Id, id);
         context.Reply.StreamId(id);

@@ -47,6 +47,12 @@ internal ref struct StreamCursor
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamBookmark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _bookmarkOffset = before.Offset;
 
+    /// <summary>Creates a forward cursor that begins with a node's first entry, whatever its id.</summary>
+    public StreamCursor(IdTable<StreamNode> nodes, IdPosition node)
+        : this(nodes, StreamId.Min, StreamId.Max, isReverse: false, node)
+    {
+    }
+
     private StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse, IdPosition place)
     {
         _nodes = nodes;
@@ -220,7 +226,11 @@ internal ref struct StreamCursor
     /// </summary>
     private void SeekFromNodeEnd()
     {
-        ReadEntry(PreviousEntryPosition()); // the node's last entry
+        int lastEntry = PreviousEntryPosition();
+        if (lastEntry == ListPack.None)
+            return;
+
+        ReadEntry(lastEntry);
         bool isNearEnd = Id < _from || StartsInSecondHalf(lastId: Id);
         if (!isNearEnd || !TryWalkBackToRangeStart())
             Position = ListPack.None; // scan from the start of the node instead

@@ -43,6 +43,9 @@ internal struct StreamNode
     /// <summary>The number of entries that are not deleted.</summary>
     public readonly int Entries => (int)_pack.IntegerAt(_pack.First);
 
+    /// <summary>Whether the node has not even a deleted entry, which Redis does not accept.</summary>
+    public readonly bool IsEmpty => Entries == 0 && DeletedEntries == 0;
+
     public readonly long MemoryBytes => HeapSize.Array(_pack.Capacity);
 
     private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
@@ -154,7 +157,7 @@ internal struct StreamNode
     }
 
     /// <summary>Whether an untrusted listpack is a well-formed stream node.</summary>
-    public static bool IsValid(ListPack pack)
+    public static bool IsValid(ListPack pack, bool mayBeEmpty)
     {
         // The master entry: the live count, the deleted count, the field count, the field names, and a 0.
         int at = pack.First;
@@ -162,7 +165,9 @@ internal struct StreamNode
             return false;
         if (!TryReadNumber(pack, ref at, out long fields) || fields < 0 || !TrySkip(pack, ref at, fields))
             return false;
-        if (!TryReadNumber(pack, ref at, out long end) || end != 0 || at == ListPack.None)
+        if (!TryReadNumber(pack, ref at, out long end) || end != 0)
+            return false;
+        if (at == ListPack.None && !mayBeEmpty)
             return false;
 
         while (at != ListPack.None)

@@ -3,6 +3,15 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Values;
 
+/// <summary>What bugs of earlier releases have left in a stream of a snapshot.</summary>
+[Flags]
+internal enum StreamFaults
+{
+    None = 0,
+    PendingLists = 1 << 0,
+    EmptyNodes = 1 << 1,
+}
+
 /// <summary>
 /// Reads and writes streams in RDB files and DUMP payloads. All of Redis's formats are read. Files are written in Redis
 /// 7.0's format, and DUMP payloads in the oldest format that can hold all the state.
@@ -161,11 +170,17 @@ internal static class StreamRdb
     /// Reads a stream of the given RDB type. Older releases do not keep the deduplication state of XADD IDMP. That
     /// state is therefore discarded until all members support <see cref="GroupVersion.Redis88"/>.
     /// </summary>
-    public static StreamValue Read(RdbInput input, RdbType type, int groupVersion)
+    public static StreamValue Read(
+        RdbInput input, RdbType type, int groupVersion, bool mayRepair, out StreamFaults faults)
     {
+        faults = StreamFaults.None;
         StreamValue stream = new();
         for (ulong left = input.ReadLength(); left > 0; left--)
-            ReadNode(input, stream);
+        {
+            if (ReadNode(input, stream, mayBeEmpty: mayRepair).IsEmpty)
+                faults |= StreamFaults.EmptyNodes;
+        }
+
         _ = input.ReadLength(); // the entry count, already known from the nodes
         stream.LastId = ReadIdAsLengths(input);
         stream.UpdateFirstId();
@@ -178,7 +193,11 @@ internal static class StreamRdb
         }
 
         for (ulong left = input.ReadLength(); left > 0; left--)
-            ReadGroup(input, type, stream);
+        {
+            if (ReadGroup(input, type, stream, mayRepair))
+                faults |= StreamFaults.PendingLists;
+        }
+
         if (type >= FormatWithProducers)
         {
             ReadProducers(input, groupVersion < GroupVersion.Redis88 ? new StreamProducers(new MemoryCounter())
@@ -215,65 +234,51 @@ internal static class StreamRdb
         output.String(nodes.ValueAt(at).Pack.Bytes);
     }
 
-    private static void ReadNode(RdbInput input, StreamValue stream)
+    private static StreamNode ReadNode(RdbInput input, StreamValue stream, bool mayBeEmpty)
     {
         byte[] id = input.ReadString();
         if (id.Length != IdLength)
             throw input.CorruptionError("The id of a stream's node has another length than 16");
-        if (!ListPack.TryLoad(input.ReadString(), out ListPack pack) || !StreamNode.IsValid(pack))
+        if (!ListPack.TryLoad(input.ReadString(), out ListPack pack) || !StreamNode.IsValid(pack, mayBeEmpty))
             throw input.CorruptionError("A node of a stream is damaged");
         if (!stream.TryLoadNode(Decode(id), pack))
             throw input.CorruptionError("A stream has a node twice");
+        return new StreamNode(pack, generation: 0);
     }
 
-    private static void ReadGroup(RdbInput input, RdbType type, StreamValue stream)
+    /// <summary>Returns whether the group has been repaired.</summary>
+    private static bool ReadGroup(RdbInput input, RdbType type, StreamValue stream, bool mayRepair)
     {
         byte[] name = input.ReadString();
         StreamId last = ReadIdAsLengths(input);
         long read = type == OldestFormat ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
         StreamGroup group = stream.AddGroup(name, last, read)
             ?? throw input.CorruptionError("A stream has a group twice");
-        for (ulong left = input.ReadLength(); left > 0; left--)
-        {
-            StreamId id = ReadRaw(input);
-            long time = input.ReadInt64LittleEndian();
-            if (!group.TryLoadPending(id, time, unchecked((long)input.ReadLength())))
-                throw input.CorruptionError("A group has a pending entry twice");
-        }
 
-        // Each pending entry must belong to a consumer, or be in the newest format's list of released entries.
-        int accountedFor = 0;
+        // No snapshot has the newest format, whose released entries a repair would take for ownerless ones.
+        bool hasReleasedSection = type >= FormatWithReleasedEntries;
+        PendingListReader pending = new(input, group, mayRepair && !hasReleasedSection);
+        pending.ReadEntries();
         for (ulong left = input.ReadLength(); left > 0; left--)
-            accountedFor += ReadConsumer(input, type, group);
-        ulong releasedCount = type >= FormatWithReleasedEntries ? input.ReadLength() : 0;
-        for (ulong left = releasedCount; left > 0; left--, accountedFor++)
+            pending.ReadIdsOf(ReadConsumer(input, type, group));
+        for (ulong left = hasReleasedSection ? input.ReadLength() : 0; left > 0; left--)
         {
             if (!group.TryLoadReleased(ReadRaw(input)))
                 throw input.CorruptionError("An entry that was given back is not pending, or a consumer has it");
         }
 
-        if (accountedFor != group.PendingCount)
-            throw input.CorruptionError("A pending entry of a group is no consumer's");
+        pending.Finish();
+        return pending.HasRepaired;
     }
 
-    /// <summary>Reads a consumer, and returns the number of its pending entries.</summary>
-    private static int ReadConsumer(RdbInput input, RdbType type, StreamGroup group)
+    private static StreamConsumer ReadConsumer(RdbInput input, RdbType type, StreamGroup group)
     {
         byte[] name = input.ReadString();
         long seen = input.ReadInt64LittleEndian();
         StreamConsumer consumer = group.AddConsumer(name, seen)
             ?? throw input.CorruptionError("A group has a consumer twice");
         consumer.ActiveTime = type >= FormatWithActiveTimes ? input.ReadInt64LittleEndian() : seen;
-        for (ulong left = input.ReadLength(); left > 0; left--)
-        {
-            if (!group.TryLoadOwner(ReadRaw(input), consumer))
-            {
-                throw input.CorruptionError(
-                    "A consumer has a pending entry that its group does not have, or another consumer has");
-            }
-        }
-
-        return consumer.PendingCount;
+        return consumer;
     }
 
     /// <summary>Writes an id as two numbers in RDB's variable-size length encoding.</summary>

@@ -108,6 +108,9 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The nodes, for RDB files.</summary>
     public IdTable<StreamNode> Nodes => _nodes;
 
+    /// <summary>Whether <see cref="Align"/> may change anything.</summary>
+    public bool NeedsAlignment => HasMisplacedNodes() || _countedNodeBytes != SumCountedNodeBytes();
+
     private long EstimatedHeapBytes => MemoryBytes + (UnreportedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes;
 
     // A stream that reuses the arrays of its nodes is allowed one node's worth of spare capacity.
@@ -116,12 +119,14 @@ internal sealed class StreamValue : RedisObject
     private long ExcessBytes => EstimatedHeapBytes - CountedBytes - AllowedSpareBytes;
 
     /// <summary>Adds an entry. Its id has to be higher than <see cref="LastId"/>.</summary>
-    /// <param name="id">The new entry's id.</param>
-    /// <param name="pairs">Alternating fields and values, at most <see cref="MaxEntryBytes"/> in total.</param>
-    /// <param name="options">The node size limits.</param>
-    public void Append(StreamId id, CommandArgs pairs, DataOptions options)
+    /// <remarks>Fields and values alternate in pairs, and have at most <see cref="MaxEntryBytes"/>.</remarks>
+    public void Append(StreamId id, CommandArgs pairs, DataOptions options, int groupVersion = GroupVersion.Newest)
     {
-        if (_nodes.Count == 0 || _nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options))
+        // After a lower XSETID, a new node would precede the last one, and so would never get an entry.
+        bool mustStayInLastNode = !FollowsAllNodes(id) && groupVersion >= GroupVersion.WholeSnapshots
+            && !TryRemoveNodesFrom(id);
+        bool hasSpace = _nodes.Count > 0 && !_nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options);
+        if (!hasSpace && !mustStayInLastNode)
             AddNode(id, pairs);
         IdPosition last = _nodes.Last;
         StreamId nodeId = _nodes.IdAt(last);
@@ -283,6 +288,15 @@ internal sealed class StreamValue : RedisObject
         return _nodes.TryAdd(id, node);
     }
 
+    /// <summary>Gives the stream a form that depends only on what every earlier snapshot has kept of it.</summary>
+    public void Align(DataOptions options)
+    {
+        if (HasMisplacedNodes())
+            RebuildNodes(options);
+
+        _countedNodeBytes = SumCountedNodeBytes(); // a node whose id was taken has been counted too
+    }
+
     /// <summary>Recomputes <see cref="FirstId"/>.</summary>
     public void UpdateFirstId()
     {
@@ -365,6 +379,67 @@ internal sealed class StreamValue : RedisObject
     }
 
     private void EndNodeChange(in StreamNode node) => AddSizeOf(node);
+
+    private bool FollowsAllNodes(StreamId id) => _nodes.Count == 0 || id > _nodes.IdAt(_nodes.Last);
+
+    /// <summary>Removes the nodes from an id on. Returns false if one of them still has entries.</summary>
+    private bool TryRemoveNodesFrom(StreamId id)
+    {
+        while (!FollowsAllNodes(id))
+        {
+            if (_nodes.ValueAt(_nodes.Last).Entries > 0)
+                return false;
+            RemoveNode(_nodes.Last);
+        }
+
+        return true;
+    }
+
+    /// <summary>Whether a node is empty, or has an entry below its own id, which no search finds.</summary>
+    private bool HasMisplacedNodes()
+    {
+        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
+        {
+            StreamCursor entries = new(_nodes, at);
+            if (_nodes.ValueAt(at).IsEmpty || (entries.MoveNext() && entries.Id < _nodes.IdAt(entries.Node)))
+                return true;
+        }
+
+        return false;
+    }
+
+    private void RebuildNodes(DataOptions options)
+    {
+        StreamValue former = new(this);
+        while (_nodes.Count > 0)
+            RemoveNode(_nodes.Last);
+        _count = 0;
+        FirstId = StreamId.Min;
+
+        using RespWriter pairs = new();
+        for (StreamCursor at = former.Range(StreamId.Min, StreamId.Max); at.MoveNext(); pairs.Clear())
+        {
+            pairs.ArrayHeader(2 * at.FieldCount);
+            while (at.MoveNextField())
+            {
+                pairs.BulkString(at.Field);
+                pairs.BulkString(at.Value);
+            }
+
+            Append(at.Id, RequestParser.ArgsOf(pairs.Written.ToArray()), options);
+        }
+
+        LastId = former.LastId;
+        EntriesAdded = former.EntriesAdded;
+    }
+
+    private long SumCountedNodeBytes()
+    {
+        long bytes = 0;
+        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
+            bytes += (long)_nodes.ValueAt(at).Pack.Size + CountedNodeBytes;
+        return bytes;
+    }
 
     private void AddNode(StreamId id, CommandArgs pairs)
     {
