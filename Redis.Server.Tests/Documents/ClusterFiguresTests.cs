@@ -53,6 +53,11 @@ internal sealed class ClusterFiguresTests
     }
 
     [Test]
+    public void TheChart_BeginsWithItsOwnBackground_SoThatADarkPageCannotHideItsLabels() => Assert.That(
+        File.ReadLines(SourceTree.PathOf("docs", "cluster-benchmark.svg")).ElementAt(1),
+        Does.StartWith("<rect width=\"100%\" height=\"100%\"").And.Contain("fill=\"#ffffff\""));
+
+    [Test]
     public void TheChart_IsDrawnFromTheSameFigures()
     {
         string chart = File.ReadAllText(SourceTree.PathOf("docs", "cluster-benchmark.svg"));

@@ -67,7 +67,7 @@ internal static class RatioChart
             svg.Word(axis.X(ratio), y + 17, string.Create(CultureInfo.InvariantCulture, $"{ratio}×"), "middle");
         }
 
-        svg.Word(24, y + 17, "logarithmic scale", colour: Svg.Faint);
+        svg.Word(24, y + 17, "logarithmic scale");
         svg.Word(axis.X(1) - 12, y + 35, "← slower", "end");
         svg.Word(axis.X(1) + 12, y + 35, "faster →");
     }

@@ -12,10 +12,12 @@ internal sealed class RecordedRatios
     private readonly IReadOnlyList<RecordedRatio> _ratios;
     private readonly IReadOnlyList<RecordedRatio> _replicated;
     private readonly IReadOnlyList<RecordedRatio> _redisRaft = [];
+    private readonly string? _release;
     private readonly string? _redisRaftRelease;
 
     private RecordedRatios(JsonElement report)
     {
+        _release = report.GetProperty("circumstances").GetProperty("version").GetString();
         _ratios = RatiosIn(report.GetProperty("loads"));
         _replicated = report.TryGetProperty("replicated", out JsonElement loads) ? RatiosIn(loads) : [];
         if (report.TryGetProperty("redisRaft", out JsonElement peer) && peer.ValueKind == JsonValueKind.Object)
@@ -33,9 +35,9 @@ internal sealed class RecordedRatios
     }
 
     public string Chart() => RatioChart.Draw(
-        ($"Against three nodes of RedisRaft (measured with release {_redisRaftRelease})", Published(_redisRaft)),
-        ("Against a Redis primary with two replicas, all with appendfsync always, and WAIT 1", _replicated),
-        ("Against one redis-server with appendfsync always, which does not replicate", Published(_ratios)));
+        ($"Release {_redisRaftRelease} against three nodes of RedisRaft", Published(_redisRaft)),
+        ($"Release {_release} against a Redis with two replicas, appendfsync always and WAIT 1", _replicated),
+        ($"Release {_release} against one Redis with appendfsync always and no replica", Published(_ratios)));
 
     /// <summary>Whether a load reached less than 60 % of what is recorded for it.</summary>
     public bool IsFarBelow(Measurement m) =>

@@ -4,13 +4,18 @@ using System.Text;
 
 namespace Benchmarks.Measuring;
 
-/// <summary>Draws rectangles, lines and text in an SVG that is also legible on a dark page.</summary>
+/// <summary>
+/// Draws rectangles, lines and text in an SVG. It has a white background, because no colour of text has enough contrast
+/// on both a light and a dark page.
+/// </summary>
 internal sealed class Svg(int width, int height)
 {
     public const string Ink = "#57606a";
-    public const string Accent = "#2f81f7";
+    public const string Accent = "#0969da";
     public const string Good = "#2da44e";
     public const string Faint = "#8c959f";
+
+    private const string Background = """<rect width="100%" height="100%" rx="6" fill="#ffffff"/>""";
 
     private readonly StringBuilder _body = new();
 
@@ -24,7 +29,7 @@ internal sealed class Svg(int width, int height)
         Add($"<text x=\"{x:F1}\" y=\"{y:F1}\" text-anchor=\"{anchor}\" fill=\"{colour}\" font-size=\"{size}\">{WebUtility.HtmlEncode(text)}</text>");
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture,
-        $"<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" font-family=\"system-ui, sans-serif\">\n{_body}</svg>\n");
+        $"<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" font-family=\"system-ui, sans-serif\">\n{Background}\n{_body}</svg>\n");
 
     private void Add(FormattableString element) =>
         _body.Append(element.ToString(CultureInfo.InvariantCulture)).Append('\n');
