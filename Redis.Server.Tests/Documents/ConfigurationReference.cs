@@ -27,7 +27,12 @@ internal static class ConfigurationReference
         the file as UTF-8, or as UTF-16 with a byte-order mark. In double quotes `\xHH` is one byte.
         """;
 
-    private const string WithoutEffect = """
+    private const string OtherOptions = """
+        ## Fault injection
+
+        Further options slow down or break parts of a node, for tests. `CONFIG GET` shows them only by their full name.
+        `Redis.Server/Frontend/Configuration/Sections/FaultInjectionSection.cs` and `ShardingOptions.cs` describe them.
+
         ## Accepted without effect
 
         The other options of Redis 8.8 and Valkey 9.1 are checked and shown as in Redis, so that existing files and tools
@@ -59,8 +64,6 @@ internal static class ConfigurationReference
             "Set these on all nodes. They are for [moving in from a running Redis](migration.md#from-a-running-redis) and for\n[plain replicas](migration.md#back-to-redis)."),
         (OptionSection.Backups, "Backups", "Set these on all nodes. [Backups and recovery](backups.md#set-up-backups) explains them."),
         (OptionSection.Diagnostics, "Diagnostics", ""),
-        (OptionSection.Failures, "Fault injection",
-            "These slow down or break parts of a node, for tests. `CONFIG GET` shows them only by their full name."),
     ];
 
     public static string Make()
@@ -76,7 +79,7 @@ internal static class ConfigurationReference
             foreach (Option option in options.Where(o => o.Section == section))
                 page.Append(Row(option)).Append('\n');
         }
-        page.Append("\n" + WithoutEffect + "\n");
+        page.Append("\n" + OtherOptions + "\n");
         return page.ToString();
     }
 
@@ -86,8 +89,7 @@ internal static class ConfigurationReference
         IReadOnlyList<Option> options = new ServerOptions(ModuleList.All).Table.All;
         StringBuilder file =
             new("# Every option with its default. To set an option, remove the # in front of it. Generated from the option table.\n# docs/configuration.md says when an option can be changed.\n");
-        foreach ((OptionSection section, string title, _) in Chapters.Where(
-            chapter => chapter.Section != OptionSection.Failures))
+        foreach ((OptionSection section, string title, _) in Chapters)
         {
             file.Append($"\n### {title}\n");
             foreach (Option option in options.Where(o => o.Section == section))

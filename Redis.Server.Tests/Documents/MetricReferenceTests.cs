@@ -50,7 +50,7 @@ internal sealed partial class MetricReferenceTests
                 File.ReadAllText(file)));
 
         Assert.That(Names(DocumentedField(), PageText.Split("\n## INFO raft\n")[1]),
-            Is.EquivalentTo(replied.Union(written)), "Give each field one row in docs/metrics.md.");
+            Is.EquivalentTo(replied.Union(written)), "Name each field in one row of docs/metrics.md.");
     }
 
     private static void AssertTable(string name, string table)
@@ -89,6 +89,6 @@ internal sealed partial class MetricReferenceTests
     [GeneratedRegex(@" \(""raft_(?<name>\w+)"", |\$""raft_(?<name>\w+):")]
     private static partial Regex AddedField();
 
-    [GeneratedRegex(@"^\| `raft_(?<name>\w+)`", RegexOptions.Multiline)]
+    [GeneratedRegex(@"(?<=^\| (`\w+`, )*)`raft_(?<name>\w+)`", RegexOptions.Multiline)]
     private static partial Regex DocumentedField();
 }

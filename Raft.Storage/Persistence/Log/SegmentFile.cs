@@ -68,7 +68,7 @@ internal sealed class SegmentFile : IDisposable
 
     /// <summary>
     /// The file's length, which <c>LogSyncer</c> raises as it extends the file. Writes below it need no more
-    /// disk space.
+    /// disk space, except on a copy-on-write file system.
     /// </summary>
     public long Length { get; set; }
 

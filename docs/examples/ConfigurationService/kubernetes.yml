@@ -104,6 +104,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 3
             failureThreshold: 6
+          # Passes once the node has caught up, so a rolling update waits for that before it stops the next pod.
           readinessProbe:
             httpGet: {path: /ready, port: http}
             periodSeconds: 5
