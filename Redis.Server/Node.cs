@@ -54,7 +54,7 @@ internal sealed class Node : INode
         Parts = new(options, RenamedCommands.BuildTable(engine.Table, options.Security.RenamedCommands),
             Context, _host.Group, Proposer: _host.Consensus, ReadBarrier: _host.Consensus, Submitter: _host.Consensus,
             _host.ApplyLoop, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls, engine.Users,
-            _clients, _host.Meter, _host.Hooks, loggers);
+            _clients, _host.Meter, _host.Hooks, loggers, new SnapshotCheck(CreateEmptyState, IsInNode: true));
         Parts.Health.RegisterMeasurement(
             Conditions.UpgradeDeferred, () => new Reading(_host.Upgrade.IsDeferred ? 1 : 0));
         _frontend = new NodeFrontend(Parts, ModuleList.All, engine.UserEntries, RequestShutdown);
@@ -148,6 +148,8 @@ internal sealed class Node : INode
         _host.Dispose();
         return ValueTask.CompletedTask;
     }
+
+    public static CommandContext CreateEmptyState() => State.New(new ServerOptions(ModuleList.All)).Context;
 
     /// <summary>Creates a node that has no connections to peers or clients, for offline tools.</summary>
     public static (RaftHost Host, CommandContext State) CreateIsolated(ServerOptions options, ILoggerFactory loggers)

@@ -42,7 +42,8 @@ internal static class Program
 
     /// <summary>The context in which subcommands run.</summary>
     internal static ToolContext Tools(TextReader input, TextWriter output) =>
-        new(ModuleList.All, Subcommands, static options => new IsolatedNode(options), input, output);
+        new(ModuleList.All, Subcommands, static options => new IsolatedNode(options),
+            new SnapshotCheck(Node.CreateEmptyState, IsInNode: false), input, output);
 
     private static void SetUnlessGiven(string variable, string value)
     {
@@ -75,6 +76,7 @@ internal static class Program
                 {
                     Error = Console.Error,
                     IsTerminal = !Console.IsOutputRedirected,
+                    Progress = Console.IsErrorRedirected ? null : new ProgressLine(Console.Error),
                 };
                 return tools.Run(name, rest);
             default:

@@ -17,7 +17,7 @@ internal sealed class SimulatedTools(SimulatedCluster cluster) : IDisposable
         long offset = (long)(SimulatedTime.Start.AddDays(-1) - DateTimeOffset.UtcNow).TotalMilliseconds;
         options.Table.Set([("raft.clock-offset", $"{Math.Min(offset, 0)}")], mayChangeProtected: true);
         return new IsolatedNode(options);
-    }, TextReader.Null, TextWriter.Null);
+    }, new(Redis.Server.Node.CreateEmptyState, IsInNode: false), TextReader.Null, TextWriter.Null);
 
     public SimulatedNode Machine { get; } = cluster.AddOutsider();
 

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
@@ -13,7 +12,6 @@ namespace Redis.Server.Snapshots;
 internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoop, ServerOptions options,
     ILogger logger) : IDisposable
 {
-    private const int ChecksumLength = 8;
     private const long MinBytesToForceCollection = 8 << 20;
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
@@ -54,7 +52,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         try
         {
             using Stream file = store.OpenRead();
-            ulong checksum = ReadChecksum(file);
+            ulong checksum = RdbChecksum.Read(file);
             fields = ReadFields(store, clusterId, mayImport);
             ReplaceState(file, store.Path, fields);
             WarnIfFull(isImport: fields is null);
@@ -81,7 +79,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     /// <summary>Whether a received file has the size and the checksum that the leader announced.</summary>
     public static bool IsIntact(Stream file, SnapshotId id) =>
-        file.Length == id.Size && ComputeChecksum(file) == id.Checksum;
+        file.Length == id.Size && RdbChecksum.Compute(file) == id.Checksum;
 
     /// <summary>Cancels a load in progress.</summary>
     public void Dispose() => _stop.Cancel();
@@ -97,9 +95,12 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
                 : SnapshotRefusedException.ForDamagedCopy(store.Path, exception);
         }
 
-        return isUndamaged
-            ? SnapshotRefusedException.ForNewerVersion(store.Path, exception)
-            : new SnapshotDamagedException(store.Path, exception);
+        if (!isUndamaged)
+            return new SnapshotDamagedException(store.Path, SnapshotRefusedException.Printable(exception));
+
+        return exception is RdbFormatException { BadKey: not null }
+            ? SnapshotRefusedException.ForBadKey(store.Path, exception)
+            : SnapshotRefusedException.ForNewerVersion(store.Path, exception);
     }
 
     /// <summary>
@@ -118,6 +119,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
             DatabaseLimit = isImport ? options.Data.Databases : int.MaxValue,
             Repaired = warning => logger.LogWarning("{Warning}", warning),
+            BlamesKeyForAnyError = true,
         };
         Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
         Progress = new LoadingProgress(reader, file.Length);
@@ -239,42 +241,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         throw new ForeignFileException(store.Path, writer, $"a node of cluster '{clusterId}'");
     }
 
-    private static ulong ReadChecksum(Stream file)
-    {
-        Span<byte> footer = stackalloc byte[ChecksumLength];
-        if (file.Length < ChecksumLength)
-            throw new EndOfStreamException("It is too short to be an RDB file");
-
-        file.Position = file.Length - ChecksumLength;
-        file.ReadExactly(footer);
-        file.Position = 0;
-        return BinaryPrimitives.ReadUInt64LittleEndian(footer);
-    }
-
-    /// <summary>Whether the file has the checksum that it ends with; null if it has none (rdbchecksum no).</summary>
     private static bool? MatchesChecksum(SnapshotStore store)
     {
         using Stream file = store.OpenRead();
-        if (file.Length < ChecksumLength)
-            return false;
-
-        ulong stored = ReadChecksum(file);
-        return stored == 0 ? null : ComputeChecksum(file) == stored;
-    }
-
-    private static ulong ComputeChecksum(Stream file)
-    {
-        byte[] buffer = new byte[256 * 1024];
-        long left = file.Length - ChecksumLength;
-        ulong checksum = 0;
-        while (left > 0)
-        {
-            int count = file.Read(buffer, 0, (int)Math.Min(left, buffer.Length));
-            checksum = Crc64.Update(checksum, buffer.AsSpan(0, count));
-            left -= count;
-        }
-
-        return checksum;
+        return RdbChecksum.Matches(file);
     }
 
     private void Adopt(Databases loaded, RdbExtras extras)

@@ -7,8 +7,17 @@ namespace Redis.Server.Snapshots;
 /// the remedy.
 /// </summary>
 internal sealed class SnapshotRefusedException(string file, string what, string advice, Exception cause)
-    : StorageException($"'{file}' {what}: {cause.Message}. Nothing was changed. {advice}", cause)
+    : StorageException($"'{file}' {what}: {Printable(cause).Message}. Nothing was changed. {advice}", cause)
 {
+    /// <summary>The cause, with a message in which a key's bytes are escaped.</summary>
+    public static Exception Printable(Exception cause) =>
+        cause is RdbFormatException { BadKey: { } key } ? new RdbFormatException($"{key}") { BadKey = key } : cause;
+
+    public static SnapshotRefusedException ForBadKey(string file, Exception cause) => new(
+        file, "is whole, but cannot be loaded by this version",
+        "If a newer version made the file, start that. If other nodes are running, delete the key there, and replace "
+            + $"this node. Otherwise, recover {Tools.BadKeyRemover.Option} DIRECTORY keeps all other keys.", cause);
+
     /// <summary>This node's own snapshot is undamaged, but has a newer format.</summary>
     public static SnapshotRefusedException ForNewerVersion(string file, Exception cause) => new(
         file, "is whole, but cannot be loaded by this version",

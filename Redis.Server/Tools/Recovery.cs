@@ -9,7 +9,8 @@ namespace Redis.Server.Tools;
 /// The subcommand <c>recover</c>: bootstraps a new single-node cluster from a survivor's data, after the majority is
 /// lost permanently. It works on a copy, and moves the original files unchanged to a subdirectory.
 /// </summary>
-internal sealed class Recovery(string directory, ServerOptions options, string[] arguments, ToolContext context)
+internal sealed class Recovery(
+    string directory, ServerOptions options, string[] arguments, BadKeyRemover? badKeys, ToolContext context)
 {
     private const string ScratchName = "recovering";
 
@@ -26,6 +27,8 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
 
     private TextWriter Output => context.Output;
 
+    private string ScratchSnapshot => Path.Combine(_scratch, _files.Snapshot);
+
     /// <summary>The file that exists while this node's data is known to differ from the majority's.</summary>
     private string DivergenceFlagFile => Path.Combine(directory, StateDigests.MarkerFileName);
 
@@ -35,6 +38,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         Lazy<string?> directory =
             syntax.Text("--dir", "directory", "The node's data directory, unless its configuration file names it.");
         Lazy<bool> yes = syntax.Flag("--yes", "Do not ask for confirmation.");
+        Lazy<string?> badKeysDirectory = BadKeyRemover.Declare(syntax);
         Lazy<IReadOnlyList<string>> rest = syntax.ServerArguments("The node's configuration file and other options.");
         syntax.Handle(context =>
         {
@@ -44,12 +48,13 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
             if (options.ConfigFile is null && !arguments.Any(argument => argument.Split(' ')[0] == "--dir"))
                 throw syntax.Invalid("name the data directory with --dir");
 
-            return RunAsync(options, arguments, context, yes.Value).GetAwaiter().GetResult();
+            BadKeyRemover? badKeys = badKeysDirectory.Value is { } saved ? new(saved, context) : null;
+            return RunAsync(options, arguments, badKeys, context, yes.Value).GetAwaiter().GetResult();
         });
     }
 
     private static async Task<int> RunAsync(
-        ServerOptions options, string[] arguments, ToolContext context, bool isConfirmed)
+        ServerOptions options, string[] arguments, BadKeyRemover? badKeys, ToolContext context, bool isConfirmed)
     {
         try
         {
@@ -59,12 +64,25 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
 
             // Locks the directory, which fails if a node is running on it.
             using DataDirectory locked = DataDirectory.Open(path, new PosixDisk());
-            return await new Recovery(path, options, arguments, context).RunAsync(isConfirmed).ConfigureAwait(false);
+            Recovery recovery = new(path, options, arguments, badKeys, context);
+            return await recovery.RunAsync(isConfirmed).ConfigureAwait(false);
         }
         catch (DataDirectoryLockedException exception)
         {
             context.Output.WriteLine(exception.Message);
             return ExitCode.DirectoryLocked;
+        }
+        catch (StorageException exception)
+            when (exception is not SnapshotDamagedException
+                && exception.InnerException is RdbFormatException { BadKey: { } key } && badKeys is null)
+        {
+            context.Output.WriteLine($"In the snapshot, {key}. Nothing was changed. {BadKeyRemover.Advice}.");
+            return ExitCode.DataDamaged;
+        }
+        catch (InvalidDataException exception)
+        {
+            context.Output.WriteLine($"In the snapshot, {exception.Message}. Nothing was changed.");
+            return ExitCode.DataDamaged;
         }
         catch (Exception exception) when (exception is StorageException or IOException or UnauthorizedAccessException)
         {
@@ -128,6 +146,8 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
     {
         string address;
         int databases;
+        RemoveBadKeys();
+        WarnOfRepairs();
         using (IIsolatedNode node = await OpenSurvivorAsync(survivor).ConfigureAwait(false))
         {
             RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
@@ -141,7 +161,24 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
             databases = Math.Max(options.Data.Databases, DatabasesOf(node.State));
         }
 
+        RemoveBadKeys(); // the log may have made another
         return (await BootstrapAsync(address, databases).ConfigureAwait(false), address);
+    }
+
+    private void RemoveBadKeys()
+    {
+        if (File.Exists(ScratchSnapshot))
+            badKeys?.RemoveFrom(ScratchSnapshot, context.Stop);
+    }
+
+    private void WarnOfRepairs()
+    {
+        if (!File.Exists(ScratchSnapshot))
+            return;
+
+        using FileStream file = File.OpenRead(ScratchSnapshot);
+        foreach (string warning in context.SnapshotCheck.Run(file, context.Stop).Warnings)
+            Output.WriteLine($"warning: {warning}.");
     }
 
     /// <summary>The group's number of databases. Data that came from a Redis may use more.</summary>
@@ -227,7 +264,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         catch (SnapshotDamagedException)
         {
             // The snapshot is unusable, so try again with the log alone.
-            File.Delete(Path.Combine(_scratch, _files.Snapshot));
+            File.Delete(ScratchSnapshot);
             return await SalvageAsync(survivor).ConfigureAwait(false);
         }
     }

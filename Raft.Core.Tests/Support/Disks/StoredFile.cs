@@ -59,10 +59,11 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
     public static IReadOnlyList<StoredFile> OfBackups { get; } =
     [
         new("backup", Durability.Durable, Backup),
+        new("mark of a failed backup", Durability.Durable, $@"{Backup}\.failed"),
         new("archived segment", Durability.Durable, $@"{Archived}\.log"),
         new("archived snapshot", Durability.Durable, $@"{Archived}\.rdb"),
         new("archived skip", Durability.Durable, Skip),
-        new("upload", Durability.Scratch, $@"({Backup}|{Archived}\.(log|rdb)|{Skip})\.unfinished"),
+        new("upload", Durability.Scratch, $@"({Backup}(\.failed)?|{Archived}\.(log|rdb)|{Skip})\.unfinished"),
         new("space probe", Durability.Scratch, @"space-probe-\w{8}"),
     ];
 

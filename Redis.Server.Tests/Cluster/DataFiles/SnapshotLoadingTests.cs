@@ -9,6 +9,7 @@ using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Loading;
 using Redis.Server.Snapshots;
+using Redis.Server.Tests.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.DataFiles;
@@ -32,6 +33,15 @@ internal sealed class SnapshotLoadingTests : FreshSimulation
     [TestCase("own newer damaged", false, "replace the node")]
     public void AFile_IsLoadedOrRefusedForItsCause(string traits, bool mayImport, string outcome) =>
         Assert.That(Load(CreateFile(traits.Split(' ')), mayImport), Does.Contain(outcome));
+
+    [Test]
+    public void ABadKey_IsNamedWithEscapes_AndWithTheRemedy([Values] bool isDamaged)
+    {
+        byte[] file = BadSnapshots.Create('b', 1, 1);
+        file[^1] ^= (byte)(isDamaged ? 1 : 0);
+        Assert.That(Load(file, mayImport: true),
+            Does.Contain(BadSnapshots.Named).And.Contain(isDamaged ? "replace the node" : "recover --skip-bad-keys"));
+    }
 
     [TestCase(false, Append, "imported", "[appended]")]
     [TestCase(true, Append, "restored", "[key]")]

@@ -25,7 +25,8 @@ internal sealed class StoredFileTests() : FreshSimulation("--raft.quorum-reads l
         Cluster[1].Configure("backup-archive-every", "1");
         using SimulatedTools tools = new(Cluster);
         tools.Start(
-            () => new BackupRun(NodeAccess.Plain, [Cluster[1].Address], Cluster.Store, _ => { }, default).Run(0));
+            () => new BackupRun(NodeAccess.Plain, [Cluster[1].Address], Cluster.Store,
+                SimulatedTools.Context.SnapshotCheck, _ => { }, default).Run(0));
         Cluster.RunFor(3000);
 
         string[] rows = [.. ofNodes.Select(name => StoredFile.RowOf(StoredFile.OfNode, name)),

@@ -19,7 +19,8 @@ internal sealed class ArchiveInventoryTests
     private ArchiveInventory _inventory = null!;
 
     [SetUp]
-    public void Clear() => _inventory = new(_store = new SimulatedStore(), Group, default);
+    public void Clear() =>
+        _inventory = new(_store = new SimulatedStore(), Group, SimulatedTools.Context.SnapshotCheck, default);
 
     [TestCase(4, false, ExpectedResult = 6)]
     [TestCase(4, true, ExpectedResult = 2)]
@@ -90,7 +91,8 @@ internal sealed class ArchiveInventoryTests
             Damage(AddBackup(6));
 
         (_store.Capacity, _store.ReportsSpace) = (_store.Size + 5000, true);
-        Assert.That(ArchiveEviction.MakeSpace(_store, new(default, [new(Id('a'), [], size)]), _ => { }, default));
+        Assert.That(ArchiveEviction.MakeSpace(_store, new(default, [new(Id('a'), [], size)]),
+            SimulatedTools.Context.SnapshotCheck, _ => { }, default));
         return string.Join(' ', _store.Archive.Select(file => $"{file.First}-{file.Last}"));
     }
 
@@ -109,6 +111,34 @@ internal sealed class ArchiveInventoryTests
         Damage(start == "base" ? AddBase(index) : AddBackup(index, start == "foreign" ? 'b' : 'a'), isDamaged);
         Refreshed().DeleteOldest();
         return string.Join(' ', _store.Archive.Select(file => $"{file.First}-{file.Last}"));
+    }
+
+    [Test]
+    public void AStartThatDoesNotLoad_JustifiesNoDeletion([Values("base", "backup", "marked")] string start)
+    {
+        AddSegment(1, 4);
+        AddSegment(5, 6);
+        byte[] bad = BadSnapshots.Create('a', 4, 4 * Step);
+        if (start == "base")
+            _store.Files[AddBase(4)] = bad;
+        else
+            RestoreInputs.PutBackup(_store, (int)(4 * Step / 1000), ('a', RestoreRun.AllSlots, bad));
+        if (start == "marked")
+            _store.Files[_store.Files.Keys.Single(BackupName.IsBackup) + BackupName.Failed] = [];
+
+        Assert.That(Refreshed().DeleteOldest(), Is.Null);
+        Assert.That(_inventory.NewestStart()?.Index, Is.EqualTo(start == "marked" ? null : 4));
+    }
+
+    [Test]
+    public void AStartThatWasDamagedAfterItsCheck_JustifiesNoDeletion([Values] bool isBase)
+    {
+        AddSegment(1, 4);
+        AddSegment(5, 6);
+        string start = isBase ? AddBase(4) : AddBackup(4);
+        Assert.That(Refreshed().NewestStart()!.Verify(), Is.True);
+        Damage(start);
+        Assert.That(Refreshed().DeleteOldest(), Is.Null);
     }
 
     [TestCase(".log", ".log.bak")]

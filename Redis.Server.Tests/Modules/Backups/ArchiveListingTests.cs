@@ -36,7 +36,7 @@ internal sealed class ArchiveListingTests
     public void Sizes_AreMeasuredOnce_AlsoAcrossListingsAndFailures()
     {
         OldStore store = new(300) { FailsAtRead = 200 };
-        ArchiveInventory inventory = new(store, Group, default);
+        ArchiveInventory inventory = new(store, Group, Simulation.SimulatedTools.Context.SnapshotCheck, default);
         inventory.Refresh();
         Assert.Throws<IOException>(() => inventory.TryFetchSizes(TimeSpan.MaxValue));
         inventory.Refresh();
@@ -59,7 +59,7 @@ internal sealed class ArchiveListingTests
         long before = GC.GetTotalMemory(forceFullCollection: true);
         store.Sample = () => Assert.That(GC.GetTotalMemory(true) - before, Is.LessThan(32L * files));
 
-        ArchiveInventory inventory = new(store, Group, default);
+        ArchiveInventory inventory = new(store, Group, Simulation.SimulatedTools.Context.SnapshotCheck, default);
         inventory.Refresh();
         Assert.That(inventory.FindReplayEnd(files).Index, Is.EqualTo(files));
         store.Sample();

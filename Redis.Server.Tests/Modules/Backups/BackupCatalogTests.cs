@@ -117,6 +117,53 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
+    public void ABadBackup_DisplacesNeitherAGoodOneNorItsLog_AndGoesWhenItIsOld(
+        [Values("damaged", "unloadable", "unreadable")] string fault)
+    {
+        string[] log = [.. Enumerable.Range(1, 3).Select(
+            index => $"{new ArchiveName("aaaaaaaa", index, index, index, index, 1, IsBase: false)}")];
+        Array.ForEach(log, file => _store.Files[file] = []);
+        string good = Add("a");
+        string bad = Add("a", isUnloadable: fault == "unloadable");
+        Damage(bad, fault == "damaged");
+        _store.Unreadable = fault == "unreadable" ? bad : "";
+        string written = Add("a");
+        Prune(written, 2, failures: fault == "unreadable" && isAtomic ? 0 : 1);
+        Assert.That(_store.Files.Keys, Is.EquivalentTo((string[])[good, bad, written, .. log[1..]]));
+
+        string next = Add("a");
+        Prune(next, 2);
+        Assert.That(_store.Files.Keys.Where(BackupName.IsBackup), Is.EquivalentTo((string[])[written, next]));
+    }
+
+    /// <summary>Backup 0 is the oldest of 14.</summary>
+    [TestCase(1, ExpectedResult = true)]
+    [TestCase(2, ExpectedResult = false)]
+    [TestCase(4, ExpectedResult = true)]
+    public bool OfALongSeries_TheNewestTenAndTheOldestAreChecked(int damaged)
+    {
+        string[] names = [.. Enumerable.Range(0, 14).Select(_ => Add("a"))];
+        Damage(names[damaged]);
+        new BackupCatalog(_store).Prune(names[^1], BackupArchive.Read(new MemoryStream(_store.Files[names[^1]])), 13,
+            new BackupCheck(SimulatedTools.Context.SnapshotCheck, default), _ => { });
+        return _store.Files.ContainsKey(names[0]);
+    }
+
+    [Test]
+    public void AFailedBackup_IsListedAsSuch_IsNoPredecessor_AndItsMarkerGoesWithIt()
+    {
+        string[] names = [Add("a"), Add("a", isUnloadable: true), Add("a")];
+        _store.Files[names[1] + BackupName.Failed] = [];
+        Assert.That(new BackupCatalog(_store).Lines().Single(line => line.Contains("failed")),
+            Does.StartWith(names[1]));
+        Assert.That(new BackupCatalog(_store).FindPrevious(names[2]), Is.EqualTo(names[0]));
+
+        _store.Files.Remove(names[1]);
+        Prune(names[2], 2);
+        Assert.That(_store.Files.Keys, Is.EquivalentTo((string[])[names[0], names[2]]));
+    }
+
+    [Test]
     public void TheBackupJustWritten_StaysBesideThoseOfAClockThatWasAhead()
     {
         string written = Add("a");
@@ -281,14 +328,21 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
     private static string Id(char group) => new(group, 32);
 
+    /// <summary>Changes the value of the key.</summary>
+    private void Damage(string name, bool isDamaged = true)
+    {
+        if (isDamaged)
+            _store.Files[name][_store.Files[name].AsSpan().IndexOf("k\u0001v"u8) + 2] ^= 1;
+    }
+
     private string? Choose(string into, string cluster = "") =>
         new BackupCatalog(_store).Choose(cluster, () => into.Select(Id), _ => { });
 
     private void Prune(string written, int keep, int failures = 0)
     {
         List<string> lines = [];
-        new BackupCatalog(_store).Prune(
-            written, BackupArchive.Read(new MemoryStream(_store.Files[written])), keep, lines.Add);
+        new BackupCatalog(_store).Prune(written, BackupArchive.Read(new MemoryStream(_store.Files[written])), keep,
+            new BackupCheck(SimulatedTools.Context.SnapshotCheck, default), lines.Add);
         Assert.That(lines, Has.Count.EqualTo(failures));
     }
 
@@ -298,11 +352,13 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     /// <param name="origin">The group that the cluster was restored from.</param>
     /// <param name="isOld">Whether it has name and format of release 0.2.0.</param>
     /// <param name="keysIn">The group with the key; by default the last.</param>
-    private string Add(string groups, bool hasKeys = true, char? origin = null, bool isOld = false, char? keysIn = null)
+    /// <param name="isUnloadable">Whether it has a bad key instead.</param>
+    private string Add(string groups, bool hasKeys = true, char? origin = null, bool isOld = false, char? keysIn = null,
+        bool isUnloadable = false)
     {
         DateTimeOffset time = new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero).AddDays(++_day);
-        MemoryStream[] files =
-            [.. groups.Select(one => new MemoryStream(RdbFileOf(hasKeys && one == (keysIn ?? groups[^1]), origin)))];
+        MemoryStream[] files = [.. groups.Select(one => new MemoryStream(isUnloadable
+            ? BadSnapshots.Create(one, _day, _day) : RdbFileOf(hasKeys && one == (keysIn ?? groups[^1]), origin)))];
         BackupContents contents =
             new(time, [.. groups.Select((group, i) => new BackedUpGroup(Id(group), [$"{i}"], files[i].Length))]);
         using MemoryStream archive = new();

@@ -59,6 +59,64 @@ internal sealed class BackupDirectoryTests : IDisposable
     }
 
     [Test]
+    [Category("Threads")]
+    public void ALargeFile_IsCheckedWhileItIsWritten_FromWhatTheDirectoryHolds(
+        [Values("nothing", "damage", "write", "first check")] string fault)
+    {
+        byte[] block = new byte[4 << 20];
+        using ManualResetEventSlim hasRead = new();
+        int checks = 0;
+        Exception? failure = null;
+        try
+        {
+            new BackupDirectory(_directory.Path).Put(Name, Write, Check);
+        }
+        catch (Exception exception) when (exception is IOException or InvalidDataException)
+        {
+            failure = exception;
+        }
+
+        Assert.That((failure?.Message, checks, Names.Length), Is.EqualTo(fault switch
+        {
+            "nothing" => (null, 1, 1),
+            "first check" => (null, 2, 1),
+            "damage" => (fault, 2, 0),
+            _ => ((string?)fault, 1, 0),
+        }));
+
+        void Write(Stream output)
+        {
+            output.Write(block);
+            Assert.That(hasRead.Wait(TimeSpan.FromMinutes(1)), "the check has begun");
+            if (fault == "write")
+                throw new IOException(fault);
+
+            output.Write(block, 0, 100_000);
+            if (fault != "damage")
+                return;
+
+            using FileStream file =
+                new(_directory[Names.Single()], FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            file.Position = block.Length + 5;
+            file.WriteByte(1);
+        }
+
+        void Check(Stream input)
+        {
+            using MemoryStream stored = new();
+            stored.WriteByte((byte)input.ReadByte());
+            checks++;
+            hasRead.Set();
+            if (fault == "first check" && checks == 1)
+                throw new IOException(fault);
+
+            input.CopyTo(stored);
+            if (stored.Length != block.Length + 100_000 || stored.GetBuffer().AsSpan().ContainsAnyExcept((byte)0))
+                throw new InvalidDataException("damage");
+        }
+    }
+
+    [Test]
     public void TheFileOfAnotherWriter_IsNeitherReplacedNorDeleted([Values("", BackupName.Unfinished)] string suffix)
     {
         File.WriteAllText(_directory[Name + suffix], "other");
@@ -79,6 +137,9 @@ internal sealed class BackupDirectoryTests : IDisposable
         {
             case "backup":
                 RestoreInputs.PutBackup(store, 1, ('a', "0-16383", snapshot.ToArray()));
+                break;
+            case "mark of a failed backup":
+                store.Put(Name + BackupName.Failed, _ => { }, _ => { });
                 break;
             case "archived segment":
                 writer.Add(RestoreInputs.Entry(1));

@@ -51,6 +51,58 @@ internal sealed class BackupRunTests : FreshSimulation
     }
 
     [Test]
+    public void BackupsThatDoNotLoad_NameTheKey_HaveTheirOwnLimit_AndDisplaceNoGoodOne([Values(0, 1)] int keep)
+    {
+        Cluster[1].Call(BadSnapshots.AddSet);
+        Assert.That(BackUp(keep: keep), Is.Null);
+        Cluster.Converge();
+        (string good, long recordedAt) = (Backups.Single(), BackupTimes.Of(Cluster[1].Server.Context).LastAt);
+        SpoilBackups();
+        List<string> failed = [];
+        for (int i = 0; i < BackupRun.MaxFailedBackups + 2; i++)
+        {
+            Assert.That(BackUp(keep: keep), Does.Contain(BadSnapshots.Named).And.Contain(Backups[^1]));
+            failed.Add(Backups[^1]);
+        }
+
+        string[] kept = [.. failed[2..].SelectMany(name => new[] { name, name + BackupName.Failed })];
+        Assert.That(Cluster.Store.Files.Keys, Is.EqualTo(kept.Prepend(good)));
+        Assert.That(BackupTimes.Of(Cluster[1].Server.Context).LastAt, Is.EqualTo(recordedAt));
+
+        Cluster.Store.Writing = null;
+        Assert.That(BackUp(keep: 2), Is.Null);
+        Assert.That(Cluster.Store.Files.Keys, Is.EqualTo(kept.Prepend(good).Append(Backups[^1])));
+    }
+
+    [Test]
+    public void AFailedBackup_MakesSpaceForTheNextOne()
+    {
+        Cluster[1].Call(BadSnapshots.AddSet);
+        SpoilBackups();
+        BackUp();
+        string failed = Backups.Single();
+        Cluster.Store.Writing = null;
+        Cluster.Store.Capacity = Cluster.Store.Size * 3 / 2;
+
+        Assert.That(BackUp(), Is.Null);
+        Assert.That(Cluster.Store.Files.Keys.Single(), Is.Not.EqualTo(failed));
+    }
+
+    [Test]
+    public void AScheduledBackupThatDoesNotLoad_IsLoggedWithTheKey_AndDisplacesNoGoodOne()
+    {
+        Cluster[1].Call(BadSnapshots.AddSet);
+        ArchiveSteps.Configure(Cluster, [("backup-archive-every", "0"), .. BackupSteps.OptionsOf("1", seconds: 8)]);
+        Cluster.RunUntil(() => BackupTimes.Of(Cluster[1].Server.Context).LastAt > 0);
+        string good = Backups.Single();
+        SpoilBackups();
+        Cluster.RunFor(25_000);
+
+        Assert.That(Cluster.Nodes.SelectMany(node => node.Warnings), Has.Some.Contains(BadSnapshots.Named));
+        Assert.That(Backups, Has.Length.EqualTo(1 + BackupRun.MaxFailedBackups).And.Contain(good));
+    }
+
+    [Test]
     public void ABackupFromALaggingFollower_HasEveryAcknowledgedWrite()
     {
         Cluster.Converge();
@@ -203,13 +255,19 @@ internal sealed class BackupRunTests : FreshSimulation
         return shards;
     }
 
+    private void SpoilBackups() => Cluster.Store.Writing = (name, bytes) =>
+    {
+        if (BackupName.IsBackup(name))
+            BadSnapshots.SpoilBackup(bytes).CopyTo(bytes, 0);
+    };
+
     private void Schedule() =>
         ArchiveSteps.Configure(Cluster, [("backup-archive-every", "0"), .. BackupSteps.OptionsOf("0", seconds: 100)]);
 
     private string? BackUp(NodeAccess? access = null, Action<SimulatedNode>? meanwhile = null, int keep = 0) =>
         FailureOf(
-            () => new BackupRun(access ?? NodeAccess.Plain, [Cluster[1].Address], Cluster.Store, _output.Add, default)
-                .Run(keep), meanwhile);
+            () => new BackupRun(access ?? NodeAccess.Plain, [Cluster[1].Address], Cluster.Store,
+                SimulatedTools.Context.SnapshotCheck, _output.Add, default).Run(keep), meanwhile);
 
     private string? TryHold(NodeAccess access) => FailureOf(() =>
     {

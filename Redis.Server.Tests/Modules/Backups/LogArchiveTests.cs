@@ -228,7 +228,8 @@ internal sealed class LogArchiveTests
         for (int i = 1; i <= 3; i++)
             store.Files[$"{new ArchiveName("aaaaaaaa", i, i, i, i, 1, IsBase: false)}"] = new byte[20_000];
 
-        ArchiveEviction.MakeSpace(store, new(default, [new(new string('a', 32), [], size)]), _ => { }, default);
+        ArchiveEviction.MakeSpace(store, new(default, [new(new string('a', 32), [], size)]),
+            Simulation.SimulatedTools.Context.SnapshotCheck, _ => { }, default);
         return [.. store.Archive.Select(file => file.Last).Order()];
     }
 

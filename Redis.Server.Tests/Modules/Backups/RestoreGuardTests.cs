@@ -37,6 +37,20 @@ internal sealed class RestoreGuardTests : FreshSimulation
     }
 
     [Test]
+    public void AnEmptyPiece_IsRefusedBeforeTheLog_AndDoesNotEndTheFile([Values(1, 2)] int node)
+    {
+        byte[] file = FileWith();
+        string id = Restore("BEGIN REPLACE");
+        Piece(id, 0, file[..20]);
+        long index = SettledIndex();
+        Assert.That(Cluster[node].Call($"RAFT.RESTORE PIECE {id} 20 \"\""), Does.Contain("must not be empty"));
+        Assert.That(SettledIndex(), Is.EqualTo(index));
+
+        Piece(id, 20, file[20..]);
+        Assert.That(Restore($"END {id}"), Is.EqualTo("1"));
+    }
+
+    [Test]
     public void AReplicaOfARedis_BeginsNoRestore()
     {
         Cluster[1].Call($"REPLICAOF {Cluster.AddOutsider().Host} {SimulatedNode.Port}");

@@ -12,7 +12,7 @@ namespace Redis.Server.Tests.Modules.Backups;
 /// <summary>Files to restore from. A group's id repeats one letter, and entry n is written at second n.</summary>
 internal static class RestoreInputs
 {
-    private static readonly ClusterConfiguration Members =
+    public static readonly ClusterConfiguration Members =
         ClusterConfiguration.Empty.With(new(1, true, "10.0.0.1:6379", 1));
 
     public static string IdOf(char group) => new(group, ShardGroup.IdLength);

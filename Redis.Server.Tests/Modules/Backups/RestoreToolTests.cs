@@ -230,6 +230,73 @@ internal sealed class RestoreToolTests
     }
 
     [Test]
+    public void ABadKey_IsNamed_AndLeftOutOnlyOnRequest()
+    {
+        Start("n");
+        string good = PutBackup(Store, 2, ('b', All, Snapshot('b', 2, value: "older")));
+        PutBackup(Store, 3, ('b', All, BadSnapshots.Create('b', 3, 3000)));
+        Assert.That(Run("restore --dry-run", ExitCode.CommandFailed), Does.Contain(BadSnapshots.Named));
+        Assert.That(Restore("1", ExitCode.CommandFailed),
+            Does.Contain(BadSnapshots.Named).And.Contain("--skip-bad-keys").And.Contain(good));
+        Assert.That(_cluster[1].IsUninitialized, Is.True);
+
+        string skip = $"--skip-bad-keys {_directory["saved"]}";
+        Assert.That(Run($"restore --dry-run {skip}", ExitCode.Success), Does.Contain("loads without those keys"));
+        Assert.That(Restore($"1 {skip}"), Does.Contain(Directory.GetFiles(_directory["saved"]).Single()));
+        Assert.That((_cluster[1].Call("DBSIZE"), _cluster[1].Call("GET k")), Is.EqualTo(("1", "b")));
+    }
+
+    /// <summary>The backup at entry 2 is good, and those at the entries 3 to 5 have failed.</summary>
+    [TestCase(3, "", ExitCode.Success, "replayed 4 entries")]
+    [TestCase(6, "", ExitCode.CommandFailed, "add --skip-bad-keys")]
+    [TestCase(7, "", ExitCode.CommandFailed, "add --skip-bad-keys")]
+    [TestCase(6, "--skip-bad-keys", ExitCode.Success, "replayed 1 entries")]
+    [LongInGate]
+    public void AReplay_PrefersABaseThatLoads_IfItLeadsAsFar(int firstEntry, string option, int exitCode, string text)
+    {
+        PutBackup(Store, 2, ('a', All, Snapshot('a', 2)));
+        for (int index = 3; index <= 5; index++)
+        {
+            string name = PutBackup(Store, index, ('a', All, BadSnapshots.Create('a', index, index * 1000)));
+            File.WriteAllText(_directory[name + BackupName.Failed], "");
+        }
+
+        if (firstEntry <= 6)
+            PutSegment(Store, 'a', firstEntry, 6);
+
+        string skip = option.Length > 0 ? $" {option} {_directory["saved"]}" : "";
+        Assert.That(Run($"restore --dry-run --until latest{skip}", exitCode),
+            Does.Contain(text).And.Contain(BadSnapshots.Named));
+    }
+
+    [TestCase("raft-backup", "x", ExitCode.CommandFailed, "does not load")]
+    [TestCase("raft-group-version", "1000", ExitCode.Success, "only the checksum of")]
+    public void APartThatARestoreIgnores_IsOnlyReportedByADryRun(string field, string value, int exitCode, string text)
+    {
+        Start("n");
+        PutBackup(Store, 3, ('b', All, BadSnapshots.Build(
+            output => output.Raw("\0\u0001k\u0001v"u8), extras => extras.Add(field, Encoding.ASCII.GetBytes(value)))));
+        Assert.That(Run("restore --dry-run", exitCode), Does.Contain(text).And.Not.Contain("is whole"));
+        Restore("1");
+        Assert.That(_cluster[1].Call("GET k"), Is.EqualTo("v"));
+    }
+
+    [Test]
+    public void Progress_IsShownInPlaceOnATerminal_AndAPipeKeepsItsLines([Values] bool isOutputATerminal)
+    {
+        PutBackup(Store, 3, ('b', All, Snapshot('b', 3, value: new string('x', 5 << 20))));
+        using StringWriter output = new(), terminal = new();
+        ToolContext context = Redis.Server.Program.Tools(TextReader.Null, output) with
+        {
+            IsTerminal = isOutputATerminal,
+            Progress = new ProgressLine(terminal),
+        };
+        Assert.That(context.Run("restore", ["--dry-run", "--from", _directory.Path]), Is.Zero);
+        Assert.That($"{terminal}", Does.Match(@"\(100 %\) *\r +\r$"));
+        Assert.That($"{output}".Contains("  checked", StringComparison.Ordinal), Is.EqualTo(!isOutputATerminal));
+    }
+
+    [Test]
     public void ABackupLargerThanTheDisk_IsRefused()
     {
         Start("n");

@@ -199,7 +199,8 @@ internal sealed class SimulatedArchiveTests
         AssertRestorable();
         Assert.That(Store.Files, Does.ContainKey(first));
 
-        bool MakeSpace(long size) => ArchiveEviction.MakeSpace(Store, Manifest(size), _ => { }, default);
+        bool MakeSpace(long size) =>
+            ArchiveEviction.MakeSpace(Store, Manifest(size), SimulatedTools.Context.SnapshotCheck, _ => { }, default);
     }
 
     [Test]

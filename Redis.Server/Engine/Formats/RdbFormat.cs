@@ -173,7 +173,11 @@ internal static class RdbFormat
 }
 
 /// <summary>The input is not an RDB file, is corrupt, or contains something unsupported.</summary>
-internal class RdbFormatException(string message) : Exception(message);
+internal class RdbFormatException(string message) : Exception(message)
+{
+    /// <summary>The key at fault. Show this instead of the message, which is replicated and has raw bytes.</summary>
+    public BadKey? BadKey { get; init; }
+}
 
 /// <summary>The input is well-formed so far, but uses a feature that this server does not support.</summary>
 internal sealed class RdbUnsupportedException(string message) : RdbFormatException(message);

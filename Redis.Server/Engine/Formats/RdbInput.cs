@@ -19,6 +19,7 @@ internal sealed class RdbInput
     private readonly Stream? _source;
     private readonly byte[] _buffer;
     private byte[] _scratch = [];
+    private byte[]? _expanded;
     private int _position;
     private int _end;
 
@@ -162,11 +163,24 @@ internal sealed class RdbInput
             return ReadBytes(CheckStringLength(ReadLength(first)));
 
         if (first == RdbFormat.EncodedLzf)
-            return ReadCompressed();
+            return ReadCompressed(reusable: null, out _);
 
         Span<byte> digits = stackalloc byte[16];
         ReadEncodedInteger(first).TryFormat(digits, out int length, default, CultureInfo.InvariantCulture);
         return digits[..length].ToArray();
+    }
+
+    /// <summary>Reads a string that stays valid only until the next read, which usually saves an allocation.</summary>
+    public ReadOnlySpan<byte> ReadTemporaryString() => ReadTemporaryString(ReadByte());
+
+    /// <summary>Fails where <see cref="ReadString"/> would. A plain string needs no memory at any length.</summary>
+    public void CheckString()
+    {
+        byte first = ReadByte();
+        if (BeginsLength(first))
+            Skip((ulong)CheckStringLength(ReadLength(first)));
+        else
+            _ = ReadTemporaryString(first);
     }
 
     /// <summary>Skips a string without building it.</summary>
@@ -192,7 +206,7 @@ internal sealed class RdbInput
     // The higher values begin a string that is stored as an integer, or compressed.
     private static bool BeginsLength(byte first) => first < RdbFormat.EncodedInt8;
 
-    private void Skip(ulong count)
+    public void Skip(ulong count)
     {
         while (count > 0)
         {
@@ -203,6 +217,19 @@ internal sealed class RdbInput
             _position += step;
             count -= (ulong)step;
         }
+    }
+
+    private ReadOnlySpan<byte> ReadTemporaryString(byte first)
+    {
+        if (BeginsLength(first))
+            return ReadTemporary(CheckStringLength(ReadLength(first)));
+
+        _expanded ??= new byte[BufferSize];
+        if (first == RdbFormat.EncodedLzf)
+            return ReadCompressed(_expanded, out int expandedLength).AsSpan(0, expandedLength);
+
+        ReadEncodedInteger(first).TryFormat(_expanded, out int length, default, CultureInfo.InvariantCulture);
+        return _expanded.AsSpan(0, length);
     }
 
     private int ReadEncodedInteger(byte encoding)
@@ -250,10 +277,10 @@ internal sealed class RdbInput
     private int CheckStringLength(ulong length)
         => length <= (ulong)Array.MaxLength ? (int)length : throw CorruptionError($"Impossible string length {length}");
 
-    private byte[] ReadCompressed()
+    private byte[] ReadCompressed(byte[]? reusable, out int length)
     {
         int compressedLength = CheckStringLength(ReadLength());
-        int length = CheckStringLength(ReadLength());
+        length = CheckStringLength(ReadLength());
 
         // At best, every 3 compressed bytes expand to Lzf.MaxMatch bytes. Reject a larger length before allocating.
         if ((long)length > ((long)compressedLength + 2) / 3 * Lzf.MaxMatch)
@@ -262,8 +289,9 @@ internal sealed class RdbInput
         ReadOnlySpan<byte> compressed = ReadTemporary(compressedLength);
         Charge?.Invoke(2L * length); // the expanded string, and the copy that the loaded value may make
         Allocating?.Invoke(length);
-        byte[] result = GC.AllocateUninitializedArray<byte>(length);
-        return Lzf.TryDecompress(compressed, result) ? result : throw CorruptionError("Damaged LZF string");
+        byte[] result = reusable?.Length >= length ? reusable : GC.AllocateUninitializedArray<byte>(length);
+        return Lzf.TryDecompress(compressed, result.AsSpan(0, length))
+            ? result : throw CorruptionError("Damaged LZF string");
     }
 
     /// <summary>Reads bytes that stay valid only until the next read, which usually saves an allocation.</summary>

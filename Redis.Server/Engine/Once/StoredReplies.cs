@@ -226,7 +226,7 @@ internal sealed class StoredReplies
             : new StoredReply(records[..(HeaderSize + tokenBytes + replyBytes)], LengthOf(tokenBytes, replyBytes));
     }
 
-    private static bool AreWellFormed(ReadOnlySpan<byte> records)
+    public static bool AreWellFormed(ReadOnlySpan<byte> records)
     {
         for (ReadOnlySpan<byte> left = records; !left.IsEmpty;)
         {

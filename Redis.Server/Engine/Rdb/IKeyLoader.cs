@@ -24,7 +24,7 @@ internal sealed class DirectKeyLoader : IKeyLoader
     public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
     {
         if (!keyspace.TryLoad(key, value, expiry))
-            throw RdbReader.DuplicateKeyError(key);
+            throw RdbReader.DuplicateKeyError(key, keyspace.Number);
     }
 
     public void Finish()

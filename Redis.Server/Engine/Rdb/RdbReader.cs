@@ -28,10 +28,10 @@ internal sealed class RdbReader
     // This server's snapshots use Redis 7.0's format. If this format cannot hold part of a key's state, that part is
     // stored in auxiliary fields just before the key. Each of the four objects below holds one kind of auxiliary field,
     // and applies it to the next value that is read.
-    private readonly HashFieldExpiries _fieldExpiries = new();
-    private readonly ConsumerActiveTimes _activeTimes = new();
-    private readonly SetEncodingField _setEncoding = new();
-    private readonly StreamSupplement _streamSupplement = new();
+    private HashFieldExpiries _fieldExpiries = new();
+    private ConsumerActiveTimes _activeTimes = new();
+    private SetEncodingField _setEncoding = new();
+    private StreamSupplement _streamSupplement = new();
 
     private long _keysRead;
     private long _usedMemory;
@@ -73,6 +73,12 @@ internal sealed class RdbReader
 
     /// <summary>Whether the loader inserts the keys into their keyspaces or only inspects them.</summary>
     public bool KeepsKeys { get; init; } = true;
+
+    /// <summary>Receives the keys instead of the loader.</summary>
+    public IRdbInspector? Inspector { get; init; }
+
+    /// <summary>Whether a value that trips a bug of its decoder counts as a bad key too.</summary>
+    public bool BlamesKeyForAnyError { get; init; }
 
     /// <summary>
     /// Whether values regain details such as a list's node size, as they must when a member loads a snapshot. It is
@@ -149,7 +155,7 @@ internal sealed class RdbReader
                     if (UserData.Includes(OptionsFromExtras(), _databaseNumber, _input.ReadString(), (RdbType)kind))
                         return true;
 
-                    _ = _values.Read(_input, (RdbType)kind);
+                    RdbValueSkipper.Skip(_input, (RdbType)kind);
                     break;
             }
         }
@@ -166,6 +172,7 @@ internal sealed class RdbReader
         {
             cancellation.ThrowIfCancellationRequested();
             byte kind = _input.ReadByte();
+            Inspector?.OnRecord((RdbOpcode)kind);
             switch ((RdbOpcode)kind)
             {
                 case RdbOpcode.Eof:
@@ -187,11 +194,47 @@ internal sealed class RdbReader
                     ReadOpcode((RdbOpcode)kind);
                     break;
                 default:
-                    ReadKey(keys, (RdbType)kind, expiry);
+                    if (Inspector is { } inspector)
+                        InspectKey(inspector, (RdbType)kind);
+                    else
+                        ReadKey(keys, (RdbType)kind, expiry);
+
                     expiry = -1;
                     break;
             }
         }
+    }
+
+    /// <summary>Decodes and discards a value. Returns false for an empty collection, which a load skips.</summary>
+    public bool CheckValue(ReadOnlySpan<byte> key, RdbType type)
+    {
+        try
+        {
+            if (type != RdbType.String)
+            {
+                _key = key.ToArray();
+                return !ReadValue(type).IsNone;
+            }
+
+            _input.CheckString();
+            ApplyFieldsOfKey(default);
+            return true;
+        }
+        catch (Exception exception) when (IsFaultOfKey(exception))
+        {
+            throw KeyError(key.ToArray(), exception);
+        }
+    }
+
+    /// <summary>Continues at the end of a value that could not be decoded.</summary>
+    public void AbandonValue(long end)
+    {
+        _input.Skip(end >= Offset ? (ulong)(end - Offset) : throw _input.CorruptionError("A value has no clear end"));
+        _fieldExpiries = new();
+        _activeTimes = new();
+        _setEncoding = new();
+        _streamSupplement = new();
+        _listFill = null;
     }
 
     /// <summary>Formats a key for an error message, truncated to 128 bytes.</summary>
@@ -291,7 +334,8 @@ internal sealed class RdbReader
     }
 
     /// <summary>Creates the error for a duplicate key.</summary>
-    internal static RdbFormatException DuplicateKeyError(byte[] key) => new($"Key '{Printable(key)}' is there twice");
+    internal static RdbFormatException DuplicateKeyError(byte[] key, int database) =>
+        new($"Key '{Printable(key)}' is there twice") { BadKey = new(key, database, "It is there twice") };
 
     private void ReadField()
     {
@@ -307,6 +351,8 @@ internal sealed class RdbReader
             _setEncoding.MarkNextSet();
         else if (name.AsSpan().SequenceEqual(RdbFile.ListFillField))
             RecordListFill(value);
+        else if (Inspector?.TryConsumeField(_databaseNumber, name, value) == true)
+            return;
         else if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
             RecordOutOfOrderKeys(value);
         else
@@ -374,22 +420,11 @@ internal sealed class RdbReader
         RedisValue value;
         try
         {
-            value = _values.Read(_input, type);
-            _fieldExpiries.ApplyTo(value);
-            _streamSupplement.ApplyTo(value);
-            _activeTimes.ApplyTo(value);
-            _setEncoding.ApplyTo(value);
-            if (_listFill is { } fill && value.Object is QuickList list)
-                list.RestoreFill(fill);
-            _listFill = null;
+            value = ReadValue(type);
         }
-        catch (RdbUnsupportedException e)
+        catch (Exception exception) when (IsFaultOfKey(exception))
         {
-            throw new RdbUnsupportedException($"Key '{Printable(key)}' is {e.Message}");
-        }
-        catch (RdbFormatException e)
-        {
-            throw new RdbFormatException($"{e.Message}, in key '{Printable(key)}'");
+            throw KeyError(key, exception);
         }
 
         // Skip empty collections, which old versions of Redis could save.
@@ -401,7 +436,51 @@ internal sealed class RdbReader
     }
 
     private void ReportRepair(string what) => Repaired?.Invoke(
-        $"A bug of an earlier release has damaged key '{Printable(_key)}' in database {_databaseNumber}: {what}");
+        $"A bug of an earlier release has damaged {BadKey.Describe(_key, (int)_databaseNumber)}: {what}");
+
+    private void InspectKey(IRdbInspector inspector, RdbType type) =>
+        inspector.OnKey((int)OpenSelectedDatabase().Number, _input.ReadTemporaryString(), type);
+
+    private RedisValue ReadValue(RdbType type)
+    {
+        RedisValue value = _values.Read(_input, type);
+        ApplyFieldsOfKey(value);
+        return value;
+    }
+
+    private void ApplyFieldsOfKey(in RedisValue value)
+    {
+        _fieldExpiries.ApplyTo(value);
+        _streamSupplement.ApplyTo(value);
+        _activeTimes.ApplyTo(value);
+        _setEncoding.ApplyTo(value);
+        if (_listFill is { } fill && value.Object is QuickList list)
+            list.RestoreFill(fill);
+        _listFill = null;
+    }
+
+    private bool IsFaultOfKey(Exception exception) => exception switch
+    {
+        RdbFormatException => true,
+        ObjectDisposedException => false,
+        ArgumentException or ArithmeticException or FormatException or IndexOutOfRangeException
+            or InvalidOperationException or KeyNotFoundException or NullReferenceException => BlamesKeyForAnyError,
+        _ => false,
+    };
+
+    private RdbFormatException KeyError(byte[] key, Exception cause)
+    {
+        int database = int.CreateSaturating(_databaseNumber);
+        if (cause is RdbUnsupportedException)
+        {
+            return new RdbUnsupportedException($"Key '{Printable(key)}' is {cause.Message}")
+            {
+                BadKey = new(key, database, $"It is {cause.Message}"),
+            };
+        }
+
+        return new($"{cause.Message}, in key '{Printable(key)}'") { BadKey = new(key, database, cause.Message) };
+    }
 
     private void ReadChecksum()
     {
@@ -418,6 +497,7 @@ internal sealed class RdbReader
     /// <summary>Presizes the current database. The declared key count is capped at what the file could hold.</summary>
     private void Reserve(ulong claimed)
     {
+        Inspector?.OnDeclaredKeys(_databaseNumber, claimed);
         if (claimed == 0 || !KeepsKeys)
             return;
         int keys = (int)Math.Min(claimed, (ulong)Math.Min(_keysLeftToPresize, int.MaxValue));

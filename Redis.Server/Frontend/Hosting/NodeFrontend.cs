@@ -43,7 +43,7 @@ internal sealed class NodeFrontend : IDisposable
             IReadBarrier readBarrier, IRequestSubmitter submitter, ServerApplyLoop applyLoop,
             NodeStatus nodeStatus, NodeCapacity capacity, ClusterMembership membership, INodeControl control,
             NodeClient nodeClient, TlsEndpoint tls, UserDirectory users, ClientRegistry clients, CommandMeter meter,
-            ModuleHooks hooks, ILoggerFactory loggers) = node;
+            ModuleHooks hooks, ILoggerFactory loggers, _) = node;
         Databases databases = context.Databases;
         Scripts scripts = Scripts.Of(context);
         Channels channels = applyLoop.Observers.Channels;

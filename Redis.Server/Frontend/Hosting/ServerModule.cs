@@ -89,7 +89,8 @@ internal sealed record ModuleContext(
     ServerOptions Options, CommandTable Commands, CommandContext Engine, IGroupView Group, IProposer Proposer,
     IReadBarrier ReadBarrier, IRequestSubmitter Submitter, ServerApplyLoop ApplyLoop, NodeStatus Status,
     NodeCapacity Capacity, ClusterMembership Membership, INodeControl Control, NodeClient NodeClient, TlsEndpoint Tls,
-    UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILoggerFactory Loggers)
+    UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks, ILoggerFactory Loggers,
+    SnapshotCheck SnapshotCheck)
 {
     public NodeHealth Health => field ??= new NodeHealth(this);
 }

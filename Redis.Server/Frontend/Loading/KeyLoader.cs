@@ -89,7 +89,7 @@ internal sealed class KeyLoader : IKeyLoader
     private static void Load(in LoadedKey key)
     {
         if (!key.Keyspace.TryLoad(key.Name, key.Value, key.Expiry))
-            throw RdbReader.DuplicateKeyError(key.Name);
+            throw RdbReader.DuplicateKeyError(key.Name, key.Keyspace.Number);
     }
 
     private readonly record struct LoadedKey(Keyspace Keyspace, byte[] Name, RedisValue Value, long Expiry);

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Formats.Tar;
 using System.Security.Cryptography;
 using System.Text;
@@ -30,10 +29,6 @@ internal static class BackupArchive
     // After the last header: the block with the hash, and the two empty blocks that end a tar archive.
     private const int TailLength = 3 * BlockSize;
 
-    /// <summary>The length of the CRC-64 that ends an RDB file.</summary>
-    private const int CrcLength = 8;
-
-    private const int ChunkSize = 1024 * 1024;
     private const int ManifestSizeLimit = 1 << 24;
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
@@ -63,13 +58,30 @@ internal static class BackupArchive
         });
     }
 
+    /// <summary>Writes a backup of temporary RDB files, and deletes them.</summary>
+    public static void WriteAndDelete(Stream output, BackupContents contents, IEnumerable<string> paths)
+    {
+        List<Stream> files = [];
+        try
+        {
+            files.AddRange(paths.Select(path =>
+                new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.Read, 0, FileOptions.DeleteOnClose)));
+            Write(output, contents, files);
+        }
+        finally
+        {
+            files.ForEach(file => file.Dispose());
+        }
+    }
+
     /// <summary>Reads a whole backup and verifies its checksums.</summary>
     /// <param name="input">The source.</param>
     /// <param name="onManifest">Receives the manifest, which is not verified yet, before the first group.</param>
     /// <param name="onChunk">Receives each chunk of each group's file.</param>
+    /// <param name="onFile">May read any part of each group's file.</param>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public static BackupContents Read(Stream input, Action<BackupContents>? onManifest = null,
-        Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk = null)
+        Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk = null, Action<BackedUpGroup, Stream>? onFile = null)
     {
         try
         {
@@ -78,7 +90,11 @@ internal static class BackupArchive
             BackupContents contents = ReadManifest(archive);
             onManifest?.Invoke(contents);
             foreach (BackedUpGroup group in contents.Groups)
-                ReadRdbFile(NextFile(archive, group).DataStream!, group, onChunk);
+            {
+                using GroupFileStream file = new(NextFile(archive, group).DataStream!, group, onChunk);
+                onFile?.Invoke(group, file);
+                file.ReadToEnd();
+            }
 
             CheckHash(archive, hashed, input, contents.HasHash);
             return contents;
@@ -242,35 +258,4 @@ internal static class BackupArchive
         data.ReadExactly(json);
         return BackupContents.Parse(json);
     }
-
-    /// <summary>Reads a group's RDB file and verifies the CRC-64 at its end.</summary>
-    private static void ReadRdbFile(
-        Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk)
-    {
-        byte[] chunk = new byte[Math.Min(ChunkSize, group.Size)];
-        ulong checksum = 0;
-        long remaining = group.Size;
-        while (remaining > 0)
-        {
-            int count = (int)Math.Min(remaining, chunk.Length);
-            long afterChunk = remaining - count;
-            if (afterChunk is > 0 and <= CrcLength)
-                count -= CrcLength; // the last chunk must hold the whole CRC, and some data
-
-            file.ReadExactly(chunk, 0, count);
-            remaining -= count;
-            bool isLast = remaining <= 0;
-            int summed = isLast ? Math.Max(0, count - CrcLength) : count;
-            checksum = Crc64.Update(checksum, chunk.AsSpan(0, summed));
-            if (isLast && !EndsWithCrc(chunk.AsSpan(0, count), checksum))
-                throw new InvalidDataException($"the file of group {group.Id} is damaged");
-
-            onChunk?.Invoke(group, chunk.AsMemory(0, count));
-        }
-    }
-
-    private static bool EndsWithCrc(ReadOnlySpan<byte> lastChunk, ulong checksum) =>
-        lastChunk.Length > CrcLength
-        && BinaryPrimitives.ReadUInt64LittleEndian(lastChunk[^CrcLength..]) == checksum
-        && checksum != 0; // a zero-filled file would otherwise pass
 }

@@ -20,6 +20,7 @@ internal sealed class BackupCatalog
 
     // The empty ".unfinished" files that accompany uploads to a store that can expose partly written files.
     private readonly HashSet<string> _markers;
+    private readonly List<string> _orphanedFailureMarkers;
     private readonly List<StoredBackup> _all; // the newest first
     private readonly BackupClusters _clusters;
 
@@ -32,9 +33,14 @@ internal sealed class BackupCatalog
         _markers = store.IsAtomic ? [] : [.. listing.Names.Where(BackupName.IsUnfinished)];
         _all =
         [
-            .. listing.Backups
-                .Select(name => new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))),
+            .. listing.Backups.Select(name =>
+                new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))
+                {
+                    HasFailureMarker = listing.HasFailed(name),
+                }),
         ];
+        _orphanedFailureMarkers = [.. listing.Names.Where(
+            name => BackupName.IsFailureMarker(name) && !listing.Names.Contains(name[..^BackupName.Failed.Length]))];
         _clusters = new BackupClusters(_all);
     }
 
@@ -66,7 +72,7 @@ internal sealed class BackupCatalog
         if (backup.Summary is not { Contents: var contents } summary)
             return $"unreadable: {backup.Failure!.Message}";
         return $"{contents.TimeText}  {contents.Groups.Count,6}  {InfoText.HumanBytes(contents.Size),8}"
-            + (summary.HasKeys ? "" : "  no keys");
+            + (summary.HasKeys ? "" : "  no keys") + (backup.HasFailureMarker ? "  failed its check" : "");
     }
 
     /// <summary>
@@ -108,11 +114,11 @@ internal sealed class BackupCatalog
             return null;
         List<StoredBackup> newestFirst = _clusters.ClusterOf(known)?.Backups ?? _all;
         IEnumerable<StoredBackup> older = newestFirst.SkipWhile(backup => backup != known).Skip(1);
-        return older.FirstOrDefault(backup => !backup.IsUnfinished)?.Name;
+        return older.FirstOrDefault(backup => !backup.IsUnfinished && !backup.HasFailureMarker)?.Name;
     }
 
     /// <summary>
-    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. Then deletes the
+    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> good ones stay. Then deletes the
     /// files of the log archive that those do not need.
     /// </summary>
     /// <param name="written">
@@ -120,20 +126,41 @@ internal sealed class BackupCatalog
     /// </param>
     /// <param name="contents">Its manifest.</param>
     /// <param name="keep">At least 1, because the written backup counts.</param>
-    /// <param name="output">Receives a line for each file that cannot be deleted.</param>
-    public void Prune(string written, BackupContents contents, int keep, Action<string> output)
+    /// <param name="check">Checks the backups that stay.</param>
+    /// <param name="output">Receives a line for each that fails, and for each file that cannot be deleted.</param>
+    public void Prune(string written, BackupContents contents, int keep, BackupCheck check, Action<string> output)
     {
         // If the new manifest lists groups of what seemed to be separate clusters, they are one, and are merged.
         BackupCluster own = _clusters.GetOrMerge(BackupClusters.GroupsIn(contents));
         BackupPruner pruner = new(_store, Archive, own, output);
-        List<StoredBackup> others = _clusters.OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written);
-        List<StoredBackup> keptIncludingWritten = pruner.PruneBackups(written, others, keep);
+        List<StoredBackup> others =
+            _clusters.OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written && !backup.HasFailureMarker);
+        List<StoredBackup> keptIncludingWritten = pruner.PruneBackups(written, others, keep, check);
 
         // Until enough backups exist, even the archived entries before the oldest one stay.
         if (keptIncludingWritten.Count == keep)
             pruner.PruneArchive(contents, oldestKept: keptIncludingWritten[^1]);
 
         pruner.DeleteOldMarkers(_markers, written);
+        pruner.DeleteFailureMarkers(_orphanedFailureMarkers);
+    }
+
+    /// <summary>Deletes the cluster's oldest failed backups beyond a number. The written one always stays.</summary>
+    public void PruneFailed(string written, BackupContents contents, int keep, Action<string> output)
+    {
+        BackupCluster own = _clusters.GetOrMerge(BackupClusters.GroupsIn(contents));
+        BackupPruner pruner = new(_store, Archive, own, output);
+        IEnumerable<StoredBackup> others = own.Backups.Where(one => one.HasFailureMarker && one.Name != written);
+        foreach (StoredBackup backup in others.Skip(keep - 1))
+            pruner.Delete(backup);
+    }
+
+    /// <summary>Returns the name of the failed backup that was deleted, or null.</summary>
+    public string? DeleteOldestFailed(BackupContents contents, Action<string> output)
+    {
+        BackupCluster own = _clusters.GetOrMerge(BackupClusters.GroupsIn(contents));
+        StoredBackup? oldest = own.Backups.FindLast(backup => backup.HasFailureMarker);
+        return oldest is not null && new BackupPruner(_store, Archive, own, output).Delete(oldest) ? oldest.Name : null;
     }
 
     private static bool IsCandidate(BackupCluster cluster, string clusterId) =>

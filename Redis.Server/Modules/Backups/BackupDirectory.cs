@@ -36,15 +36,17 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
             string written = unfinished;
             try
             {
-                using (file)
+                using (ReadBack readBack = new(unfinished, check))
                 {
-                    using SyncingStream synced = new(file);
-                    write(synced);
-                    SyncFile(file);
-                }
+                    using (file)
+                    {
+                        using SyncingStream synced = new(file, readBack.OnSynced);
+                        write(synced);
+                        SyncFile(file);
+                    }
 
-                using (FileStream readBack = File.OpenRead(unfinished))
-                    check(readBack);
+                    readBack.Finish();
+                }
 
                 File.Move(unfinished, path);
                 written = path;
@@ -126,7 +128,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
     /// Syncs in small steps. The directory may share a device with a node's log, whose syncs wait for all writes that
     /// are queued before them.
     /// </summary>
-    private sealed class SyncingStream(FileStream file) : StreamBase
+    private sealed class SyncingStream(FileStream file, Action<long> onSynced) : StreamBase
     {
         private const int MaxUnsyncedBytes = 4 * 1024 * 1024;
 
@@ -145,7 +147,10 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
                 buffer = buffer[count..];
                 _unsynced = (_unsynced + count) % MaxUnsyncedBytes;
                 if (_unsynced == 0)
+                {
                     FileSync.Sync(file);
+                    onSynced(file.Position);
+                }
             }
         }
     }

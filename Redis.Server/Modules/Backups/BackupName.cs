@@ -20,6 +20,9 @@ internal static class BackupName
     /// </summary>
     public const string Unfinished = ".unfinished";
 
+    /// <summary>The suffix of an empty file beside a backup that does not load.</summary>
+    public const string Failed = ".failed";
+
     private const string Prefix = "redis-raft-";
 
     public static string ShortId(string groupId) => groupId[..ShortIdLength];
@@ -34,12 +37,15 @@ internal static class BackupName
     public static bool IsBackup(string name) =>
         name.StartsWith(Prefix, StringComparison.Ordinal) && name.EndsWith(Extension, StringComparison.Ordinal);
 
+    public static bool IsFailureMarker(string name) =>
+        name.EndsWith(Failed, StringComparison.Ordinal) && IsBackup(name[..^Failed.Length]);
+
     public static bool IsUnfinished(string name)
     {
         if (!name.EndsWith(Unfinished, StringComparison.Ordinal))
             return false;
         string target = name[..^Unfinished.Length];
-        return IsBackup(target) || ArchiveName.Parse(target) is not null;
+        return IsBackup(target) || IsFailureMarker(target) || ArchiveName.Parse(target) is not null;
     }
 
     /// <summary>The time in a backup's name, in Unix milliseconds, or null if the name has none.</summary>

@@ -7,24 +7,30 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class BackupPruner(
     IBackupStore store, ArchiveListing archive, BackupCluster cluster, Action<string> output)
 {
+    // Each check downloads a backup. So of a long series, only this many of the newest and the oldest are checked.
+    private const int MaxChecked = 10;
+
     /// <summary>
-    /// Keeps the cluster's newest complete backups, and deletes its older ones in any state. A backup that is found to
+    /// Keeps the cluster's newest good backups, and deletes its older ones in any state. A backup that is found to
     /// be damaged is deleted too, unless it is recent.
     /// </summary>
     /// <param name="written">The backup that was just written, which always stays.</param>
     /// <param name="others">The cluster's other backups, and those of no known cluster. The newest first.</param>
-    /// <param name="keep">The number of complete backups to keep, including the one just written.</param>
-    /// <returns>The complete backups that stay: the one just written, and then the newest first.</returns>
-    public List<StoredBackup> PruneBackups(string written, List<StoredBackup> others, int keep)
+    /// <param name="keep">The number of good backups to keep, including the one just written.</param>
+    /// <param name="check">Finds out which are good, if anything may be deleted.</param>
+    /// <returns>The good backups that stay: the one just written, and then the newest first.</returns>
+    public List<StoredBackup> PruneBackups(string written, List<StoredBackup> others, int keep, BackupCheck check)
     {
         List<StoredBackup> kept = [new StoredBackup(store, written, isMarked: false)];
 
         // These would stay if all were complete. One may only look damaged, because another process is writing it.
         HashSet<StoredBackup> recent = [.. others.Take(keep - 1)];
+        bool mayDelete = others.Count >= (archive.IsEmpty ? keep : keep - 1);
         foreach (StoredBackup backup in others)
         {
             bool isOwn = cluster.Backups.Contains(backup);
-            if (isOwn && kept.Count < keep && backup.CheckComplete())
+            bool needsCheck = mayDelete && (kept.Count < MaxChecked || kept.Count == keep - 1);
+            if (isOwn && kept.Count < keep && backup.CheckComplete() && (!needsCheck || IsGood(backup, check)))
             {
                 kept.Add(backup);
                 continue;
@@ -74,6 +80,38 @@ internal sealed class BackupPruner(
         }
     }
 
+    public void DeleteFailureMarkers(IEnumerable<string> markers)
+    {
+        foreach (string marker in markers)
+        {
+            if (cluster.Groups.Contains(BackupName.GroupOf(marker[..^BackupName.Failed.Length]) ?? ""))
+                TryDelete(marker);
+        }
+    }
+
+    /// <summary>Deletes a backup, and then its markers. Returns whether the backup is gone.</summary>
+    public bool Delete(StoredBackup backup)
+    {
+        if (!TryDelete(backup.Name))
+            return false;
+
+        if (backup.HasUnfinishedMarker)
+            TryDelete(backup.Name + BackupName.Unfinished);
+        if (backup.HasFailureMarker)
+            TryDelete(backup.Name + BackupName.Failed);
+
+        return true;
+    }
+
+    private bool IsGood(StoredBackup backup, BackupCheck check)
+    {
+        if (backup.CheckLoads(check))
+            return true;
+
+        output($"warning: {backup.Name} does not count as a backup: {backup.LoadFailure ?? backup.Failure?.Message}");
+        return false;
+    }
+
     /// <summary>
     /// A backup that is about to be deleted may be the last that lists a removed group. PruneArchive must know that
     /// group, or its files would stay forever.
@@ -83,12 +121,6 @@ internal sealed class BackupPruner(
         bool archiveHasOtherGroups = !cluster.Groups.IsSupersetOf(archive.Groups);
         if (archiveHasOtherGroups)
             cluster.Groups.UnionWith(BackupClusters.GroupsIn(backup.Summary?.Contents));
-    }
-
-    private void Delete(StoredBackup backup)
-    {
-        if (TryDelete(backup.Name) && backup.HasUnfinishedMarker)
-            TryDelete(backup.Name + BackupName.Unfinished);
     }
 
     private bool TryDelete(string name)

@@ -11,11 +11,14 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="access">The credentials for all nodes.</param>
 /// <param name="addresses">The addresses of one or more nodes of a group.</param>
 /// <param name="store">The destination.</param>
+/// <param name="loading">Checks that the stored snapshots load.</param>
 /// <param name="output">Receives warnings about failures that do not end the backup.</param>
 /// <param name="stop">Cancels the backup.</param>
 internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> addresses, IBackupStore store,
-    Action<string> output, CancellationToken stop)
+    SnapshotCheck loading, Action<string> output, CancellationToken stop)
 {
+    public const int MaxFailedBackups = 3;
+
     // A node may fail while its snapshot is being read, or the store may be full.
     private const int MaxAttempts = 3;
 
@@ -32,23 +35,44 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     // The backup that the store is receiving, or has refused. If the store is full, old files of the log archive are
     // deleted to make space for it. Before the upload this is null, so a node's own full disk deletes nothing.
     private BackupContents? _uploading;
+    private long _checkedBytes;
+
+    public ProgressLine? Progress { get; init; }
 
     /// <summary>Writes and verifies the backup, and then deletes old ones.</summary>
     /// <param name="keep">The number of backups to keep; 0 keeps all.</param>
-    /// <returns>The backup's name and manifest.</returns>
+    /// <returns>The backup's name and manifest, and whether more than its checksum could be verified.</returns>
     /// <exception cref="IOException">The backup has failed; the message says why.</exception>
-    public (string Name, BackupContents Contents) Run(int keep)
+    public (string Name, BackupContents Contents, LoadVerdict Verdict) Run(int keep)
+    {
+        BackupCheck check = new(loading, stop);
+        (string name, BackupContents contents) = WriteWithRetries(check);
+        LoadVerdict verdict = check.Verdict;
+        foreach (string warning in verdict.Warnings)
+            output($"warning: {warning}");
+
+        if (verdict.HasFailed)
+        {
+            KeepAsFailed(name, contents);
+            string advice = verdict.Outcome == LoadOutcome.BadKey
+                ? $". Delete or rewrite that key. Until then, restore needs {BadKeyRemover.Option}" : "";
+            throw new UnloadableBackupException($"{name} is kept, but does not load: {verdict.Reason}{advice}", verdict);
+        }
+
+        RecordCompletion(contents);
+        if (keep > 0)
+            Prune(name, contents, keep, check);
+
+        return (name, contents, verdict);
+    }
+
+    private (string Name, BackupContents Contents) WriteWithRetries(BackupCheck check)
     {
         for (int attempt = 1; ; attempt++)
         {
             try
             {
-                (string name, BackupContents contents) = Write();
-                RecordCompletion(contents);
-                if (keep > 0)
-                    Prune(name, contents, keep);
-
-                return (name, contents);
+                return Write(check);
             }
             catch (BrokenReplyException) when (stop.IsCancellationRequested)
             {
@@ -60,8 +84,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             }
             catch (IOException exception) when (BackupStores.IsFull(exception) && attempt < MaxAttempts)
             {
-                bool madeSpace = _uploading is not null && ArchiveEviction.MakeSpace(store, _uploading, output, stop);
-                if (!madeSpace)
+                if (_uploading is null || !TryMakeSpace(_uploading))
                     throw;
             }
             catch (InvalidDataException exception)
@@ -71,16 +94,39 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
+    private bool TryMakeSpace(BackupContents contents)
+    {
+        if (new BackupCatalog(store).DeleteOldestFailed(contents, output) is not { } failed)
+            return ArchiveEviction.MakeSpace(store, contents, loading, output, stop);
+
+        output($"the destination is full: deleted {failed}, which had failed its check");
+        return true;
+    }
+
+    private void KeepAsFailed(string name, BackupContents contents)
+    {
+        try
+        {
+            store.Put(name + BackupName.Failed, _ => { }, _ => { });
+            new BackupCatalog(store).PruneFailed(name, contents, MaxFailedBackups, output);
+        }
+        catch (IOException exception)
+        {
+            output($"failed backups could not be marked or deleted: {exception.Message}");
+        }
+    }
+
     /// <summary>
     /// Pauses slot migrations, streams a snapshot of every group into the store, and verifies the stored file. The
     /// groups take their snapshots at different moments, so a key that migrated meanwhile could be missing from every
     /// snapshot. If any key has moved, the method starts again.
     /// </summary>
-    private (string Name, BackupContents Contents) Write()
+    private (string Name, BackupContents Contents) Write(BackupCheck check)
     {
         long start = Platform.Timestamp;
         int attemptsAfterTimeout = 0;
         _uploading = null;
+        Progress?.Show("waiting for the snapshot");
         while (true)
         {
             IReadOnlyList<MappedGroup> groups = ClusterMap.Discover(access, addresses);
@@ -97,7 +143,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                         slotOwners.Zip(snapshots.Files, (owner, file) => owner with { Size = file.Length });
                     BackupContents contents = new(time, [.. withSizes]);
                     string name = BackupName.Create(time, groups[0].Id);
-                    Upload(name, contents, snapshots);
+                    Upload(name, contents, snapshots, check);
                     return (name, contents);
                 }
             }
@@ -115,13 +161,19 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
-    private void Upload(string name, BackupContents contents, SnapshotStreams snapshots)
+    private void Upload(string name, BackupContents contents, SnapshotStreams snapshots, BackupCheck check)
     {
         _uploading = contents;
+        _checkedBytes = 0;
+        using IDisposable? showing = Progress is null ? null : Platform.Repeat("progress", PollInterval, ShowProgress);
         store.Put(name,
             write: stream => BackupArchive.Write(stream, contents, snapshots.Files),
-            check: stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
+            check: stream => check.Read(stream, _ => _checkedBytes = 0, (_, chunk) => _checkedBytes += chunk.Length));
         _uploading = null;
+
+        void ShowProgress() => Progress?.Show(
+            TransferProgress.Describe("written", snapshots.Files.Sum(file => file.Position), contents.Size)
+            + $", read back {InfoText.HumanBytes(_checkedBytes)}");
     }
 
     /// <summary>Requests a snapshot from a follower of the group, or else from its leader.</summary>
@@ -181,11 +233,12 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         }
     }
 
-    private void Prune(string written, BackupContents contents, int keep)
+    private void Prune(string written, BackupContents contents, int keep, BackupCheck check)
     {
         try
         {
-            new BackupCatalog(store).Prune(written, contents, keep, output);
+            Progress?.Show("checking the backups that stay");
+            new BackupCatalog(store).Prune(written, contents, keep, check, output);
         }
         catch (IOException exception)
         {

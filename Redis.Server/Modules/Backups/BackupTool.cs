@@ -25,10 +25,16 @@ internal static class BackupTool
         {
             long start = Platform.Timestamp;
             BackupRun run = new(access.Value, [.. nodes.Value.SelectMany(addresses => addresses)],
-                BackupStores.Open(to.Value!, timeout.Value, stop), context.Report, stop);
-            (string name, BackupContents contents) = run.Run((int)(keep.Value ?? 0));
+                BackupStores.Open(to.Value!, timeout.Value, stop), context.SnapshotCheck, context.Report, stop)
+            {
+                Progress = context.Progress,
+            };
+            (string name, BackupContents contents, LoadVerdict verdict) = run.Run((int)(keep.Value ?? 0));
             RestoreRun.Describe(contents, context.Report);
-            context.Report($"written and checked in {Platform.ElapsedSince(start).TotalSeconds:0.0} s: {name}");
+            double seconds = Platform.ElapsedSince(start).TotalSeconds;
+            context.Report(verdict.IsUndecided
+                ? $"written in {seconds:0.0} s, but only its checksum is verified ({verdict.Reason}): {name}"
+                : $"written and checked in {seconds:0.0} s: {name}");
         });
     }
 

@@ -20,7 +20,8 @@ internal interface IBackupStore
     /// <summary>Writes a file and verifies it. After a failure, no file has this name.</summary>
     /// <param name="name">A name that is not in use.</param>
     /// <param name="write">Writes the contents.</param>
-    /// <param name="check">Reads the stored contents, and throws if they are corrupt.</param>
+    /// <param name="check">Reads the stored contents, and throws if they are corrupt. It may run on another thread
+    /// while they are written, and is then repeated if it throws.</param>
     /// <exception cref="IOException">The file could not be written.</exception>
     void Put(string name, Action<Stream> write, Action<Stream> check);
 

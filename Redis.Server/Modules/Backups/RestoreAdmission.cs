@@ -83,6 +83,10 @@ internal sealed class RestoreAdmission(ModuleContext node)
 
     private byte[]? CheckChunk(IncomingCopy? copy, long offset, ReadOnlySpan<byte> chunk)
     {
+        // The loader takes an empty chunk for the end of the file, and must keep doing so for entries in old logs.
+        if (chunk.IsEmpty)
+            return "-ERR a piece must not be empty\r\n"u8.ToArray();
+
         // A client can send any offset, which must not overflow when it is multiplied by MaxExpansion.
         long start = Math.Clamp(offset, 0, NodeHeap.OfProcess.Bytes);
         Volatile.Write(ref _admittedBytes, start + chunk.Length);

@@ -22,6 +22,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
     // The estimated memory that each group of the backup needs, by group id.
     private readonly Dictionary<string, long> _memory = [];
+    private readonly BackupCheck _check = new(context.SnapshotCheck, stop);
 
     // The backup's assignment of slots to groups; null if a single group has all slots.
     private SlotPlan? _plan;
@@ -29,21 +30,13 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
     private Action<string> Output => context.Report;
 
-    /// <summary>
-    /// Reads and verifies the whole backup, prints its contents, and records the memory that each group needs.
-    /// </summary>
+    /// <summary>Whether the backup loads, once it has been read.</summary>
+    public LoadVerdict Verdict => _check.Verdict;
+
+    /// <summary>Reads and checks the whole backup, and prints its contents.</summary>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
-    public BackupContents Verify(IBackupStore store, string name)
-    {
-        BackupContents contents = Read(store, name, "checked", onStart: _memory.Clear, onChunk: (group, chunk) =>
-        {
-            bool isFirstChunk = !_memory.ContainsKey(group.Id);
-            if (isFirstChunk)
-                _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(chunk.Span));
-        });
-        Describe(contents, Output);
-        return contents;
-    }
+    /// <exception cref="UnloadableBackupException">It does not load.</exception>
+    public void Verify(IBackupStore store, string name) => Check(store, name, leastFatal: LoadOutcome.BadBookkeeping);
 
     /// <summary>Restores a backup. Nothing is changed until the backup and all nodes have been checked.</summary>
     /// <exception cref="IOException">
@@ -53,11 +46,12 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     public void Run(IBackupStore store, string name)
     {
         Output($"restoring {name}");
-        BackupContents contents = Verify(store, name);
+        BackupContents contents = Check(store, name, leastFatal: LoadOutcome.BadKey);
         IReadOnlyList<RestoreDestination> destinations = preflight.Check(contents, _memory);
         stop.ThrowIfCancellationRequested();
         Prepare(contents, destinations);
         Send(store, name, contents);
+        context.Progress?.Show("waiting for the nodes to load the backup");
         _targets.ForEach(target => target.Check());
         string[]? usersBefore = _targets[0].ListUsers(); // all groups have the same
         stop.ThrowIfCancellationRequested();
@@ -103,29 +97,34 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         }
     }
 
-    /// <summary>
-    /// Reads the backup, and passes each chunk to a callback. <paramref name="verb"/> labels the progress lines.
-    /// <paramref name="onStart"/> discards the chunks so far, because a download that breaks off begins again.
-    /// </summary>
-    private BackupContents Read(IBackupStore store, string name, string verb, Action onStart,
-        Action<BackedUpGroup, ReadOnlyMemory<byte>> onChunk)
+    /// <summary>Also records the memory that each group needs. A download that breaks off begins again.</summary>
+    private BackupContents Check(IBackupStore store, string name, LoadOutcome leastFatal)
     {
         BackupContents? contents = null;
         TransferProgress? progress = null;
-        store.Read(name, stream => contents = BackupArchive.Read(stream, OnManifest, OnChunk));
+        store.Read(name, stream => contents = _check.Read(stream, OnManifest, OnChunk));
+        if (Verdict.Outcome >= leastFatal)
+            throw new UnloadableBackupException($"{name} does not load: {Verdict.Reason}", Verdict);
+
+        Describe(contents!, Output);
+        foreach (string warning in Verdict.Warnings)
+            Output($"warning: {warning}");
+
         return contents!;
 
         void OnManifest(BackupContents announced)
         {
-            onStart();
-            progress = new TransferProgress(verb, announced.Size, Output);
+            _memory.Clear();
+            progress = new TransferProgress(announced.Size, context);
         }
 
         void OnChunk(BackedUpGroup group, ReadOnlyMemory<byte> chunk)
         {
-            stop.ThrowIfCancellationRequested();
-            onChunk(group, chunk);
-            progress!.Add(chunk.Length);
+            bool isFirstChunk = !_memory.ContainsKey(group.Id);
+            if (isFirstChunk)
+                _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(chunk.Span));
+
+            progress!.Add(Verdict.Outcome == LoadOutcome.Loads ? "checked" : "read", chunk.Length);
         }
     }
 
@@ -159,11 +158,24 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     {
         Dictionary<string, RestoreTarget> targetsBySavedId =
             verified.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
-        BackupContents sent = Read(store, name, "sent",
-            onStart: () => _targets.FindAll(target => target.HasChunks).ForEach(Begin),
-            onChunk: (group, chunk) => targetsBySavedId.GetValueOrDefault(group.Id)?.Send(chunk));
-        if (!sent.ToJson().SequenceEqual(verified.ToJson()))
+        BackupContents? sent = null;
+        TransferProgress? progress = null;
+        store.Read(name, stream => sent = BackupArchive.Read(stream, OnManifest, OnChunk));
+        if (!sent!.ToJson().SequenceEqual(verified.ToJson()))
             throw new IOException($"{name} was replaced while it was restored");
+
+        void OnManifest(BackupContents announced)
+        {
+            _targets.FindAll(target => target.HasChunks).ForEach(Begin);
+            progress = new TransferProgress(announced.Size, context);
+        }
+
+        void OnChunk(BackedUpGroup group, ReadOnlyMemory<byte> chunk)
+        {
+            stop.ThrowIfCancellationRequested();
+            targetsBySavedId.GetValueOrDefault(group.Id)?.Send(chunk);
+            progress!.Add("sent", chunk.Length);
+        }
     }
 
     /// <summary>Begins a group's restore, or starts it over. A group that has keys refuses without --replace.</summary>

@@ -1,3 +1,4 @@
+using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
@@ -32,6 +33,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private readonly Lazy<string?> _cluster = syntax.Text("--cluster", "id", "Use only this cluster's backups.");
     private readonly Lazy<bool> _replace = syntax.Flag("--replace", "Delete the data that the cluster has.");
     private readonly Lazy<bool> _dryRun = syntax.Flag("--dry-run", "Only verify the backup and show its contents.");
+    private readonly Lazy<string?> _badKeys = BadKeyRemover.Declare(syntax);
     private readonly Lazy<DownloadOptions> _downloads = syntax.Downloads();
     private readonly Lazy<NodeAccess> _access = syntax.Connection();
 
@@ -49,31 +51,60 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value);
         RestorePreflight preflight = new(request, context.Report);
         RecoveryTarget? target = ReadTarget();
-        using PointInTimeBackup? replay = target is null ? null : new(context, stop);
+        BadKeyRemover? badKeys = _badKeys.Value is { } directory ? new(directory, context) : null;
+        using PointInTimeBackup? replay = target is null ? null : new(context, stop) { BadKeys = badKeys };
         (IBackupStore store, string name) =
             replay is null ? FindBackup(preflight, context, stop) : Replay(replay, target!, preflight);
         using RestoreRun restore = new(request, preflight, context, stop);
+        bool isCleaned = false;
         try
         {
-            if (_dryRun.Value)
-                restore.Verify(store, name);
-            else
-                restore.Run(store, name);
+            Load(restore, store, name);
         }
-        catch (InvalidDataException exception) when (new BackupCatalog(store).FindPrevious(name) is { } before)
+        catch (UnloadableBackupException exception) when (exception.HasBadKey && badKeys is not null)
         {
-            throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
+            using CleanedBackup cleaned = new(badKeys, stop);
+            Load(restore, cleaned.CopyFrom(store, name), Path.GetFileName(name));
+            isCleaned = true;
+        }
+        catch (Exception exception) when (exception is InvalidDataException or UnloadableBackupException)
+        {
+            throw new IOException(exception.Message + Alternatives(exception, store, name), exception);
         }
 
         if (!_dryRun.Value)
             context.Report($"restored in {Platform.ElapsedSince(startTimestamp).TotalSeconds:0.0} s");
-        else if (replay is null)
-            context.Report($"{name} is whole; nothing was restored");
-        else
+        else if (restore.Verdict.IsUndecided)
+            context.Report($"only the checksum of {name} is verified ({restore.Verdict.Reason}); nothing was restored");
+        else if (replay is not null)
             context.Report("this moment can be restored; nothing was restored");
+        else
+            context.Report($"{name} {(isCleaned ? "loads without those keys" : "is whole")}; nothing was restored");
 
         if (replay is null)
             ReportNewerLog(store, name, startedAt, _dryRun.Value ? [] : preflight.GroupIds, context.Report);
+    }
+
+    private void Load(RestoreRun restore, IBackupStore store, string name)
+    {
+        if (_dryRun.Value)
+            restore.Verify(store, name);
+        else
+            restore.Run(store, name);
+    }
+
+    private static string Alternatives(Exception failure, IBackupStore store, string name)
+    {
+        string advice = failure is UnloadableBackupException { HasBadKey: true } ? $". {BadKeyRemover.Advice}" : "";
+        try
+        {
+            string? before = new BackupCatalog(store).FindPrevious(name);
+            return before is null ? advice : $"{advice}. The backup before it is {before}: see --name";
+        }
+        catch (IOException)
+        {
+            return advice; // a store need not permit listing
+        }
     }
 
     /// <summary>

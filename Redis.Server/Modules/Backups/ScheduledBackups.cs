@@ -18,6 +18,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     private static readonly TimeSpan MaxPollInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RenewInterval = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan MaxDelayAfterUnloadable = TimeSpan.FromHours(1);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(2);
 
     private readonly CancellationTokenSource _stop = new();
@@ -102,13 +103,13 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
             if (IsDue)
             {
                 _activity.Begin();
-                string failure = TryBackUp();
+                string failure = TryBackUp(out bool isUnloadable);
                 _activity.End(failure);
                 if (failure.Length > 0 && failure != lastFailure)
                     logger.LogWarning("The cluster could not be backed up: {Reason}", failure);
 
                 if (failure.Length > 0)
-                    delay = Min(MaxRetryDelay, Interval / 4);
+                    delay = Min(isUnloadable ? MaxDelayAfterUnloadable : MaxRetryDelay, Interval / 4);
                 lastFailure = failure;
             }
 
@@ -119,8 +120,9 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     /// <summary>
     /// Takes a backup unless another node holds the lease. Returns the reason for a failure, or an empty string.
     /// </summary>
-    private string TryBackUp()
+    private string TryBackUp(out bool isUnloadable)
     {
+        isUnloadable = false;
         try
         {
             NodeAccess access = Access();
@@ -134,13 +136,18 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
                 Options.Backups.OpenStore(
                     Options.ResolvePath(Options.Backups.Destination), BackupStores.DefaultTimeout, _stop.Token);
             using ITimer renewing = Platform.Time.CreateTimer(_ => Renew(leader), null, RenewInterval, RenewInterval);
-            (string name, BackupContents contents) = new BackupRun(access, groups[0].Addresses, store,
-                line => logger.LogWarning("Backup: {Line}", line), _stop.Token).Run(Options.Backups.RetentionCount);
+            BackupRun run = new(access, groups[0].Addresses, store, node.SnapshotCheck,
+                line => logger.LogWarning("Backup: {Line}", line), _stop.Token);
+            (string name, BackupContents contents, LoadVerdict verdict) = run.Run(Options.Backups.RetentionCount);
             logger.LogInformation("The cluster is backed up: {Name}, {Bytes} bytes", name, contents.Size);
+            if (verdict.IsUndecided)
+                logger.LogWarning("Only the checksum of {Name} is verified: {Reason}", name, verdict.Reason);
+
             return "";
         }
         catch (Exception exception) when (exception is IOException or FormatException or OperationCanceledException)
         {
+            isUnloadable = exception is UnloadableBackupException;
             return _stop.IsCancellationRequested ? "" : exception.Message;
         }
         catch (Exception exception)

@@ -59,6 +59,7 @@ internal static class StoreOptions
             }
             finally
             {
+                context.Progress?.Clear();
                 ended.Cancel(); // kills the programs that fetch ahead
             }
         }));

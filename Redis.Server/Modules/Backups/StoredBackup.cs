@@ -20,6 +20,11 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
 
     public bool HasUnfinishedMarker => isMarked;
 
+    public bool HasFailureMarker { get; init; }
+
+    /// <summary>Why the backup does not load, if <see cref="CheckLoads"/> has found that.</summary>
+    public string? LoadFailure { get; private set; }
+
     /// <summary>The short id of the Raft group in the backup's file name; null if the name has none.</summary>
     public string? NamedGroup { get; } = BackupName.GroupOf(name);
 
@@ -80,12 +85,25 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     public bool Contains(string group) => Summary?.Contents.Groups.Any(saved => saved.ShortId == group) == true;
 
     /// <summary>Reads the whole backup, and returns whether its checksums match.</summary>
-    public bool Verify()
+    private bool Verify()
     {
         if (!_isVerified)
             _isVerified = TryRead(() => store.Read(name, stream => BackupArchive.Read(stream)));
 
         return _isVerified;
+    }
+
+    /// <summary>
+    /// Reads the whole backup, and returns whether it is intact and is not found to fail a load. A success is not
+    /// cached, because the store may damage the file later.
+    /// </summary>
+    public bool CheckLoads(BackupCheck check)
+    {
+        if (LoadFailure is not null || !TryRead(() => store.Read(name, stream => check.Read(stream))))
+            return false;
+
+        LoadFailure = check.Verdict.HasFailed ? check.Verdict.Reason : null;
+        return LoadFailure is null;
     }
 
     private bool TryRead(Action read)

@@ -1,13 +1,12 @@
+using Redis.Server.Tools.Subcommands;
+
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Reports the progress of a backup's or a restore's transfer every ten percent, and at least every few seconds. Small
-/// transfers are not reported.
+/// Shows the progress of a restore's transfer on the terminal. A pipe or a file gets a line every ten percent, and at
+/// least every few seconds, unless the transfer is small.
 /// </summary>
-/// <param name="verb">The operation, such as "sent".</param>
-/// <param name="total">The total number of bytes.</param>
-/// <param name="output">Receives the progress lines.</param>
-internal sealed class TransferProgress(string verb, long total, Action<string> output)
+internal sealed class TransferProgress(long total, ToolContext context)
 {
     private const long MinReportedBytes = 4 << 20;
 
@@ -16,18 +15,26 @@ internal sealed class TransferProgress(string verb, long total, Action<string> o
     private long _done;
     private long _reportedAt = Platform.Timestamp;
 
-    public void Add(long bytes)
+    public static string Describe(string verb, long done, long total) =>
+        $"{verb} {InfoText.HumanBytes(done)} of {InfoText.HumanBytes(total)} ({done * 100 / Math.Max(total, 1)} %)";
+
+    public void Add(string verb, long bytes)
     {
         long before = _done;
         _done += bytes;
-        if (total <= MinReportedBytes)
-            return;
-
-        bool hasReachedNextTenth = _done * 10 / total > before * 10 / total;
-        if (hasReachedNextTenth || Platform.ElapsedSince(_reportedAt) > MaxReportInterval)
+        bool isShownInPlace = context is { IsTerminal: true, Progress: not null };
+        if (total > MinReportedBytes && !isShownInPlace && IsLineDue(before))
         {
-            output($"  {verb} {InfoText.HumanBytes(_done)} of {InfoText.HumanBytes(total)} ({_done * 100 / total} %)");
+            context.Report($"  {Describe(verb, _done, total)}");
             _reportedAt = Platform.Timestamp;
         }
+
+        context.Progress?.Show(Describe(verb, _done, total));
+    }
+
+    private bool IsLineDue(long before)
+    {
+        bool hasReachedNextTenth = _done * 10 / total > before * 10 / total;
+        return hasReachedNextTenth || Platform.ElapsedSince(_reportedAt) > MaxReportInterval;
     }
 }

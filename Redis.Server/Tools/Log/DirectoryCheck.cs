@@ -3,6 +3,7 @@ using Raft.Storage;
 using Raft.Storage.Driver;
 using Raft.Storage.Holds;
 using Raft.Storage.Log;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools.Log;
 
@@ -11,7 +12,7 @@ namespace Redis.Server.Tools.Log;
 /// starting node would. It also accepts the data directory of a program that embeds the Raft library
 /// (<see cref="RaftNode{TResult}"/>).
 /// </summary>
-internal sealed class DirectoryCheck(string directory, TextWriter output)
+internal sealed class DirectoryCheck(string directory, SnapshotCheck loading, TextWriter output)
 {
     // The snapshot's file name in a program that embeds the Raft library.
     private const string EmbeddedSnapshot = "raft.snapshot";
@@ -26,14 +27,17 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     private EntryId _logBase;
     private bool _isIntact = true;
 
+    // Why only the snapshot's checksum was verified.
+    private string? _omission;
+
     /// <summary>
     /// Whether a node can start from the directory. A failed check does not stop the remaining checks.
     /// </summary>
     /// <param name="directory">The data directory.</param>
     /// <param name="snapshotName">The node's dbfilename; null to detect it.</param>
-    /// <param name="output">Receives the findings.</param>
-    public static bool Run(string directory, string? snapshotName, TextWriter output) =>
-        new DirectoryCheck(directory, output).Run(snapshotName);
+    /// <param name="context">Receives the findings.</param>
+    public static bool Run(string directory, string? snapshotName, ToolContext context) =>
+        new DirectoryCheck(directory, context.SnapshotCheck, context.Output).Run(snapshotName);
 
     /// <summary>
     /// Guesses dbfilename, which the directory does not record. A file with a default snapshot name is preferred.
@@ -119,7 +123,9 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
         Check(() => HoldFile.ReadVerified(Disk, Path.Combine(directory, HoldFile.FileName)));
         Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot(directory))));
-        output.WriteLine(_isIntact ? "The directory is sound." : "A node cannot start from this directory.");
+        output.WriteLine(!_isIntact ? "A node cannot start from this directory."
+            : _omission is null ? "The directory is sound."
+            : "No file is damaged, but it is not known whether the snapshot loads.");
         return _isIntact;
     }
 
@@ -189,48 +195,36 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             throw new SnapshotDamagedException(path, $"{state}, but the log begins only after entry {_logBase}");
         }
 
+        string result = _omission is null ? "is sound" : $"has the right checksum, but {_omission}";
         output.WriteLine(last is null ? "There is no snapshot."
-            : $"{Path.GetFileName(path)}: the snapshot up to entry {last} is sound.");
+            : $"{Path.GetFileName(path)}: the snapshot up to entry {last} {result}.");
     }
 
-    /// <summary>
-    /// Parses every value without keeping any, and returns the last log entry that the snapshot covers.
-    /// </summary>
+    /// <summary>Checks that the snapshot loads, and returns the last log entry that it covers.</summary>
     private EntryId VerifyRdbFile(string path)
     {
         // A running node may replace the file meanwhile.
         using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-        SnapshotFields? fields;
-        try
+        LoadVerdict verdict = loading.Run(file, CancellationToken.None);
+        if (verdict.Outcome != LoadOutcome.Loads && RdbChecksum.Matches(file) == false)
         {
-            RdbReader reader =
-                new(file, new DataOptions()) { Loader = static () => new DiscardingKeyLoader(), KeepsKeys = false };
-            reader.Load(new Databases());
-            fields = SnapshotFields.Read(reader.Extras);
-        }
-        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
-        {
-            throw new SnapshotDamagedException(path, exception);
+            string damage = verdict.HasFailed ? verdict.Reason : "Its checksum does not match";
+            throw new SnapshotDamagedException(path, new RdbFormatException(damage));
         }
 
+        if (verdict.Outcome == LoadOutcome.LacksMemory)
+            _omission = verdict.Reason;
+        else if (verdict.Outcome != LoadOutcome.Loads)
+            throw new StorageException($"'{path}' is whole, but cannot be loaded by this version: {verdict.Reason}.");
+
+        foreach (string warning in verdict.Warnings)
+            output.WriteLine($"warning: {warning}.");
+
+        file.Position = 0;
+        SnapshotFields? fields = SurvivorFiles.ReadFields(file);
         if (fields is not null && (_identity is null || fields.ClusterId == _identity.ClusterId))
             return fields.Last;
         string owner = fields is null ? "a redis-server" : $"cluster '{fields.ClusterId}'";
         throw new ForeignFileException(path, owner, $"a node of cluster '{_identity?.ClusterId}'");
-    }
-
-    private sealed class DiscardingKeyLoader : IKeyLoader
-    {
-        public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
-        {
-        }
-
-        public void Finish()
-        {
-        }
-
-        public void Dispose()
-        {
-        }
     }
 }

@@ -38,27 +38,27 @@ internal static class LogCommand
         Lazy<IReadOnlyList<string>> path = syntax.Positional("directory", "A data directory.", text => text, max: 1);
         Lazy<string?> snapshot = syntax.Text("--dbfilename", "name", "The snapshot's name, if it is ambiguous.");
         syntax.Handle(context =>
-            Verify(path.Value[0], snapshot.Value, context.Output) ? ExitCode.Success : ExitCode.DataDamaged);
+            Verify(path.Value[0], snapshot.Value, context) ? ExitCode.Success : ExitCode.DataDamaged);
     }
 
     /// <summary>
     /// Verifies a data directory. If several nodes share it, a snapshot name selects one of them; without a name, all
     /// are checked.
     /// </summary>
-    private static bool Verify(string directory, string? snapshot, TextWriter output)
+    private static bool Verify(string directory, string? snapshot, ToolContext context)
     {
         if (snapshot is not null)
         {
             string? named = SharedDirectory.Find(directory, logName: null, snapshot, port: null);
-            return DirectoryCheck.Run(named ?? directory, snapshot, output);
+            return DirectoryCheck.Run(named ?? directory, snapshot, context);
         }
 
-        bool areSound = DirectoryCheck.Run(directory, snapshotName: null, output);
+        bool areSound = DirectoryCheck.Run(directory, snapshotName: null, context);
         foreach (string further in SharedDirectory.NodesIn(directory).Skip(1))
         {
-            output.WriteLine();
-            output.WriteLine($"{further}:");
-            areSound &= DirectoryCheck.Run(further, snapshotName: null, output);
+            context.Output.WriteLine();
+            context.Output.WriteLine($"{further}:");
+            areSound &= DirectoryCheck.Run(further, snapshotName: null, context);
         }
 
         return areSound;

@@ -9,10 +9,12 @@ namespace Redis.Server.Tools.Subcommands;
 /// <param name="Modules">The modules of this build.</param>
 /// <param name="Subcommands">The subcommands of this build.</param>
 /// <param name="CreateIsolatedNode">Creates a server node that has no network connections.</param>
+/// <param name="SnapshotCheck">Finds out whether a snapshot loads.</param>
 /// <param name="Input">Standard input.</param>
 /// <param name="Output">Standard output.</param>
 internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Subcommand> Subcommands,
-    Func<ServerOptions, IIsolatedNode> CreateIsolatedNode, TextReader Input, TextWriter Output)
+    Func<ServerOptions, IIsolatedNode> CreateIsolatedNode, SnapshotCheck SnapshotCheck, TextReader Input,
+    TextWriter Output)
 {
     /// <summary>Stops a subcommand that runs in <see cref="RunUntilSignal"/>, as a signal does.</summary>
     public CancellationToken Stop { get; init; }
@@ -22,6 +24,9 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
 
     /// <summary>Whether a person reads <see cref="Output"/>, rather than a program.</summary>
     public bool IsTerminal { get; init; }
+
+    /// <summary>Null unless standard error is a terminal.</summary>
+    public ProgressLine? Progress { get; init; }
 
     /// <summary>Runs the subcommand with this name and returns its exit code.</summary>
     /// <exception cref="ConfigurationException">There is no such subcommand, or an argument is invalid.</exception>
@@ -50,6 +55,7 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
     /// <summary>Writes a line and flushes it, so that progress is visible through a pipe.</summary>
     public void Report(string line)
     {
+        Progress?.Clear();
         Output.WriteLine(line);
         Output.Flush();
     }

@@ -29,12 +29,12 @@ internal static class ArchiveEviction
     /// </summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public static bool MakeSpace(
-        IBackupStore store, BackupContents backup, Action<string> output, CancellationToken stop)
+        IBackupStore store, BackupContents backup, SnapshotCheck loading, Action<string> output, CancellationToken stop)
     {
         List<IEnumerable<ArchiveName>> superseded = [], recent = [];
         foreach (BackedUpGroup group in backup.Groups)
         {
-            ArchiveInventory inventory = new(store, group.ShortId, stop);
+            ArchiveInventory inventory = new(store, group.ShortId, loading, stop);
             inventory.Refresh();
             ArchiveStart? start = inventory.NewestStart() is { } newest && newest.Verify() ? newest : null;
             superseded.Add(inventory.Files.OldestFirst(group.ShortId).Where(file => start?.Supersedes(file) == true));

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>A backup or a base snapshot, from which a replay of one group's log can start.</summary>
 /// <param name="Index">The index of its last entry.</param>
 /// <param name="Time">The timestamp of that entry.</param>
-/// <param name="Verify">Reads the whole file, once, and returns whether it is intact.</param>
+/// <param name="Verify">Reads the whole file, and returns whether it is intact and loads.</param>
 internal sealed record ArchiveStart(long Index, long Time, Func<bool> Verify)
 {
     /// <summary>Whether a replay from here has no use for the file. A base does not supersede itself.</summary>
@@ -23,8 +23,9 @@ internal sealed record ArchiveStart(long Index, long Time, Func<bool> Verify)
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="group">The group's short id.</param>
+/// <param name="loading">Checks a start before anything is deleted in its favour.</param>
 /// <param name="stop">Cancels the reading.</param>
-internal sealed class ArchiveInventory(IBackupStore store, string group, CancellationToken stop)
+internal sealed class ArchiveInventory(IBackupStore store, string group, SnapshotCheck loading, CancellationToken stop)
 {
     /// <summary>A backup is named by the clock of the machine that took it, which may differ by this much.</summary>
     private const long ClockTolerance = TimeSpan.MillisecondsPerMinute;
@@ -37,6 +38,9 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
 
     // The results of verifying files. It holds only base snapshots, and the few segments that had to be read.
     private readonly Dictionary<ArchiveName, bool> _isIntact = [];
+
+    // These bases still count as starts. Otherwise the leader would store one after another, all with the same fault.
+    private readonly HashSet<ArchiveName> _unloadable = [];
 
     // The newest first.
     private List<StoredBackup> _backups = [];
@@ -60,8 +64,10 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         foreach (ArchiveName gone in _isIntact.Keys.Where(file => !IsListed(file)))
             _isIntact.Remove(gone);
 
+        _unloadable.RemoveWhere(file => !IsListed(file));
         Dictionary<string, StoredBackup> known = _backups.Where(StaysCached).ToDictionary(backup => backup.Name);
-        _backups = [.. listing.Backups.Select(name => known.GetValueOrDefault(name)
+        _backups = [.. listing.Backups.Where(name => !listing.HasFailed(name)).Select(name =>
+            known.GetValueOrDefault(name)
             ?? new StoredBackup(store, name, Names.Contains(name + BackupName.Unfinished)))];
     }
 
@@ -141,7 +147,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         IEnumerable<ArchiveStart> newestBackup = StartsOf(_backups).Take(1);
 
         // In a store that is not atomic, an interrupted upload may have left a truncated base snapshot.
-        IEnumerable<ArchiveStart> newestBase = Bases().Where(start => store.IsAtomic || start.Verify()).Take(1);
+        IEnumerable<ArchiveStart> newestBase =
+            Bases().Where(file => store.IsAtomic || IsIntact(file)).Take(1).Select(StartOf);
         return newestBackup.Concat(newestBase).MaxBy(start => (start.Time, start.Index));
     }
 
@@ -220,7 +227,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
 
         // Find the earliest intact start that supersedes the oldest file. Backups from before that file are not tried.
         ArchiveStart? next = StartsOf(_backups.Where(backup => backup.Time >= oldest.To - ClockTolerance))
-            .Concat(Bases()).OrderBy(start => start.Index)
+            .Concat(Bases().Select(StartOf)).OrderBy(start => start.Index)
             .FirstOrDefault(start => start.Supersedes(oldest) && start.Verify());
         DeleteWhere(file => next is not null && next.Supersedes(file) && file.Last < lastIndex);
         return next;
@@ -264,15 +271,33 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             if (backup.Contains(group) && !backup.IsDamaged && backup.CheckComplete()
                 && backup.Positions?[group] is { } last)
             {
-                yield return new ArchiveStart(last.Index, last.Time, backup.Verify);
+                yield return new ArchiveStart(last.Index, last.Time, () => backup.CheckLoads(new(loading, stop)));
             }
         }
     }
 
     /// <summary>The base snapshots that are not known to be damaged, the newest first.</summary>
-    private IEnumerable<ArchiveStart> Bases() => Files
-        .Where(file => file.IsBase && _isIntact.GetValueOrDefault(file, defaultValue: true)).Reverse()
-        .Select(file => new ArchiveStart(file.Last, file.To, () => IsIntact(file)));
+    private IEnumerable<ArchiveName> Bases() =>
+        Files.Where(file => file.IsBase && _isIntact.GetValueOrDefault(file, defaultValue: true)).Reverse();
+
+    private ArchiveStart StartOf(ArchiveName file) => new(file.Last, file.To, () => CheckLoads(file));
+
+    private bool CheckLoads(ArchiveName file)
+    {
+        if (_unloadable.Contains(file))
+            return false;
+
+        _isIntact.Remove(file); // the store may have damaged it since
+        if (!IsIntact(file))
+            return false;
+
+        bool hasFailed = false;
+        store.ReadStart($"{file}", stream => hasFailed = loading.Run(stream, stop).HasFailed);
+        if (hasFailed)
+            _unloadable.Add(file);
+
+        return !hasFailed;
+    }
 
     private bool IsIntact(ArchiveName file)
     {

@@ -69,7 +69,7 @@ internal sealed class ArchiveTerm : IDisposable
         _store = store;
         _isCurrent = isCurrent;
         string groupId = node.Group.Self.ClusterId;
-        _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
+        _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), node.SnapshotCheck, stop);
         _skips = new ArchivedSkips(store, BackupName.ShortId(groupId), term);
         _writer = new ArchiveWriter(store, groupId, term, Checkpoint.Last, stop);
         _budget = new ArchiveBudget(node, logger, store, _inventory, isCurrent, index => WriteBase(after: index));

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Raft.Core;
+using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
@@ -48,6 +49,9 @@ internal sealed class GroupReplay(
     private const long AnswerWindowMilliseconds = 10_000;
 
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>Cleans a base that does not load, if no other leads as far.</summary>
+    public BadKeyRemover? BadKeys { get; init; }
 
     /// <param name="directory">An empty directory, in which the result is left.</param>
     /// <exception cref="IOException">The target cannot be reached; the message says why.</exception>
@@ -167,11 +171,14 @@ internal sealed class GroupReplay(
     /// </summary>
     private (string Name, string GroupId, LogPoint Last) FetchBase(string path)
     {
+        (ReplayBase Base, LoadVerdict Verdict)? unloadable = null;
         foreach (ReplayBase found in history.FindBases(group, target))
         {
             LogRange? end = history.FindEnd(group, found.Index);
             long endIndex = end?.Last ?? found.Index;
             long endTime = end?.To ?? found.Time;
+            if (endIndex < unloadable?.Base.Index)
+                break;
             if (!ReachesTarget(endIndex, endTime, end))
                 throw Unreachable(endIndex, endTime, problems: []);
 
@@ -181,25 +188,55 @@ internal sealed class GroupReplay(
 
             try
             {
-                using FileStream file = File.Create(path);
-                using (Platform.Repeat("progress", ReportInterval, () => ReportDownload(found.Name, path)))
-                    found.CopyTo(file);
+                (string groupId, LogPoint last) = Download(found, path);
+                if (Check(path) is not { HasFailed: true } verdict)
+                    return (found.Name, groupId, last);
 
-                file.Position = 0;
-                (string groupId, LogPoint last) = SnapshotFile.ReadPosition(file);
-                return (found.Name, groupId, last);
+                context.Report($"skipping {found.Name}: {verdict.Reason}");
+                unloadable ??= (found, verdict);
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
             {
                 context.Report($"skipping {found.Name}: {exception.Message}");
-                File.Delete(path);
                 if (exception is IOException)
                     history.OnFailed(new FailedDownload(found.Name, group, found.Time, exception.Message));
             }
+
+            File.Delete(path);
         }
 
         history.ThrowIfDownloadFailedSince(group, time: 0);
-        throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
+        return unloadable is { } newest ? FetchWithoutBadKeys(newest.Base, newest.Verdict, path)
+            : throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
+    }
+
+    private (string Name, string GroupId, LogPoint Last) FetchWithoutBadKeys(
+        ReplayBase found, LoadVerdict verdict, string path)
+    {
+        if (verdict.Outcome != LoadOutcome.BadKey)
+            throw new IOException($"{found.Name} does not load: {verdict.Reason}");
+        if (BadKeys is null)
+            throw new IOException($"{found.Name} does not load: {verdict.Reason}. {BadKeyRemover.Advice}");
+
+        (string groupId, LogPoint last) = Download(found, path);
+        BadKeys.RemoveFrom(path, stop);
+        return (found.Name, groupId, last);
+    }
+
+    private (string GroupId, LogPoint Last) Download(ReplayBase found, string path)
+    {
+        using FileStream file = File.Create(path);
+        using (Platform.Repeat("progress", ReportInterval, () => ReportDownload(found.Name, path)))
+            found.CopyTo!(file);
+
+        file.Position = 0;
+        return SnapshotFile.ReadPosition(file);
+    }
+
+    private LoadVerdict Check(string path)
+    {
+        using FileStream file = File.OpenRead(path);
+        return context.SnapshotCheck.Run(file, stop);
     }
 
     private void ReportProgress(IEnumerable<LogRange> files, LogPoint last)

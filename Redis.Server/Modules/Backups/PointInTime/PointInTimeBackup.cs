@@ -1,3 +1,4 @@
+using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
@@ -11,6 +12,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
 {
     private readonly DirectoryInfo _scratch = Directory.CreateTempSubdirectory("redis-raft-restore-");
     private readonly List<IHistorySource> _sources = [];
+
+    public BadKeyRemover? BadKeys { get; init; }
 
     /// <summary>Adds a backup store, or a node's data directory.</summary>
     public void AddSource(string path, DownloadOptions downloads)
@@ -52,7 +55,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
         ReplayedGroup Replay(string group, RecoveryTarget moment)
         {
             replays.TryAdd((group, moment), new(() =>
-                new GroupReplay(history, group, moment, context, stop).Run(NewDirectory($"replay{replays.Count}"))));
+                new GroupReplay(history, group, moment, context, stop) { BadKeys = BadKeys }
+                    .Run(NewDirectory($"replay{replays.Count}"))));
             return replays[(group, moment)].Value;
         }
     }
@@ -75,20 +79,8 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
             Arriving = SlotText.Format(plan.ArrivingAt(number)),
         })]);
         string name = BackupName.Create(time, groups[0].GroupId);
-        List<Stream> files = [];
-        try
-        {
-            files.AddRange(groups.Select(group =>
-                new FileStream(
-                    group.Path, FileMode.Open, FileAccess.Read, FileShare.Read, 0, FileOptions.DeleteOnClose)));
-            using FileStream output = File.Create(Path.Combine(_scratch.FullName, name));
-            BackupArchive.Write(output, contents, files);
-        }
-        finally
-        {
-            files.ForEach(file => file.Dispose());
-        }
-
+        using FileStream output = File.Create(Path.Combine(_scratch.FullName, name));
+        BackupArchive.WriteAndDelete(output, contents, groups.Select(group => group.Path));
         return (new BackupDirectory(_scratch.FullName), name);
     }
 

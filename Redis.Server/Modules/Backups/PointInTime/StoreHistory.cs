@@ -38,7 +38,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             .Where(file => file.IsBase && target.Includes(file.Last, file.To))
             .Select(file => new ReplayBase($"{file}", file.Last, file.To,
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, Emptied(output), stop))))
-            .Concat(FindBackups(group, target).Take(BackupsToOffer));
+            .Concat(FindBackups(group, target, haveFailed: false).Take(BackupsToOffer))
+            .Concat(FindBackups(group, target, haveFailed: true));
 
     /// <summary>The log entries that operators have skipped. The store records them in file names.</summary>
     public IEnumerable<EntryPart> FindSkips(string group) => ArchivedSkips.Parse(_listing.Names, group);
@@ -56,9 +57,9 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         return output;
     }
 
-    private IEnumerable<ReplayBase> FindBackups(string group, RecoveryTarget target)
+    private IEnumerable<ReplayBase> FindBackups(string group, RecoveryTarget target, bool haveFailed)
     {
-        foreach (string name in _listing.Backups)
+        foreach (string name in _listing.Backups.Where(name => _listing.HasFailed(name) == haveFailed))
         {
             stop.ThrowIfCancellationRequested();
 
