@@ -8,6 +8,8 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>The stream of changes as clients and operators of a cluster see it.</summary>
 internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-stream changes")
 {
+    private const string Sharding = "--raft.sharding yes --raft.follower-proxy yes";
+
     [Test]
     public void ConfigSet_AtAnyNode_RecordsTheNextWrite_WithOneReset([Values(1, 2)] int node)
     {
@@ -52,11 +54,54 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
     }
 
     [Test]
-    public void Sharding_AndTheOption_ExcludeEachOther()
+    public void AGroupThatAllowsSharding_RecordsUnderEveryLeader([Values] bool isConfigured)
     {
-        Assert.That(Cluster[1].Call("CONFIG SET raft.sharding yes"), Does.Contain("is for a single group"));
-        Assert.That(Cluster[1].Call("CONFIG SET change-stream \"\" raft.sharding yes"), Is.EqualTo("OK"));
-        Assert.That(Cluster[1].Call("CONFIG SET change-stream changes"), Does.Contain("is for a single group"));
+        string options = isConfigured ? $"{Sharding} --change-stream changes" : Sharding;
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = options });
+        if (!isConfigured)
+            Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Is.EqualTo("OK"));
+
+        for (int restarts = 0; restarts < 2; restarts++)
+        {
+            Cluster.Leader.Restart();
+            Cluster.RunFor(5000);
+            Assert.That(Cluster[2].Call("SET a 1"), Is.EqualTo("OK"));
+        }
+
+        Assert.That(Cluster.Nodes.Select(Events), Is.All.EqualTo("start, a set, a set"));
+    }
+
+    [Test]
+    public void WithSharding_TheStreamWaitsUntilNoLeaderCanStopIt()
+    {
+        const string options = $"{Sharding} --change-stream changes";
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = options }) { VersionLimit = 9 };
+        Cluster.Form();
+        Cluster[1].Call("SET a 1");
+        Assert.That(Cluster[2].Call("CONFIG SET change-stream other"), Does.Contain("upgraded to version 10"));
+        Assert.That(Cluster[2].Call("EXISTS changes"), Is.EqualTo("0"));
+
+        Cluster.VersionLimit = GroupVersion.Newest;
+        Poll("the stream", () => Events(Cluster[2]) == "start");
+    }
+
+    [Test]
+    public void AtVersion9_ARunningStream_RefusesSharding_AndOutlastsAnEditedConfiguration()
+    {
+        ClusterSettings settings = new() { Options = "--change-stream changes" };
+        Cluster = new SimulatedCluster(settings) { VersionLimit = 9 };
+        Cluster.Form();
+        Assert.That(Cluster[1].Call("CONFIG SET raft.sharding yes"), Does.Contain("upgraded to version 10"));
+
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            node.Arguments = Sharding.Split(' ');
+            node.Restart();
+            Cluster.RunFor(5000);
+        }
+
+        Cluster[1].Call("SET a 1");
+        Assert.That(Events(Cluster[1]), Is.EqualTo("start, a set"));
     }
 
     [Test]
@@ -71,7 +116,7 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
         shards.Cluster.RunFor(3000);
 
         Assert.That(node.Call("CONFIG GET raft.sharding"), Is.EqualTo("[raft.sharding, no]"));
-        Assert.That(node.Call("CONFIG SET change-stream changes"), Does.EndWith("cannot be used with sharding"));
+        Assert.That(node.Call("CONFIG SET change-stream changes"), Does.Contain("is for a single group"));
     }
 
     [Test]

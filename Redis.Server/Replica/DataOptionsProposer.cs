@@ -43,7 +43,9 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
 
     // The change stream (the feed of the group's writes) must be on before a new group's first write. So this reads
     // Group.Version, which rises as soon as a version is proposed; context.Version rises only when it is applied.
-    private bool SupportsChangeStream => consensus.Group.Version >= GroupVersion.ChangeStream && !IsSharded;
+    private bool SupportsChangeStream => !IsSharded
+        && (context.Options.ChangeStream is not null
+            || consensus.Group.Version >= options.Data.ChangeStream.VersionToStart);
 
     private bool IsSharded => context.State.Slots is not null;
 

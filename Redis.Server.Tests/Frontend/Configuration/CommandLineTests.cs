@@ -291,7 +291,8 @@ internal sealed class CommandLineTests
     [TestCase("raft.election-timeout 100", "raft.election-timeout (100) has to be longer than raft.request-timeout (200)")]
     [TestCase("tls-port 6379", "port and tls-port cannot both be 6379")]
     [TestCase("dbfilename a.db\nraft.log-filename a.db", "raft.log-filename and dbfilename name the same file")]
-    [TestCase("raft.standalone yes\nraft.sharding yes", "raft.standalone is for a single group")]
+    [TestCase("raft.standalone yes\nraft.sharding yes\nraft.slot-config 0:9", "raft.standalone is for a single group")]
+    [TestCase("change-stream changes\nraft.slot-config 0:9", "change-stream is for a single group")]
     [TestCase("raft.standalone member\nraft.follower-proxy no", "raft.standalone needs raft.follower-proxy yes")]
     [TestCase("tls-cluster yes", "tls-cluster needs a tls-port")]
     public void ConflictingValues_AreRefusedWithBothNames(string lines, string reason) =>

@@ -357,4 +357,7 @@ internal static class GroupVersion
     /// no empty nodes, and those of a restored backup are repaired.
     /// </summary>
     public const int WholeSnapshots = 10;
+
+    /// <summary>A lone group records changes with raft.sharding yes too, and then refuses a second group.</summary>
+    public const int ChangeStreamWithSharding = 10;
 }

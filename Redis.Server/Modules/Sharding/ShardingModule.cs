@@ -13,23 +13,13 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
     public override void AddOptions(ServerOptions options)
     {
         ShardingOptions sharding = options.Sharding;
-        OptionConstraint singleGroup = new("raft.standalone", "raft.sharding", () =>
-            sharding.IsEnabled && options.Raft.IsStandalone
-                ? "raft.standalone is for a single group, and excludes raft.sharding yes" : null);
-        options.Table.Constraints =
-        [
-            .. options.Table.Constraints, singleGroup,
-            ExcludesChangeStream("raft.sharding"), ExcludesChangeStream("raft.slot-config"),
-        ];
-
-        OptionConstraint ExcludesChangeStream(string name) => new(ChangeStreamSection.KeyOption, name, () =>
-            options.Data.ChangeStream.Value is not null && !options.Table.Find(name)!.IsDefault
-                ? $"{ChangeStreamSection.NeedsOneGroup} ({name})" : null);
+        options.Data.ChangeStream.HasShardingOptions = () => sharding.IsEnabled || !sharding.BootstrapsWithAllSlots;
+        SingleGroupOptions.ConstrainSlotConfig(options);
     }
 
     /// <summary>With sharding, followers redirect clients by default, as Redis Cluster does.</summary>
     public override void OnOptionsLoaded(ServerOptions options) =>
-        options.Raft.SetDefaultFollowerProxy(!options.Sharding.IsEnabled);
+        options.Raft.SetDefaultFollowerProxy(!options.Sharding.IsEnabled || options.Raft.IsStandalone);
 
     public override void AddState(CommandContext context)
     {
@@ -46,6 +36,7 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
 
     public override IModuleService Attach(ModuleContext node)
     {
+        SingleGroupOptions.ConstrainSharding(node.Options, node.Engine);
         ShardingService sharding = new(node);
         node.Hooks.Router = sharding;
         node.Hooks.CommandFamilies.AddRange(

@@ -34,6 +34,8 @@ internal sealed class ShardingOptions(OptionTable table)
 
     public string SlotConfig => _slotConfig.Value;
 
+    public bool BootstrapsWithAllSlots => _slotConfig.IsDefault;
+
     public TimeSpan UpdateInterval => TimeSpan.FromMilliseconds(_updateInterval.Value);
 
     public int ScanSize => (int)_scanSize.Value;

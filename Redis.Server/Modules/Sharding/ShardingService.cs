@@ -19,6 +19,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _node = node;
         ILogger logger = node.Loggers.CreateRaftLogger<ShardingService>();
         State = ShardState.Of(node.Engine);
+        SingleGroup = new SingleGroupOptions(node.Options, State, node.Loggers.CreateLogger<ShardingService>());
         Proposals = new ShardProposals(node.Proposer, node.Group.Self, State);
         Clocks = new GroupClocks(() => NextEntryTime, node.Options.Raft,
             node.Loggers.CreateLogger<ShardingService>());
@@ -37,6 +38,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     }
 
     public ShardState State { get; }
+
+    public SingleGroupOptions SingleGroup { get; }
 
     public ShardProposals Proposals { get; }
 
@@ -59,6 +62,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     {
         _proxy.Tick();
         Metadata.Tick();
+        SingleGroup.WarnIfIneffective();
     }
 
     /// <summary>

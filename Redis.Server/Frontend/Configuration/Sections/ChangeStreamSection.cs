@@ -7,7 +7,11 @@ internal sealed class ChangeStreamSection(OptionTable table)
 {
     public const string KeyOption = "change-stream";
 
-    public const string NeedsOneGroup = $"{KeyOption} is for a single group, and cannot be used with sharding";
+    public const string NeedsOneGroup = $"{KeyOption} is for a single group that has all slots";
+
+    public const string NeedsVersionForSharding = $"to combine {KeyOption} with sharding, the group must first be "
+        + "upgraded to version 10, which needs release 0.10.0 or later on all nodes, and no lower "
+        + "raft.max-group-version";
 
     private const OptionFlags Flags = OptionFlags.Group | OptionFlags.NotInRedis;
     private const int MaxTextLength = 4096;
@@ -33,6 +37,12 @@ internal sealed class ChangeStreamSection(OptionTable table)
     public ChangeStreamOptions? Value => _key.Value is { Length: > 0 } key
         ? new(key, _events.Value & ChangeStreamOptions.Changes, _patterns.Text, _maxLength.Value) : null;
 
+    public Func<bool> HasShardingOptions { get; set; } = static () => false;
+
+    /// <summary>With options of sharding, a leader of release 0.9.0 or earlier would turn the stream off.</summary>
+    public int VersionToStart =>
+        HasShardingOptions() ? GroupVersion.ChangeStreamWithSharding : GroupVersion.ChangeStream;
+
     /// <summary>
     /// The error for "CONFIG SET name key" if the name is change-stream and the group cannot record to that key now;
     /// otherwise null. A value that the group has replicated is not checked, because a node must always adopt it.
@@ -47,10 +57,11 @@ internal sealed class ChangeStreamSection(OptionTable table)
         {
             reason = NeedsOneGroup;
         }
-        else if (table.IsMember && context.Version < GroupVersion.ChangeStream)
+        else if (table.IsMember && context.Version < VersionToStart)
         {
-            reason = "the group must first be upgraded to version 9, which needs release 0.8.0 or later on all nodes, "
-                + "and no lower raft.max-group-version";
+            reason = HasShardingOptions() ? NeedsVersionForSharding
+                : "the group must first be upgraded to version 9, which needs release 0.8.0 or later on all nodes, "
+                    + "and no lower raft.max-group-version";
         }
         else if (context.Databases[0].Peek(ByteText.Encode(key)).Type is not (RedisType.None or RedisType.Stream))
         {

@@ -70,6 +70,10 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied; // the check has written the error
 
+        // Refusing STATE and KNOWN stops the tools, and another group's LINK, before they change any group.
+        if (!args.Is(1, "get"u8) && sharding.SingleGroup.Refusal is { } refusal)
+            return reply.Fail(refusal);
+
         // The argument of TELL is a binary log entry, so it is not decoded as text.
         if (args.Is(1, "tell"u8))
             return _peers.Tell(client, args, reply);

@@ -69,8 +69,20 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         if (ShardGroup.Parse(description) is not { } group)
             return $"{address} does not reply with a shard group: {description}";
 
-        // All groups share one history of changes to users, functions and scripts. Position is a group's place in it.
-        GroupDigest digest = await TryFetchDigestAsync(address).ConfigureAwait(false) ?? new GroupDigest(group.Id);
+        GroupDigest digest;
+        try
+        {
+            digest = GroupDigest.Read((await CallShardGroupAsync(address, "KNOWN").ConfigureAwait(false)).Text);
+        }
+        catch (IOException exception) when (SingleGroupOptions.IsRefusal(exception.Message))
+        {
+            return exception.Message;
+        }
+        catch (IOException)
+        {
+            digest = new GroupDigest(group.Id); // a group that was never linked has none
+        }
+
         if (state.Coordination.Position.HasDivergedFrom(digest.Position))
             return Coordination.DivergedReason;
 

@@ -134,6 +134,9 @@ internal sealed class ShardState : ISnapshotPart
 
     private bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
 
+    private bool MustStayAlone => _table is null && _context.Options.ChangeStream is not null
+        && _context.Version >= GroupVersion.ChangeStreamWithSharding;
+
     /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
     private bool SupportsSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
@@ -151,6 +154,8 @@ internal sealed class ShardState : ISnapshotPart
         Refusal = action switch
         {
             ShardAction.Bootstrap => SetTable(ShardTable.ForSingleGroup(reader.Text(), reader.Ranges())),
+            ShardAction.Add or ShardAction.Replace or ShardAction.ReplaceIf when MustStayAlone =>
+                SingleGroupOptions.ChangeStreamError,
             ShardAction.Add => Add(ownId: reader.Text(), reader.Group()),
             ShardAction.Nodes => SetNodes(id: reader.Text(), reader.Nodes(), version: reader.Entry()),
             ShardAction.Replace => Replace(ref reader, isForced: true),
