@@ -138,13 +138,14 @@ internal sealed class AccessComparison(
         _stricterPeers = stricter.Count > 0 ? stricter : null;
     }
 
-    private static Dictionary<int, string> FindDifferences(
+    private Dictionary<int, string> FindDifferences(
         IReadOnlyList<Raft.Core.Member> members, AuthConfigSummary?[] summaries, AuthConfigSummary own)
     {
         Dictionary<int, string> found = [];
         for (int i = 0; i < members.Count; i++)
         {
-            if (summaries[i] is { } other && other != own)
+            // Only the link proves that the node at this address is the member, and salts its digest alike.
+            if (summaries[i] is { } other && other != own && group.IsConnected(members[i].Id))
                 found[members[i].Id] = DifferenceOf(members[i], other, own);
         }
 
