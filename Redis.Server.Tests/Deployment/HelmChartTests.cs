@@ -62,8 +62,17 @@ internal sealed class HelmChartTests
             .And.Contain("\n      serviceAccountName: \"backups\"\n").And.Not.Match("preStop|rollingUpdate|affinity"));
     }
 
+    [TestCase("replicas=3", "no")]
+    [TestCase("standalone=null", "no")] // as --reuse-values leaves it
+    [TestCase("standalone=no", "no")]
+    [TestCase("standalone=true", "member")]
+    [Category("Long")]
+    public async Task Standalone_IsOffUnlessItIsSet(string value, string expected) => Assert.That(
+        await RenderAsync("app", "--set", value), Does.Match($@"--raft\.standalone\n +- ""{expected}""\n"));
+
     [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]
     [TestCase("redis-raft", "backup.claim=a,backup.program=b", "only one of")]
+    [TestCase("redis-raft", "standalone=true,slots=", "standalone is for a single group")]
     [TestCase("my.app", "replicas=3", "cannot name a StatefulSet")]
     [Category("Long")]
     public async Task ValuesThatFormNoCluster_AreRefused(string release, string value, string message)

@@ -6,7 +6,8 @@
 #             check for everything: others can reach a task only after this has passed, and the task is killed if it fails
 #             later. So a node that is catching up passes.
 #   ready     It is a voter or a learner and has caught up with its leader.
-#   can-stop  Fails if stopping the node now would cost the cluster its majority.
+#   can-stop  Fails if stopping the node now would cost the cluster its majority. A stop hook sets WAITS_TO_STOP=1,
+#             and then also passes once the hooks of all running voters are waiting.
 # Only can-stop needs a password, as for any subcommand; it passes if it cannot log in. REDISCLI_ARGS is for TLS.
 # If HEALTH_SOCKET names the node's unixsocket, the checks use that instead, and so depend on no certificate.
 case "${1:-}" in
@@ -28,7 +29,7 @@ if [ "$what" = can-stop ]; then
         password=$(LC_ALL=C sed "1s/^$(printf '\357\273\277')//" "$REQUIREPASS_FILE" | tr -d '\r')
     export REDISCLI_AUTH="${REDISCLI_AUTH:-$password}"
     [ -n "$REDISCLI_AUTH" ] || unset REDISCLI_AUTH
-    reply=$(timeout 10 redis-cli "$@" RAFT.NODE CANSTOP 2>&1)
+    reply=$(timeout 10 redis-cli "$@" RAFT.NODE CANSTOP ${WAITS_TO_STOP:+WAITING} 2>&1)
     echo "127.0.0.1:$port ${reply:-does not answer}"
     case "$reply" in
         *'must not be stopped'*) exit 1 ;;

@@ -112,10 +112,11 @@ spec:
                 secretKeyRef: {name: redis-raft-nodes, key: password, optional: true}
           ports:
             - {name: redis, containerPort: 6379}
-          # The update of a Parallel set stops this pod even if another one is down. Wait until the others are a majority.
+          # The service routes to a deleted pod for a moment longer, so pause. The update of a Parallel set stops this pod
+          # even if another one is down, so then wait until the others are a majority.
           lifecycle:
             preStop:
-              exec: {command: [timeout, "600", sh, -c, "until health-check.sh can-stop; do sleep 5; done"]}
+              exec: {command: [timeout, "600", env, WAITS_TO_STOP=1, sh, -c, "sleep 5; until health-check.sh can-stop; do sleep 2; done"]}
           startupProbe:
             exec: {command: [health-check.sh, alive]}
             periodSeconds: 2

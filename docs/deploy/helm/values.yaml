@@ -15,6 +15,9 @@ imagePullSecrets: []
 clusterName: ""
 # raft.slot-config. Empty for a further group, which gets its slots from "rebalance".
 slots: "0:16383"
+# raft.standalone member: every pod appears as a Redis master without cluster support, as programs that check the role
+# expect. This excludes cluster clients and a second group.
+standalone: false
 # Name of a Secret whose key "password" becomes requirepass. Empty: every pod that reaches the service has access.
 passwordSecret: ""
 # Name of a Secret whose key "password" becomes raft.cluster-password, with which the nodes log in to each other.
@@ -31,7 +34,7 @@ tls:
 
 # Where backups and the log archive go. Set either claim or program.
 backup:
-  # Name of a PersistentVolumeClaim with ReadWriteMany. It is mounted at /backup.
+  # Name of a PersistentVolumeClaim with ReadWriteMany, which user 999 can write to. It is mounted at /backup.
   claim: ""
   # Name of a ConfigMap whose key "store" is a storage program. It becomes /backup/store.
   program: ""
@@ -56,12 +59,13 @@ maintenance: false
 
 # With OnDelete a pod is updated only when you delete or evict it.
 updateStrategy: RollingUpdate
-# How long a pod that is to stop waits while the cluster would have no majority without it. 0: not at all.
+# How long a pod that is to stop waits while the cluster would have no majority without it. 0: it stops at once.
 stopWaitSeconds: 600
 # One node per machine. Turn it off only to try the chart on a single machine.
 antiAffinity: true
 
-# The memory limit decides how much data fits: see "Size memory and disk" in docs/deployment.md.
+# The memory limit decides how much data fits: see "Size memory and disk" in docs/deployment.md. In production,
+# request as much, because a machine that is short of memory first evicts the pods that exceed their requests.
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 1Gi}

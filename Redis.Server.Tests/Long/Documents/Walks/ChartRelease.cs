@@ -144,6 +144,14 @@ internal sealed class ChartRelease(Machines machines)
             ordinal + 1, new Example(pod.Line($"{program} {pod.Words(pod.Container["args"]!)}"), ""));
     }
 
+    /// <summary>Runs a pod's stop hook in the background. Its exit code appears in the pod's /tmp/hook.</summary>
+    public Task StartStopHookAsync(int ordinal)
+    {
+        Pod pod = _pods[ordinal];
+        string hook = pod.Words(pod.Container["lifecycle"]!["preStop"]!["exec"]!["command"]!);
+        return ExecAsync(ordinal, $"({hook}; echo code $? > /tmp/hook) >/dev/null 2>&1 &");
+    }
+
     /// <summary>kubectl exec, with a shell.</summary>
     public Task<string> ExecAsync(int ordinal, string command) => machines.TypeAsync(
         ordinal + 1, _pods[ordinal].Line($"sh -c {Machines.Quoted(_pods[ordinal].Resolve(command))}"));

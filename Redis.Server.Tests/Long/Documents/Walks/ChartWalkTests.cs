@@ -126,6 +126,33 @@ internal sealed class ChartWalkTests
         await release.ExpectAsync(0, "health-check.sh can-stop", "2 of the 2 other voters are ready");
     }
 
+    /// <summary>Names that the hosts file lacks go to a name server, which these machines cannot reach.</summary>
+    [Test]
+    public async Task WithAPodDown_AndNoNameServer_TheStopHookWaits_UntilAllPodsAreDeleted()
+    {
+        using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
+        ChartRelease release = new(machines);
+        release.Put("login", "password", "secret");
+        await InstallAsync(release, "passwordSecret=login,standalone=true");
+        await release.ExpectAsync(0, "health-check.sh can-stop", "2 of the 2 other voters are ready");
+        await release.ExpectAsync(1, "health-check.sh can-stop", "2 of the 2 other voters are ready");
+        foreach (int pod in (int[])[0, 1, 2])
+            Assert.That(await release.ExecAsync(pod, $"{Cli} ROLE"), Does.StartWith("master"));
+        await machines.CutPowerAsync(3);
+        machines.SetHosts([]);
+
+        await release.StartStopHookAsync(0);
+        await release.ExpectAsync(0, $"test $({Cli} RAFT.NODE STOPATTEMPTS) -gt 1 && echo repeated", "repeated");
+        Assert.That(await release.ExecAsync(0, "ls /tmp"), Does.Not.Contain("hook"));
+
+        await release.StartStopHookAsync(1);
+        foreach (int pod in (int[])[0, 1])
+        {
+            await release.ExpectAsync(pod, "cat /tmp/hook", "code 0");
+            Assert.That(await machines.TerminateAsync(pod + 1), Is.EqualTo("0"));
+        }
+    }
+
     [Test]
     public async Task AStorageProgram_GetsItsVariableAndItsVolume()
     {

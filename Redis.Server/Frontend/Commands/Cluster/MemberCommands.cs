@@ -20,6 +20,8 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     private static readonly string[] DrainRequest = ["RAFT.NODE", "DRAIN"];
     private static readonly TimeSpan HealthTimeout = TimeSpan.FromSeconds(2);
 
+    private readonly TeardownDetector _teardown = new(nodeClient);
+
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand<MemberCommands>("raft.node", -2, RaftCommands.Flags, AclCategories.None, self => self.Node)
@@ -64,10 +66,17 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             return LocalResult.Deferred;
         }
 
-        if (args.Is(1, "canstop"u8) && args.Count == 2)
+        bool isWaiting = args.Count == 3 && args.Is(2, "waiting"u8);
+        if (args.Is(1, "canstop"u8) && (args.Count == 2 || isWaiting))
         {
-            _ = CheckStopAsync(client);
+            _ = CheckStopAsync(client, isWaiting);
             return LocalResult.Deferred;
+        }
+
+        if (args.Is(1, "stopattempts"u8) && args.Count == 2)
+        {
+            reply.Integer(_teardown.StopAttempts);
+            return LocalResult.Replied;
         }
 
         if (args.Is(1, "clients"u8))
@@ -254,8 +263,11 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     /// CANSTOP, which reports whether this node can be stopped safely. It serves containers that lack the memory to run
     /// <c>status --can-stop</c> as a second process.
     /// </summary>
-    private async Task CheckStopAsync(ClientConnection client)
+    private async Task CheckStopAsync(ClientConnection client, bool isWaiting)
     {
+        if (isWaiting)
+            _teardown.OnStopAttempt();
+
         IReadOnlyList<Member> voters = [.. group.Status?.Configuration.Members.Where(member => member.IsVoter) ?? []];
         Member[] others = [.. voters.Where(member => member.Id != group.Self.NodeId)];
         using CancellationTokenSource limit = Platform.NewTimeout(HealthTimeout);
@@ -263,13 +275,13 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             .WhenAll(others.Select(member => nodeClient.GetHealthAsync(member.Address, limit.Token)))
             .ConfigureAwait(false);
 
-        int running = 0;
+        List<Member> running = [];
         List<int> ready = [];
         foreach ((Member member, string? reply) in others.Zip(health))
         {
             bool isLinked = group.IsConnected(member.Id);
             if (IsRunning(member.Id, isLinked, reply))
-                running++;
+                running.Add(member);
 
             if (isLinked && reply?.EndsWith(" ready", StringComparison.Ordinal) == true)
                 ready.Add(member.Id);
@@ -284,8 +296,15 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             unable = StopCheck.FindUnable(disks, group.Self.NodeId);
         }
 
-        string verdict = StopCheck.Describe(StopCheck.Decide(isVoter, others.Length, running, ready.Count, unable));
-        client.Complete(reply => reply.BulkString(verdict));
+        (bool CanStop, string Reason) verdict =
+            StopCheck.Decide(isVoter, others.Length, running.Count, ready.Count, unable);
+        if (!verdict.CanStop
+            && await _teardown.FindSignAsync(voters, running, isWaiting).ConfigureAwait(false) is { } sign)
+        {
+            verdict = (true, sign);
+        }
+
+        client.Complete(reply => reply.BulkString(StopCheck.Describe(verdict)));
     }
 
     private bool IsRunning(int member, bool isLinked, string? healthReply)

@@ -17,7 +17,7 @@ internal static class RaftHelp
             ("MOVE <id> <host:port>", "Change the address of a member."),
             ("ROLE <id> LEARNER|VOTER", "Make a member a learner or a voter."),
             ("REPLACE <old> <new> [<old> <new> ...]", "Give the votes of old members to learners, in one step."),
-            ("CANSTOP", "Say whether this node can be stopped now without costing the cluster its majority."),
+            ("CANSTOP [WAITING]", "Say whether this node can be stopped now without costing the cluster its majority."),
         ],
         ["RAFT.CONFIG"] =
         [

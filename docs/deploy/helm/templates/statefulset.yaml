@@ -4,6 +4,8 @@
 {{- $tls := .Values.tls | default dict -}}
 {{- $backup := .Values.backup | default dict -}}
 {{- if and $backup.claim $backup.program }}{{ fail "set only one of backup.claim and backup.program" }}{{ end -}}
+{{- $standalone := has (toString .Values.standalone) (list "true" "yes" "member") -}}
+{{- if and $standalone (ne (toString .Values.slots) "0:16383") }}{{ fail "standalone is for a single group with all slots" }}{{ end -}}
 {{- include "redis-raft.checkTlsChange" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -52,12 +54,12 @@ spec:
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           {{- if .Values.maintenance }}
-          command: [sh, -c, "exec sleep infinity", maintenance]
+          command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait", maintenance]
           {{- end }}
           args:
             {{- /* An image before 0.4.0 would ignore REQUIREPASS. It does not know this option, and stops instead. */}}
             - --raft.standalone
-            - "no"
+            - {{ $standalone | ternary "member" "no" | quote }}
             - --raft.follower-proxy
             - "yes"
             - --raft.sharding
@@ -146,10 +148,11 @@ spec:
             exec: {command: ["false"]}
           {{- else }}
           {{- if $wait }}
-          # The update of a Parallel set stops this pod even if another one is down. Wait until the others are a majority.
+          # The service routes to a deleted pod for a moment longer, so pause. The update of a Parallel set stops this pod
+          # even if another one is down, so then wait until the others are a majority.
           lifecycle:
             preStop:
-              exec: {command: [timeout, "{{ $wait }}", sh, -c, "until health-check.sh can-stop; do sleep 5; done"]}
+              exec: {command: [timeout, "{{ $wait }}", env, WAITS_TO_STOP=1, sh, -c, "sleep {{ min 5 (div $wait 2) }}; until health-check.sh can-stop; do sleep 2; done"]}
           {{- end }}
           startupProbe:
             exec: {command: [health-check.sh, alive]}

@@ -133,6 +133,49 @@ internal sealed class ProductionWalkTests
     }
 
     [Test]
+    public async Task EveryNode_AppearsAsAStandaloneMaster()
+    {
+        foreach (int node in Nodes)
+        {
+            string client = $"REDISCLI_AUTH=$APP_PASSWORD redis-cli -h node{node}.example --user app";
+            Assert.That(await Cluster.RunAsync($"{client} ROLE"), Does.StartWith("master"));
+            Assert.That(await Cluster.RunAsync($"{client} INFO", isQuiet: true),
+                Does.Contain("role:master").And.Contain("cluster_enabled:0"));
+        }
+    }
+
+    [Test]
+    public async Task TheAspireSample_StaysHealthy_ThroughARollingRestart()
+    {
+        const string served = "Healthy written";
+        await Cluster.RunAsync($"cp -r {Machines.Quoted(await AspireProgram.BuildAsync())} aspire");
+        await Cluster.RunAsync("(APP_PASSWORD=$APP_PASSWORD /run/dotnet/dotnet aspire/app.dll >aspire/out 2>&1 & "
+            + "echo $! >aspire/pid)");
+        await ProgressAsync();
+        foreach (int node in Nodes)
+        {
+            await Cluster.RunOnAsync($"node{node}", "systemctl stop redis-raft");
+            await ProgressAsync();
+            await Cluster.RunOnAsync($"node{node}", "systemctl start redis-raft");
+            await Cluster.SettleAsync();
+        }
+
+        await ProgressAsync();
+        string output = await Cluster.RunAsync("kill $(cat aspire/pid); uniq -c aspire/out");
+
+        // A request can cross the end of its connection, so one round may fail when the program's node stops.
+        Assert.That(output, Does.Match($@"\A +\d+ {served}\n( +1 \w+ \w+\n +\d+ {served}\n){{0,3}}\z"));
+
+        async Task ProgressAsync()
+        {
+            int before = await CountAsync();
+            await Eventually.TrueAsync("five healthy rounds", async () => await CountAsync() >= before + 5);
+        }
+
+        async Task<int> CountAsync() => Regex.Count(await Cluster.RunAsync("cat aspire/out", isQuiet: true), served);
+    }
+
+    [Test]
     [Category("Nightly")]
     public async Task AnOutageOf15Seconds_EndsNoConnection_AndLosesNoJob()
     {
