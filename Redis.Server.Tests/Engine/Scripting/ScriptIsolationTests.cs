@@ -105,6 +105,35 @@ internal sealed class ScriptIsolationTests
         Assert.That(node.Run("FCALL", "f", "0", look).AsString, Does.Contain(expected));
     }
 
+    /// <summary>KEYS keeps the coroutine until the next EVAL, and each collection may shrink its stack.</summary>
+    [Test]
+    public void AFunction_DoesNotPayForTheStackOfAnEarlierCoroutine([Values(30, 100)] int depth)
+    {
+        using LocalExecutor fresh = Create(), used = Create();
+        fresh.Run("FUNCTION", "LOAD", Library);
+        used.Run("FUNCTION", "LOAD", Library);
+        used.Run("EVAL_RO", Deep + $"KEYS.c = coroutine.wrap(function() deep({depth}) coroutine.yield() end) KEYS.c()",
+            "0");
+        string look = "local seen for i = 1, 100 do local garbage = string.rep('x', 10000) end" + Report;
+        Assert.That(used.Run("FCALL", "f", "0", look).ToString(),
+            Is.EqualTo(fresh.Run("FCALL", "f", "0", look).ToString()).And.Not.Contain("ERR"));
+    }
+
+    /// <summary>The buffer is larger than the limit, by how much depends on the node's memory.</summary>
+    [TestCase(GroupVersion.IsolatedScripts - 1, "Cannot serialise function")]
+    [TestCase(GroupVersion.IsolatedScripts, "the result is too large")]
+    public void AResult_IsRefusedAtItsLimit_WhateverTheSizeOfItsBuffer(int version, string expected)
+    {
+        using Memory.MemoryBudgetTests.Replica node = new();
+        node.Context.Version = version;
+        node.SetMemory(9 << 20);
+        long limit = node.Budget.MeasureBufferLimit();
+        Assert.That(limit, Is.InRange(300_000, 500_000));
+
+        Assert.That(node.Run(new Request("EVAL", "local t, s = {}, ('x'):rep(97) for i = 1, ARGV[1] do t[i] = s end "
+            + "t[#t + 1] = type return cjson.encode(t)", "0", $"{(limit / 100) + 50}")), Does.Contain(expected));
+    }
+
     /// <summary>An object that stays would keep its script's range of addresses, of which there are 64.</summary>
     [Test]
     public void AScript_LeavesNoObjectBehind()

@@ -75,7 +75,8 @@ internal sealed class WastefulScripts(Random random, int size)
 
     private string Simple() => Pick(
         $"doc[{Key()}] = nil", $"doc[{Key()}] = {random.Next(100)}", $"doc[{ObjectKey("{}")}] = true",
-        "doc[next(doc) or 1] = nil",
+        "doc[next(doc) or 1] = nil", $"note(select(2, pcall(next, doc, {Key()})))",
+        $"for i = 1, 20 do note(select(2, pcall(next, doc, {Pick("'f'", "'short'", "s")} .. i))) end",
         $"for i = 1, {Rounds() / 20} do doc['f' .. i] = i end for i = 1, {Rounds()}, 2 do doc['f' .. i] = nil end",
         $"for i = 1, {Rounds()} do kept[#kept + 1] = {Pick("i", "{}", "'kept' .. i", "s")} end",
         $"for i = 1, {Rounds()} do kept[i] = nil end note(#kept)",

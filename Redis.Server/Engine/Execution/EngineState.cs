@@ -31,8 +31,9 @@ internal static class EngineState
         context.State.SnapshotParts =
         [
             new ReservationsPart(context),
-            new BlockedClientsPart(context.Databases.Blocked), Scripts.Of(context).Cache, Scripts.Of(context).Libraries,
+            new BlockedClientsPart(context.Databases.Blocked), Scripts.Of(context).Cache,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
+            Scripts.Of(context).Libraries, // after the group version, by whose rules their code may have to run
             context.State.ReplicatedWatches, context.Databases.RecentChanges, SubscriberCounts.Of(context),
             context.Budget.Members, context.State.ScriptClock, context.State.Changes,
         ];

@@ -360,4 +360,13 @@ internal static class GroupVersion
 
     /// <summary>A lone group records changes with raft.sharding yes too, and then refuses a second group.</summary>
     public const int ChangeStreamWithSharding = 10;
+
+    /// <summary>
+    /// Nothing that earlier scripts have left affects a script, "goto" is an ordinary name, and snapshots list the
+    /// functions of each library.
+    /// </summary>
+    public const int IsolatedScripts = 10;
+
+    /// <summary>The hard limit also bounds the results of BITOP ONE, RESTORE and FUNCTION LOAD.</summary>
+    public const int ChargedResults = 10;
 }

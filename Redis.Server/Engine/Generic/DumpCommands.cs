@@ -1,5 +1,7 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -66,9 +68,14 @@ internal static class DumpCommands
     /// <summary>Returns false after replying with an error.</summary>
     private static bool TryRead(CommandContext context, ReadOnlySpan<byte> payload, out RedisValue value)
     {
+        long available = context.Budget.Available;
         if (DumpPayload.TryRead(
             payload, context.Options, context.Version, out value, out string? why, context.Budget.Charge))
         {
+            // The reader's charges are estimates, and far too low for the groups and consumers of a stream.
+            long covered = available - context.Budget.Available + payload.Length + MemoryRules.BytesPerWrite;
+            if (context.Version >= GroupVersion.ChargedResults && value.CountedBytes > covered)
+                context.Budget.Charge(value.CountedBytes - covered);
             return true;
         }
 

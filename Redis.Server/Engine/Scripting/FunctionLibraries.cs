@@ -25,6 +25,10 @@ internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart,
 
     /// <summary>The total source size of <see cref="Parts"/>, excluding whitespace.</summary>
     public long PartBytes { get; set; }
+
+    /// <summary>The length of the names and descriptions, as far as the source cannot contain them.</summary>
+    public long ComputedTextBytes =>
+        Math.Max(Functions.Sum(one => (long)one.Name.Length + (one.Description?.Length ?? 0)) - Code.Length, 0);
 }
 
 /// <summary>
@@ -34,8 +38,8 @@ internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart,
 /// </summary>
 internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
 {
-    // Estimated overhead per library or function: the name string, the object and the dictionary entry.
-    private const int EntryBytes = 200;
+    /// <summary>The estimated overhead per library or function.</summary>
+    public const int EntryBytes = 200;
 
     // Shared code is compiled into every part that uses it, so the parts together can be much larger than the library.
     // The cached parts are therefore limited to this multiple of the library's source size.
@@ -47,6 +51,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     private readonly ConcurrentDictionary<string, (FunctionLibrary Library, RegisteredFunction Function)> _functions =
         new(StringComparer.OrdinalIgnoreCase);
     private long _bytes;
+    private long _computedTextBytes;
     private int _count;
 
     private enum LoadKind
@@ -67,7 +72,10 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     public int Count => Volatile.Read(ref _count);
 
     /// <summary>The estimated memory use of all libraries: source plus overhead. Thread-safe.</summary>
-    public long Bytes => Volatile.Read(ref _bytes);
+    public long Bytes => Volatile.Read(ref _bytes)
+        + (Version >= GroupVersion.ChargedResults ? Volatile.Read(ref _computedTextBytes) : 0);
+
+    private int Version => scripts.Context.Version;
 
     /// <summary>Finds a function and its library by function name. Thread-safe.</summary>
     public (FunctionLibrary Library, RegisteredFunction Function)? FindFunction(ReadOnlySpan<byte> function) =>
@@ -158,6 +166,13 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             return null;
         }
 
+        if (kind == LoadKind.Requested && !TryCharge(library, old))
+        {
+            error = Encoding.ASCII.GetString(Errors.OverHardLimit(Version));
+            Release(library);
+            return null;
+        }
+
         if (old is not null)
             Delete(name);
         Add(library);
@@ -183,6 +198,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         _functions.Clear();
         Volatile.Write(ref _count, 0);
         Volatile.Write(ref _bytes, 0);
+        Volatile.Write(ref _computedTextBytes, 0);
     }
 
     /// <summary>Loads all of the libraries or, on an error, none, as FUNCTION RESTORE does.</summary>
@@ -208,14 +224,21 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     {
         foreach (FunctionLibrary library in _libraries.Values)
             extras.Functions.Add(library.Code);
+        if (_libraries.Count > 0 && Version >= GroupVersion.IsolatedScripts)
+            SavedFunctions.Write(extras, All);
     }
 
     public void Restore(RdbExtras extras)
     {
         Clear();
+        Dictionary<string, List<RegisteredFunction>> saved = SavedFunctions.Read(extras);
         foreach (byte[] code in extras.Functions)
         {
-            if (Load(code, replaces: false, LoadKind.Reload, out string error, out _) is null)
+            if (!LibraryHeader.TryRead(code, out string name, out int codeStart, out string error))
+                throw new FormatException(error);
+            if (saved.Remove(name, out List<RegisteredFunction>? functions))
+                Add(new FunctionLibrary(name, code, codeStart, functions));
+            else if (Load(code, replaces: false, LoadKind.Reload, out error, out _) is null)
                 throw new FormatException(error);
         }
     }
@@ -224,7 +247,27 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     {
         Clear();
         foreach (FunctionLibrary library in libraries)
-            Load(library.Code, replaces: false, LoadKind.Reload, out _, out _);
+        {
+            if (Version >= GroupVersion.IsolatedScripts)
+                Add(library with { Compiled = null });
+            else
+                Load(library.Code, replaces: false, LoadKind.Reload, out _, out _);
+        }
+    }
+
+    /// <summary>A short loop can register any number of functions.</summary>
+    private bool TryCharge(FunctionLibrary library, FunctionLibrary? replaced)
+    {
+        long bytes = BytesBeyondSource(library) - (replaced is null ? 0 : BytesBeyondSource(replaced));
+        if (Version < GroupVersion.ChargedResults || bytes <= 0)
+            return true;
+        if (bytes > scripts.Context.Budget.Available)
+            return false;
+        scripts.Context.Budget.Charge(bytes);
+        return true;
+
+        static long BytesBeyondSource(FunctionLibrary one) =>
+            ((long)one.Functions.Count * EntryBytes) + one.ComputedTextBytes;
     }
 
     private bool IsInOtherLibrary(string function, FunctionLibrary? replaced) =>
@@ -256,6 +299,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         Volatile.Write(ref _count, _count + sign);
         Volatile.Write(ref _bytes,
             _bytes + sign * (library.Code.Length + (1L + library.Functions.Count) * EntryBytes));
+        Volatile.Write(ref _computedTextBytes, _computedTextBytes + sign * library.ComputedTextBytes);
     }
 
     private void Add(FunctionLibrary library)
@@ -273,10 +317,15 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         if (library is not null || kind == LoadKind.Requested)
             return library;
 
-        // The library has loaded before, but perhaps in the other kind of engine (before or after
-        // GroupVersion.ScriptCosts), which counts instructions differently. Nothing records which, so try that one too.
-        using ScriptEngine other = scripts.CreateEngine(!engine.IsMetered);
-        library = CompileAndRun(other, name, code, codeStart, kind, out error);
+        // The library has loaded before, but perhaps in Redis or under the rules of another engine.
+        foreach (int version in ScriptEngine.Versions)
+        {
+            if (library is not null || version == engine.Version)
+                continue;
+            using ScriptEngine other = scripts.CreateEngine(version);
+            library = CompileAndRun(other, name, code, codeStart, kind, out error);
+        }
+
         library?.Compiled = null; // the reference ends with the other engine
         return library;
     }

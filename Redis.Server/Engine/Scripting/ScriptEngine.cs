@@ -98,14 +98,16 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _os; // a reference to the table "os"
     private string _redisVersion = "";
     private readonly List<RegisteredFunction> _registered = []; // filled by Register while a library's code runs
+    private long _registeredBytes;
 
     // Maps compiled code to its variant with the portable '^' operator. Code that uses '^' is compiled both ways,
     // because it may run before and after the group version is raised.
     private readonly Dictionary<int, int> _portableVariants = [];
 
-    public ScriptEngine(CommandContext context, ScriptMonitor monitor, Action<int, string> log, bool isMetered)
+    public ScriptEngine(CommandContext context, ScriptMonitor monitor, Action<int, string> log, int version)
     {
-        _machine = new LuaMachine(isMetered);
+        Version = version;
+        _machine = new LuaMachine(version);
         _context = context;
         _monitor = monitor;
         _measureBufferLimit = context.Budget.MeasureBufferLimit;
@@ -116,7 +118,7 @@ internal sealed class ScriptEngine : IDisposable
         _json = new JsonLibrary(_machine);
         _math = new MathLibrary(_machine, () => context.Step.Random);
         LuaThread lua = _machine.Script;
-        int? completeMetered = isMetered ? PrepareMetered(lua) : null;
+        int? completeMetered = IsMetered ? PrepareMetered(lua) : null;
         if (!LuaMachine.Load(lua, Prelude.Text, LuaMachine.PreludeChunk))
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         PushHostFunctions(lua);
@@ -159,6 +161,13 @@ internal sealed class ScriptEngine : IDisposable
         _machine.Reset();
         _machine.CompleteSetup();
     }
+
+    /// <summary>The group versions that need a new engine, in rising order.</summary>
+    public static ReadOnlySpan<int> Versions =>
+        [GroupVersion.Oldest, GroupVersion.ScriptCosts, GroupVersion.IsolatedScripts];
+
+    /// <summary>One of <see cref="Versions"/>.</summary>
+    public int Version { get; }
 
     /// <inheritdoc cref="LuaMachine.IsMetered"/>
     public bool IsMetered => _machine.IsMetered;
@@ -223,7 +232,6 @@ internal sealed class ScriptEngine : IDisposable
     public void RunFunction(int library, bool isPart, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
-        _registered.Clear();
         PushEntryPoint(isPart ? _startPart : _startFunction, library, _context.Version);
         lua.Push(name);
         Execute(lua, arguments: 2, name, isFunction: true, run, args, keys);
@@ -257,7 +265,6 @@ internal sealed class ScriptEngine : IDisposable
     private LuaOutcome RunLibrary(int library, bool isRequested, int version, out string error)
     {
         LuaThread lua = _machine.Script;
-        _registered.Clear();
         PushEntryPoint(_startLibrary, library, version);
         Begin(new ScriptRun(IsReadOnly: true, IsOverMaxMemory: false));
 
@@ -355,6 +362,8 @@ internal sealed class ScriptEngine : IDisposable
         // hook, where it cannot be stopped.
         _machine.StopsByErrors = _hasShortcuts;
         _machine.ChargesActualWork = IsMetered && _context.Version >= GroupVersion.ActualWork;
+        _registered.Clear();
+        _registeredBytes = 0;
         _redis.Begin(run);
         _json.Begin();
         _math.Begin();
@@ -530,7 +539,7 @@ internal sealed class ScriptEngine : IDisposable
         string translated;
         try
         {
-            translated = Translator.Translate(code, chunk, isPortable, foldsPowers: IsMetered);
+            translated = Translator.Translate(code, chunk, isPortable, Version);
         }
         catch (LuaSyntaxException exception)
         {
@@ -582,6 +591,10 @@ internal sealed class ScriptEngine : IDisposable
     private int Register(LuaThread lua)
     {
         _machine.Spend(RegistrationCost + lua.Bytes(1).Length + lua.Bytes(2).Length + lua.Bytes(3).Length);
+        long textLength = (long)lua.Bytes(1).Length + lua.Bytes(3).Length;
+        _registeredBytes += FunctionLibraries.EntryBytes + (sizeof(char) * textLength);
+        if (_context.Version >= GroupVersion.ChargedResults)
+            _machine.Reserve(_registeredBytes);
         string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
         ScriptHeader.ParseFlags(
             Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),

@@ -1,6 +1,5 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Engine.Scripting;
@@ -41,23 +40,22 @@ internal sealed class Scripts : IDisposable
     /// <summary>The size of the Lua heap, including compiled scripts; 0 before the first script. Thread-safe.</summary>
     public long EngineBytes => Volatile.Read(ref _engine)?.UsedMemory ?? 0;
 
-    private CommandContext Context { get; }
+    public CommandContext Context { get; }
 
     public static Scripts Of(CommandContext context) => context.State.Parts.Get(static owner => new Scripts(owner));
 
     /// <summary>
-    /// Returns the Lua engine, after creating or replacing it to suit the group version. From ScriptCosts on, it is
-    /// "metered": it charges each operation by its cost. A new engine invalidates all references to compiled code, so
-    /// call this before reading one.
+    /// Returns the Lua engine, after creating or replacing it to suit the group version. A new engine invalidates
+    /// all references to compiled code, so call this before reading one.
     /// </summary>
     public ScriptEngine EnsureEngine()
     {
-        bool isMetered = Context.Version >= GroupVersion.ScriptCosts;
-        if (_engine?.IsMetered == isMetered)
+        int version = ScriptEngine.Versions[ScriptEngine.Versions.LastIndexOfAnyInRange(0, Context.Version)];
+        if (_engine?.Version == version)
             return _engine;
 
         ScriptEngine? old = _engine;
-        Volatile.Write(ref _engine, CreateEngine(isMetered));
+        Volatile.Write(ref _engine, CreateEngine(version));
         _compiled = new CompiledScripts();
         Cache.ForgetCompiled();
         Libraries.ForgetCompiled();
@@ -91,8 +89,7 @@ internal sealed class Scripts : IDisposable
     }
 
     /// <summary>Creates a separate engine, which the caller must dispose. The current one stays in use.</summary>
-    public ScriptEngine CreateEngine(bool isMetered) =>
-        new(Context, Monitor, (level, text) => Log(level, text), isMetered);
+    public ScriptEngine CreateEngine(int version) => new(Context, Monitor, (level, text) => Log(level, text), version);
 
     /// <summary>Frees compiled code, which belongs to the current engine even if the version has changed.</summary>
     public void Release(int compiled)

@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Arithmetic;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Scripting.Language;
 
@@ -22,8 +23,8 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// Whether '^' becomes a call to this server's own power function. If false, it stays an operator and uses the C
 /// library.
 /// </param>
-/// <param name="foldsPowers">Whether a portable '^' of two literals, such as 2^32, becomes its result.</param>
-internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable, bool foldsPowers)
+/// <param name="version">The group version whose rules apply.</param>
+internal sealed class Expressions(TokenReader tokens, Translator statements, bool isPortable, int version)
 {
     private const int UnaryPriority = 8;
 
@@ -119,15 +120,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     /// <summary>Copies a name to the output, renaming it if it is reserved. Returns the original name.</summary>
-    public string CopyName()
-    {
-        if (tokens.Current.Kind != TokenKind.Name)
-            throw tokens.Error("'<name>' expected");
-        string name = tokens.Current.Text;
-        Output.Write(Rename(name), tokens.Current.Line);
-        tokens.Advance();
-        return name;
-    }
+    public string CopyName() => CopyName(renames: true);
+
+    public void CopyMethodName() => CopyName(renames: version < GroupVersion.IsolatedScripts);
 
     public void CopyExpected(string symbol)
     {
@@ -144,10 +139,20 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         CopyExpected(closing);
     }
 
-    /// <summary>Renames "goto", a keyword in Lua 5.4, and names that could collide with generated names.</summary>
-    private static string Rename(string name)
+    private string CopyName(bool renames)
     {
-        if (name == "goto")
+        if (tokens.Current.Kind != TokenKind.Name)
+            throw tokens.Error("'<name>' expected");
+        string name = tokens.Current.Text;
+        Output.Write(renames ? Rename(name) : name, tokens.Current.Line);
+        tokens.Advance();
+        return name;
+    }
+
+    /// <summary>Renames "goto" while it is a keyword, and names that could collide with generated names.</summary>
+    private string Rename(string name)
+    {
+        if (name == "goto" && version < GroupVersion.IsolatedScripts)
             return Translator.GeneratedPrefix + "goto";
         if (name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal))
             return name + "_";
@@ -293,7 +298,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         CopyClosing("}", "{", line);
     }
 
-    // Lua 5.4 reserves "goto", so a field of that name is written as a string key, here and in ParseField.
+    // "goto" may be a keyword, so a field of that name is written as a string key, here and in ParseField.
     private void CopyFieldKey()
     {
         LuaToken name = tokens.Current;
@@ -358,7 +363,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         if (!token.Is(":"))
             return false;
         CopyToken();
-        CopyName();
+        CopyMethodName();
         ParseArguments();
         operand = new LuaOperand(OperandKind.Call, start);
         return true;
@@ -415,7 +420,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         LuaOperand right = Parse(limit);
 
         // Folding removes the operands from the output, which is possible only within the current line.
-        bool mayFold = isPower && foldsPowers && line == tokens.LastLine;
+        bool mayFold = isPower && version >= GroupVersion.ScriptCosts && line == tokens.LastLine;
         if (mayFold && left.Literal is { } x && right.Literal is { } y)
         {
             double power = PortableExponentials.Pow(x, y);

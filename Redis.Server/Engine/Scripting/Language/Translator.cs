@@ -35,8 +35,8 @@ internal sealed class Translator
 
     private readonly Expressions _expressions;
 
-    private Translator(string source, string chunk, bool isPortable, bool foldsPowers) =>
-        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this, isPortable, foldsPowers);
+    private Translator(string source, string chunk, bool isPortable, int version) =>
+        _expressions = new Expressions(new TokenReader(new Lexer(source, chunk)), this, isPortable, version);
 
     private TokenReader Tokens => _expressions.Tokens;
 
@@ -51,11 +51,11 @@ internal sealed class Translator
     /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
     /// <param name="chunk">The chunk name for error messages.</param>
     /// <param name="isPortable">Whether '^' calls <see cref="PowerFunction"/> instead of the C library.</param>
-    /// <param name="foldsPowers">Whether that call is made now if both operands are literals.</param>
+    /// <param name="version">The group version whose rules apply.</param>
     /// <exception cref="LuaSyntaxException">The source is not valid Lua 5.1.</exception>
-    public static string Translate(string source, string chunk, bool isPortable, bool foldsPowers)
+    public static string Translate(string source, string chunk, bool isPortable, int version)
     {
-        Translator translator = new(source, chunk, isPortable, foldsPowers);
+        Translator translator = new(source, chunk, isPortable, version);
         Emitter output = translator.Output;
         output.Append($"local {ConcatFunction},{BoundFunction},{ArgFunction},{ReturnFunction},{ModuloFunction}");
         output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");
@@ -279,7 +279,7 @@ internal sealed class Translator
         {
             hasSelf = Tokens.Current.Is(":");
             CopyToken();
-            CopyName();
+            _expressions.CopyMethodName();
         }
 
         FunctionBody(hasSelf, line);

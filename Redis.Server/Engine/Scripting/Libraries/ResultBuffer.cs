@@ -14,8 +14,7 @@ internal sealed class ResultBuffer(LuaMachine machine)
 
     private byte[] _buffer = [];
 
-    // The length beyond which Write calls Grow, which checks the limit. The buffer's size depends on earlier scripts
-    // and may exceed that limit, so from GroupVersion.ScriptCosts on (IsMetered), Grow caps this value at the limit.
+    // The length beyond which Write calls Grow, which checks the limit.
     private int _capacity;
 
     public int Length { get; private set; }
@@ -67,6 +66,6 @@ internal sealed class ResultBuffer(LuaMachine machine)
             BufferPool.Return(_buffer);
 
         _buffer = larger;
-        _capacity = machine.IsMetered ? (int)Math.Min(larger.Length, machine.MaxResultLength) : larger.Length;
+        _capacity = machine.UncheckedLength(larger.Length);
     }
 }

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Scripting.Lua;
 
@@ -86,6 +87,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     private const int CaughtErrorCost = 100;
     private const int ThrowCost = 1000;
 
+    private const int AlwaysAvailableBytes = 256 << 10;
+
     // A hook that raises an error without a managed frame. Lua passes a hook a lua_Debug, which luaL_error takes for
     // its format string. That is safe: it begins with the int LUA_HOOKCOUNT, which reads as a short string without '%'.
     private static readonly nint RaisingHook = Export("luaL_error");
@@ -114,8 +117,10 @@ internal sealed unsafe class LuaMachine : IDisposable
     private bool _hasReturned;
     private NodeFaultException? _nodeFault;
 
-    public LuaMachine(bool isMetered)
+    public LuaMachine(int version)
     {
+        bool isMetered = version >= GroupVersion.ScriptCosts;
+        IsIsolated = version >= GroupVersion.IsolatedScripts;
         _self = new GCHandle<LuaMachine>(this);
         Func<bool> poll = () => OnPoll(), pause = () => OnPause();
         _meter = isMetered ? new WorkMeter(_heap, () => InvokeCallback(poll), () => InvokeCallback(pause)) : null;
@@ -136,11 +141,16 @@ internal sealed unsafe class LuaMachine : IDisposable
         _script = new LuaThread(script);
         foreach (string library in (string[])["base", "string", "table", "math", "coroutine"])
             OpenLibrary(library);
-        _meter?.Attach(Main, _script);
+        _meter?.Attach(Main, _script, IsIsolated);
+        if (IsIsolated)
+            RemoveKeyword("goto"u8);
     }
 
-    /// <summary>Whether work is charged by what it costs (<see cref="Formats.GroupVersion.ScriptCosts"/>).</summary>
+    /// <summary>Whether work is charged by what it costs (<see cref="GroupVersion.ScriptCosts"/>).</summary>
     public bool IsMetered => _meter is not null;
+
+    /// <inheritdoc cref="GroupVersion.IsolatedScripts"/>
+    public bool IsIsolated { get; }
 
     /// <summary>
     /// Whether the meter stopped the script for its memory use. That happens identically on every replica, without a
@@ -213,7 +223,7 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     /// <summary>
     /// Whether work that can end early is charged for what it did, instead of for its worst case
-    /// (<see cref="Formats.GroupVersion.ActualWork"/>).
+    /// (<see cref="GroupVersion.ActualWork"/>).
     /// </summary>
     public bool ChargesActualWork { get; set; }
 
@@ -253,6 +263,13 @@ internal sealed unsafe class LuaMachine : IDisposable
         nint open = Export("luaopen_" + name);
         fixed (byte* text = Encoding.ASCII.GetBytes((name == "base" ? "_G" : name) + '\0'))
             LuaApi.luaL_requiref(_main, text, open, 1);
+        Main.Pop();
+    }
+
+    private void RemoveKeyword(ReadOnlySpan<byte> word)
+    {
+        Main.Push(word);
+        ((LuaText*)Main.State->At(-1)->Bits)->Keyword = 0;
         Main.Pop();
     }
 
@@ -448,9 +465,20 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <exception cref="LuaErrorException">The result is too large.</exception>
     public void CheckResult(long length)
     {
-        const int AlwaysAvailable = 256 << 10;
-        if (length > MaxResultLength || (length > AlwaysAvailable && length > MeasureBufferLimit?.Invoke()))
+        if (length > MaxResultLength || (length > AlwaysAvailableBytes && length > MeasureBufferLimit?.Invoke()))
             throw new LuaErrorException("the result is too large");
+    }
+
+    /// <summary>
+    /// How much of a buffer may be filled without <see cref="CheckResult"/>. The buffer's size must not matter, because
+    /// it depends on earlier scripts and on the node's memory.
+    /// </summary>
+    public int UncheckedLength(int bufferSize)
+    {
+        long limit = IsMetered ? MaxResultLength : long.MaxValue;
+        if (IsIsolated && bufferSize > AlwaysAvailableBytes && MeasureBufferLimit is { } measure)
+            limit = Math.Min(limit, Math.Max(measure(), AlwaysAvailableBytes));
+        return (int)Math.Min(bufferSize, limit);
     }
 
     /// <summary>

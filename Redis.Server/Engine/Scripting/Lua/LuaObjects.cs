@@ -92,23 +92,26 @@ internal readonly unsafe struct LuaTable
 
 /// <summary>An entry of a table's hash part.</summary>
 [StructLayout(LayoutKind.Explicit, Size = 24)]
-internal readonly struct LuaNode
+internal struct LuaNode
 {
     [FieldOffset(0)]
     public readonly LuaSlot Value;
 
+    [FieldOffset(8)]
+    public byte ValueTag;
+
     /// <summary>0 if the node has never been used.</summary>
     [FieldOffset(9)]
-    public readonly byte KeyTag;
+    public byte KeyTag;
 
     /// <summary>The distance to the next node of the collision chain, or 0 at its end.</summary>
     [FieldOffset(12)]
     public readonly int Next;
 
     [FieldOffset(16)]
-    private readonly long _keyBits;
+    public long KeyBits;
 
-    public LuaSlot Key => new(KeyTag, _keyBits);
+    public readonly LuaSlot Key => new(KeyTag, KeyBits);
 }
 
 /// <summary>The header of a string (TString).</summary>
@@ -118,6 +121,10 @@ internal struct LuaText
     /// <summary>For a long string, whether <see cref="Hash"/> has been computed.</summary>
     [FieldOffset(10)]
     public byte HasHash;
+
+    /// <summary>For a short string, the number of its keyword, or 0.</summary>
+    [FieldOffset(10)]
+    public byte Keyword;
 
     [FieldOffset(12)]
     public uint Hash;

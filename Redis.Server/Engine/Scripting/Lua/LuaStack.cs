@@ -90,6 +90,7 @@ internal unsafe struct LuaStack
 internal readonly unsafe struct LuaSlot
 {
     public const byte IntegerTag = (byte)LuaType.Number;
+    public const byte LongStringTag = (int)LuaType.String | LongVariant | Collectable;
 
     // The low four bits of a tag are the type. The next two are its variant, whose meaning depends on the type.
     private const int TypeMask = 15;
@@ -126,7 +127,7 @@ internal readonly unsafe struct LuaSlot
 
     public LuaTable* Table => (LuaTable*)_object;
 
-    public bool IsLongString => _tag == ((int)LuaType.String | LongVariant | Collectable);
+    public bool IsLongString => _tag == LongStringTag;
 
     public bool IsNativeClosure => _tag == ((int)LuaType.Function | NativeClosureVariant | Collectable);
 

@@ -16,8 +16,7 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// more rarely "pauses": the script then waits until the leader has decided whether it may continue.
 /// </para>
 /// <para>
-/// A garbage collection can change the order of pairs(): a key that was removed before it and is set again after it may
-/// land elsewhere in its table. Lua's own schedule of collections depends on earlier scripts, and is therefore off.
+/// A collection can change the order of pairs(), so Lua's own schedule, which depends on earlier scripts, is off.
 /// </para>
 /// <para>
 /// All scripts share one heap, so each allocated block ends with its "owner": the number of the script that allocated
@@ -78,6 +77,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private GCHandle<WorkMeter> _self;
     private LuaInternals _internals = null!;
     private InstructionCost _costs = null!;
+    private RemovedKeys? _removedKeys; // null before GroupVersion.IsolatedScripts
+    private bool _keepsOwners;
     private nint _main; // the main Lua thread
     private LuaStack* _script; // the Lua thread (lua_State) on which scripts run
     private long _stackSize; // its number of slots when a script begins
@@ -162,8 +163,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     private long Ceiling => _memoryLimit + _memoryLimit / 4;
 
     /// <summary>Takes over the collector of a state whose standard libraries are open.</summary>
-    public void Attach(LuaThread main, LuaThread script)
+    public void Attach(LuaThread main, LuaThread script, bool isIsolated)
     {
+        _removedKeys = isIsolated ? new RemovedKeys(main, _heap) : null;
         _main = main.Handle;
         _script = script.State;
         _internals = new LuaInternals(main);
@@ -204,6 +206,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool EndRun()
     {
         _newBlockOwner = OwnedByState;
+        _removedKeys?.AfterCollection(); // in case Lua has not retried a refused allocation
         _internals.HideCallHandlers(false); // undoes EndLongCallChain
         IsOutOfMemory |= _refusedSize != 0 && !IsStopping; // it ended on a refusal that Lua did not retry
         return !IsStopping && !IsOutOfMemory;
@@ -265,7 +268,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     {
         if (_heldBytes + bytes <= Ceiling)
             return true;
-        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+        Collect();
         return TryContinueAfterCollection(bytes);
     }
 
@@ -358,8 +361,18 @@ internal sealed unsafe class WorkMeter : IDisposable
     {
         if (_heldBytes < _collectAtBytes && Used < _collectAtWork)
             return true;
-        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+        Collect();
         return TryContinueAfterCollection(wanted: 0);
+    }
+
+    private void Collect()
+    {
+        _removedKeys?.BeforeCollection();
+
+        // Lua also shrinks the stack of a coroutine that an earlier script has left, which this one must not pay for.
+        _keepsOwners = _removedKeys is not null;
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+        _keepsOwners = false;
     }
 
     /// <summary>Returns false if the script must stop.</summary>
@@ -377,6 +390,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// </summary>
     private bool TryContinueAfterCollection(long wanted, nint movingStack = 0)
     {
+        _removedKeys?.AfterCollection();
         Used += CollectionCost + _heldBlocks * SurvivorCost;
         ScheduleCollection();
         if (_heldBytes + wanted <= _memoryLimit)
@@ -438,7 +452,8 @@ internal sealed unsafe class WorkMeter : IDisposable
         {
             if (IsScript(meter._newBlockOwner))
                 meter.Uncount(OwnerOf(block, oldSize), oldSize);
-            meter._heap.Free(block, oldSize + OwnerSize);
+            if (meter._removedKeys?.TryDeferFree(block, oldSize + OwnerSize) != true)
+                meter._heap.Free(block, oldSize + OwnerSize);
         }
 
         return 0;
@@ -472,7 +487,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private nint Resize(nint block, nuint oldSize, nuint newSize)
     {
         long oldOwner = OwnerOf(block, oldSize);
-        long resizer = IsCompiling ? Uncounted : _newBlockOwner;
+        bool staysUncounted = _keepsOwners && oldOwner != _scriptNumber;
+        long resizer = IsCompiling || staysUncounted ? Uncounted : _newBlockOwner;
         long owner = oldOwner == OwnedByState ? OwnedByState : resizer;
         if (IsScript(_newBlockOwner) && newSize > oldSize)
             ChargeIfStack(block, newSize);
@@ -519,6 +535,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         if (_refusedSize != size)
         {
             _refusedSize = size;
+            _removedKeys?.BeforeCollection();
             HookNextInstruction(block);
             return false;
         }

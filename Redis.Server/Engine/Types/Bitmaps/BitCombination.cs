@@ -6,12 +6,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>Computes the result of BITOP. Shorter sources are padded with zeros to the longest.</summary>
-/// <remarks>
-/// Budget.NewArray ends the command with an OOM reply if the array does not fit. With isTemporary, the array needs only
-/// free heap, and is not checked against the limit for stored data. A temporary array that is returned still counts as
-/// used memory once it is stored. For DIFF and ANDOR, another array of the same length is checked in its place. For
-/// ONE, none is.
-/// </remarks>
+/// <remarks>One array of each operation is charged as data, though not always the one that is returned.</remarks>
 internal static class BitCombination
 {
     // The index of the first source key, after the destination.
@@ -104,7 +99,7 @@ internal static class BitCombination
     private static byte[] InExactlyOne(CommandContext context, CommandArgs args, int length)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        byte[] seen = context.Budget.NewArray<byte>(length, isTemporary: true);
+        byte[] seen = context.Budget.NewArray<byte>(length, isTemporary: context.Version < GroupVersion.ChargedResults);
         byte[] seenTwice = context.Budget.NewArray<byte>(length, isTemporary: true);
         byte[] seenAgain = context.Budget.NewArray<byte>(length, isTemporary: true);
         for (int i = FirstSource; i < args.Count; i++)

@@ -89,6 +89,13 @@ internal static class SetAlgebra
         return true;
     }
 
+    /// <summary>
+    /// Whether a source repeats the first. Each lookup of a value that this node has packed yields another object, and
+    /// a difference would then need memory that other nodes do not charge.
+    /// </summary>
+    public static bool IsFirstAgain(CommandContext context, CommandArgs args, int first, int index) =>
+        index > 0 && context.Version >= GroupVersion.IsolatedScripts && args[first + index].SequenceEqual(args[first]);
+
     /// <summary>Looks up the sets; a missing key yields null. Returns false after a WRONGTYPE reply.</summary>
     private static bool TryReadAll(CommandContext context, CommandArgs args, int first, int count, out SetValue?[] sets)
     {
@@ -97,6 +104,8 @@ internal static class SetAlgebra
         {
             if (!context.TryRead(args[first + index], out sets[index]))
                 return false;
+            if (IsFirstAgain(context, args, first, index))
+                sets[index] = sets[0];
         }
         return true;
     }

@@ -95,7 +95,8 @@ internal sealed class SortedSetAlgebraQuery
                 context.Reply.Error(Errors.WrongType);
                 return false;
             }
-            sources[index] = new SortedSetSource(value.Object, 1);
+            bool isFirstAgain = SetAlgebra.IsFirstAgain(context, args, first, index);
+            sources[index] = new SortedSetSource(isFirstAgain ? sources[0].Value : value.Object, 1);
         }
         return true;
     }
