@@ -46,6 +46,8 @@ internal sealed record DictionaryState(
     private static readonly Comparer<DictionaryChange> ByVersion =
         Comparer<DictionaryChange>.Create(static (a, b) => a.Version.CompareTo(b.Version));
 
+    private long UsualBase => History.IsEmpty ? 0 : History[0].Version - 1;
+
     /// <summary>Encodes a command's header and key. For Set, the caller appends the value.</summary>
     public static byte[] Command(string key, long expectedVersion, bool removes)
     {
@@ -64,12 +66,13 @@ internal sealed record DictionaryState(
         if (reader.ReadByte() != SnapshotFormat)
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
-        // Read the items that are older than the history, then replay the history. See Write.
+        // Read the items that are older than the history, then replay the history.
         DictionaryState older = Empty with { Items = Empty.Items.Union(ReadChanges(reader)) };
         DictionaryState all = ReadChanges(reader).Aggregate(older, static (state, change) => state.With(change));
 
-        // The snapshot does not store HistoryBase.
-        return all.History.IsEmpty ? all : all with { HistoryBase = all.History[0].Version - 1 };
+        byte[] trailer = reader.ReadBytes(sizeof(long));
+        bool hasBase = trailer.Length == sizeof(long);
+        return all with { HistoryBase = hasBase ? BinaryPrimitives.ReadInt64LittleEndian(trailer) : all.UsualBase };
     }
 
     /// <summary>Returns a command's key, and its length in bytes.</summary>
@@ -129,11 +132,19 @@ internal sealed record DictionaryState(
         return With(new DictionaryChange(key, value, Math.Max(Version + 1, RestoredTerms.FirstVersion(term))));
     }
 
-    /// <summary>
-    /// Writes the items whose latest change is older than the history, then the history. Replaying the history restores
-    /// the remaining items.
-    /// </summary>
+    /// <summary>Writes the changes and, if the versions jump there, HistoryBase, which older releases ignore.</summary>
     public void Write(Stream snapshot)
+    {
+        WriteForDigest(snapshot);
+        if (HistoryBase == UsualBase)
+            return;
+
+        using BinaryWriter writer = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
+        writer.Write(HistoryBase);
+    }
+
+    /// <summary>Leaves out HistoryBase, which a node lacks if it has loaded an older release's snapshot.</summary>
+    public void WriteForDigest(Stream snapshot)
     {
         using BinaryWriter writer = new(snapshot, StrictUtf8.Encoding, leaveOpen: true);
         writer.Write(SnapshotFormat);

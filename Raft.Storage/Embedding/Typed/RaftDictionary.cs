@@ -213,7 +213,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     Action<Stream> IStateMachine<long>.Capture() => _state.Write;
 
-    Action<Stream> IStateMachine<long>.CaptureDigest() => _state.Write;
+    Action<Stream> IStateMachine<long>.CaptureDigest() => _state.WriteForDigest;
 
     void IStateMachine<long>.Save(Stream snapshot) => _state.Write(snapshot);
 

@@ -1,5 +1,7 @@
 using System.Globalization;
 using System.Text;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
@@ -14,10 +16,13 @@ namespace Redis.Server.Tests.Modules.Sharding;
 /// </summary>
 /// <remarks>
 /// The rules: at most one group owns a slot; a counter never goes back, unless a group that held its slot was restored;
-/// a user whose deletion was acknowledged never reads again; and once the faults end, all groups agree.
+/// a user whose deletion was acknowledged never reads again; a snapshot has the module's whole state; and once the faults
+/// end, all groups agree.
 /// </remarks>
 internal sealed class ShardedRun : IDisposable
 {
+    private const int EntriesPerSave = 64;
+
     private static readonly string[] Keys = ["a", "b", "c", "d"];
     private static readonly int[] Slots = [.. Keys.Select(key => KeySlot.Of(Encoding.ASCII.GetBytes(key)))];
     private static readonly TimeSpan LivenessLimit = TimeSpan.FromMinutes(2);
@@ -27,6 +32,7 @@ internal sealed class ShardedRun : IDisposable
     private readonly ClusterClient _client;
     private readonly ShardedWorkload _workload;
     private readonly bool _hasSteadyClocks;
+    private readonly CommandContext _loaded = EngineState.Create(extend: new ShardingModule().AddState);
 
     // Each group's snapshot has all writes that were acknowledged before its time.
     private readonly (byte[] File, TimeSpan Time)[] _snapshots;
@@ -361,6 +367,9 @@ internal sealed class ShardedRun : IDisposable
         if (node.AppliedIndex <= _tables[group].Index || node.HasBlockedThread)
             return;
 
+        if (table != _tables[group].Table || node.AppliedIndex % EntriesPerSave == 0)
+            CheckSavedState(node);
+
         _tables[group] = (node.AppliedIndex, table);
         foreach ((int key, int slot) in Slots.Index())
         {
@@ -370,6 +379,13 @@ internal sealed class ShardedRun : IDisposable
 
             _owners[key] = _owners[key].Group == owner ? _owners[key] : (owner, _cluster.Now);
         }
+    }
+
+    private void CheckSavedState(SimulatedNode node)
+    {
+        SavedShardState.Copy(node.Server.Context, _loaded);
+        if (SavedShardState.FindDifference(node.Server.Context, _loaded) is { } difference)
+            Fail("snapshot", $"node {node.Id} at entry {node.AppliedIndex}: {difference}");
     }
 
     /// <summary>One client for each key, which follows redirects.</summary>

@@ -3,7 +3,6 @@ using Raft.Core;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Execution;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -91,12 +90,9 @@ internal sealed class SimulatedGroup : IDisposable
     }
 
     /// <summary>The second replica goes on from what a snapshot holds of groups and moves.</summary>
-    public void Reload()
-    {
-        RdbExtras extras = new();
-        State.Save(extras);
-        ShardState.Of(_replicas[1].Context).Restore(extras);
-    }
+    public void Reload() => SavedShardState.Copy(_replicas[0].Context, _replicas[1].Context);
+
+    public string? FindDifference() => SavedShardState.FindDifference(_replicas[0].Context, _replicas[1].Context);
 
     public bool AreReplicasEqual() =>
         Digest.Of(_replicas[0].Context.Keyspace).Equals(Digest.Of(_replicas[1].Context.Keyspace))

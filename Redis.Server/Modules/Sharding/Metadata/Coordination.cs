@@ -198,6 +198,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         {
             OnFirstLinked(next.Own);
         }
+
+        if (state.Table is null && !IsOrdered)
+            _ownId = ""; // as after a snapshot, which then has no field
     }
 
     /// <summary>
@@ -226,6 +229,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         IsGossiping = state.HasOthers;
         MayBeStale = false;
         _split = Split.None;
+        _ownId = state.Table?.Own.Id ?? "";
         ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
         {
             _position = reader.Position();

@@ -1,0 +1,163 @@
+using System.Reflection;
+using System.Text.Json;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Node;
+using Raft.Storage.Typed;
+
+namespace Raft.Core.Tests.Storage.Typed;
+
+/// <summary>Every field of the library's own replicated state is equal after a save and a load, or exempt.</summary>
+internal sealed class SavedStateProperties
+{
+    private const BindingFlags Private = BindingFlags.Instance | BindingFlags.NonPublic;
+    private const long RecoveredTerm = 1L << 41;
+
+    private static readonly Dictionary<string, string> Exempt = new()
+    {
+        ["RaftDictionary`1._values"] = "a serializer",
+        ["RaftDictionary`1._changed"] = "wakes this node's watches",
+        ["RaftDictionary`1._node"] = "the node",
+        ["RaftStateMachine`3._states"] = "a serializer",
+        ["RaftStateMachine`3._commands"] = "a serializer",
+        ["RaftStateMachine`3._results"] = "a serializer",
+        ["RaftStateMachine`3._digests"] = "a serializer",
+        ["RaftStateMachine`3._node"] = "the node",
+        ["RaftStateMachine`3._isTimerLoopStarted"] = "describes a task of this node",
+        ["RaftStateMachine`3._fired"] = "describes the latest entry",
+        ["RaftStateMachine`3._noTimerDueError"] = "describes the latest refused tick",
+        ["RaftStateMachine`3._hasLeftInitialState"] = "only spares a reused instance a reset",
+        ["RaftStateMachine`3._newestSeenProtocol"] = "chooses between formats that hold the same values",
+        ["ReplicatedTimers._lock"] = "a lock",
+        ["ReplicatedTimers._earliestChanged"] = "wakes this node's timer loop",
+        ["ReplicatedTimers._latestEntryTime"] = "only hastens a tick, until ClusterClock has that time too",
+        ["ReplicatedTimers._sequence"] = "only orders the timers, whose order is compared",
+        ["Timer.Sequence"] = "only orders the timers, whose order is compared",
+        ["TokenResults`1.format"] = "a serializer",
+    };
+
+    private static readonly ObjectGraph Graph = new((_, name) => Exempt.ContainsKey(name), ViewOf);
+
+    [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void TokensAndTimers_AreEqualOnANodeThatRestartsFromSnapshots([Range(1, 4)] int seed)
+    {
+        Random random = new(seed);
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(3, _ => new Jobs(),
+            options => options with { ApplicationVersion = seed % 2 }, new WorldSettings { Seed = seed });
+        for (int round = 0; round < 12; round++)
+        {
+            for (int left = random.Next(20); left > 0; left--)
+                ProposeAny(cluster[random.Next(1, 4)], random);
+
+            cluster.RunFor(random.Next(2000));
+            if (round % 4 == 3)
+                cluster.Nodes.ToList().ForEach(node => node.ClockSkew += TimeSpan.FromMinutes(6)); // tokens expire
+
+            cluster[3].Call(node => node.TakeSnapshotAsync());
+            cluster[3].Restart();
+            cluster[3].Read(static () => 0);
+            cluster.RunUntil(() => LoopOf(cluster[3]).AppliedIndex == LoopOf(cluster[1]).AppliedIndex);
+            Assert.That(Graph.FindDifference(StateOf(cluster[1]), StateOf(cluster[3])), Is.Null, $"round {round}");
+        }
+
+        Assert.That(((Jobs)cluster[3].StateMachine).Done, Has.Some.StartsWith("fired"));
+    }
+
+    /// <summary>Terms jump as in a recovery, and large values push changes out of the history.</summary>
+    [Test]
+    [LongInGate(DefaultCases = 2)]
+    public void ADictionary_IsEqualAfterEachSaveAndLoad([Range(1, 8)] int seed)
+    {
+        Random random = new(seed);
+        IStateMachine<long> original = new RaftDictionary<int>(), loaded = new RaftDictionary<int>();
+        long term = seed % 2 == 0 ? RecoveredTerm : 1;
+        for (long index = 1, version = 0; index <= 40; index++)
+        {
+            term += random.Next(3) == 0 ? RecoveredTerm : 0;
+            bool removes = random.Next(4) == 0;
+            byte[] value = new byte[seed > 2 && random.Next(4) == 0 ? DictionaryState.MaxHistoryBytes / 3 : index % 5];
+            long expected = random.Next(4) == 0 ? version : DictionaryState.AnyVersion;
+            byte[] command = [.. DictionaryState.Command($"k\u00e9y{random.Next(5)}", expected, removes), .. value];
+            LogEntry entry = new(new EntryId(term, index), EntryType.Application, index, command);
+
+            version = original.Apply(entry);
+            Assert.That(loaded.Apply(entry), Is.EqualTo(version));
+            loaded.Restore(new MemoryStream(BytesOf(original.Save)));
+            Assert.That(Graph.FindDifference(original, loaded), Is.Null, $"entry {index}");
+        }
+    }
+
+    /// <summary>Release 0.9.0 writes what the digest has, and reads no further.</summary>
+    [Test]
+    public void ADictionaryFromAnEarlierRelease_HasTheSameDigest()
+    {
+        IStateMachine<long> original = new RaftDictionary<int>(), upgraded = new RaftDictionary<int>();
+        original.Apply(new LogEntry(new EntryId(RecoveredTerm, 1), EntryType.Application, 1,
+            DictionaryState.Command("key", DictionaryState.AnyVersion, removes: false)));
+        byte[] earlier = BytesOf(original.Save)[..^sizeof(long)];
+
+        upgraded.Restore(new MemoryStream(earlier));
+
+        Assert.That(Graph.FindDifference(original, upgraded), Does.Contain(nameof(DictionaryState.HistoryBase)));
+        Assert.That(BytesOf(upgraded.CaptureDigest()!), Is.EqualTo(earlier));
+        Assert.That(BytesOf(original.CaptureDigest()!), Is.EqualTo(earlier));
+    }
+
+    private static void ProposeAny(SimulatedRaftNode<int> node, Random random)
+    {
+        Jobs jobs = (Jobs)node.StateMachine;
+        Job job = new($"j\u00f6b{random.Next(12)}", random.Next(5) - 1, Cancels: random.Next(6) == 0);
+        Guid token = new(random.Next(1, 40), 0, 0, new byte[8]);
+        bool hasToken = random.Next(3) > 0;
+        node.Call(_ => hasToken ? jobs.ProposeAsync(job, token) : jobs.ProposeAsync(job));
+    }
+
+    private static byte[] BytesOf(Action<Stream> write)
+    {
+        using MemoryStream stream = new();
+        write(stream);
+        return stream.ToArray();
+    }
+
+    private static StateMachineLoop<int> LoopOf(SimulatedRaftNode<int> node) =>
+        (StateMachineLoop<int>)node.Node.Member.Replica.Loop;
+
+    private static object?[] StateOf(SimulatedRaftNode<int> node)
+    {
+        StateMachineLoop<int> loop = LoopOf(node);
+        object? tokens = loop.GetType().GetField("_results", Private)!.GetValue(loop);
+        return [node.StateMachine, tokens, loop.Snapshots.Proposals, loop.Version.Active];
+    }
+
+    private static object ViewOf(object value) => value switch
+    {
+        byte[] { Length: > 1000 } zeros => zeros.Length,
+        Jobs => typeof(Jobs).BaseType!.GetFields(Private)
+            .Where(field => !Exempt.ContainsKey($"{field.DeclaringType!.Name}.{field.Name}"))
+            .ToDictionary(field => field.Name, field => field.GetValue(value)),
+        _ => value,
+    };
+
+    /// <summary>Is done now if its delay is negative.</summary>
+    internal sealed record Job(string Name, int Delay, bool Cancels);
+
+    private sealed class Jobs() : RaftStateMachine<List<string>, Job, int>([], JsonSerializerOptions.Default)
+    {
+        public List<string> Done => State;
+
+        protected override int Apply(Job command)
+        {
+            // Rounding gives many timers the same due time.
+            TimeSpan delay = TimeSpan.FromMilliseconds((2000L * command.Delay) + 1000 - (Entry.Time % 1000));
+            if (command.Cancels)
+                CancelTimer(command.Name);
+            else if (command.Delay >= 0)
+                SetTimer(command.Name, delay, new Job($"fired {command.Name}", Delay: -1, Cancels: false));
+            else
+                State.Add(command.Name);
+
+            return State.Count;
+        }
+    }
+}
