@@ -58,8 +58,8 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
                 : "The node belongs to no cluster yet: not all first members are up, or no member answers it.";
         }
 
-        if (Digests is { IsDiverged: true })
-            return "The node's state differs from the majority's, and is being reloaded.";
+        if (Digests is { IsDiverged: true } digests)
+            return $"The node's state differs from the majority's, and is being reloaded. {AdviceOn(digests)}";
 
         if (status.Leader == 0)
             return "The node knows no leader: a majority of the members is down, or out of its reach.";
@@ -67,6 +67,11 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         return $"The node has applied {status.Cursors.Applied} entries of {status.Cursors.Committed}"
             + " that it knows of, and no leader confirms that this is all.";
     }
+
+    private static string AdviceOn(StateDigests digests) =>
+        (digests.HasDifferedAgain ? "It has differed before, so the cause is probably a bug. " : "")
+        + $"Its folder '{digests.CopiesFolder}' may hold the only copy of acknowledged writes: "
+        + "restore the file state-in-memory into a separate node, and compare the states.";
 
     private static IEnumerable<string> FaultsOf(RaftNode<TResult> node)
     {
@@ -76,6 +81,9 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
 
         if (replica.Digests.OpenDifference is { } found)
             yield return $"The states of nodes {string.Join(", ", found.Differing)} differ at entry {found.Index}.";
+
+        if (replica.Digests is { HasDifferedAgain: true, NeedsAttention: true })
+            yield return $"The node's state has differed from the majority's. {AdviceOn(replica.Digests)}";
 
         if (replica.Steps.SlowSync is { } sync)
             yield return $"The disk is slow: a sync takes {(long)sync.TotalMilliseconds} ms.";

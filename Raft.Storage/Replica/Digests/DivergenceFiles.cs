@@ -10,7 +10,8 @@ namespace Raft.Storage.Digests;
 /// </summary>
 internal sealed class DivergenceFiles(RaftReplica replica)
 {
-    private const string FolderName = "diverged";
+    public const string FolderName = "diverged";
+
     private const string LaterFolderName = "diverged-again";
     private const string StateName = "state-in-memory";
     private const int ChunkSize = 1024 * 1024;

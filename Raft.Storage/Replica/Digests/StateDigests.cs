@@ -43,14 +43,13 @@ public sealed class StateDigests
     private readonly DigestCoordinator? _coordinator;
     private readonly DivergenceFiles _divergenceFiles;
 
-    // Tracks whether this member is confirmed, and when it should request a comparison to become so.
     private readonly StateConfirmation _confirmation;
+    private readonly RepairBackoff _backoff = new();
     private readonly ComparisonHistory _history;
     private readonly PendingComparisons _pending; // the unanswered CompareAsync calls
     private volatile OwnDigest? _own; // for the latest request that this member accepted; a repair clears it
     private volatile bool _isDiverged;
 
-    // Whether the data files are being copied for diagnosis, and the thread that copies them.
     private volatile bool _isCopyingFiles;
     private BackgroundThread? _copyThread;
 
@@ -98,6 +97,12 @@ public sealed class StateDigests
     public bool NeedsAttention => _isDiverged || OpenDifference?.Outcome == ComparisonOutcome.NoMajority
         || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
 
+    /// <summary>Whether this member had been repaired before when it was last found to differ.</summary>
+    internal bool HasDifferedAgain => _backoff.Delay > 0;
+
+    /// <summary>The name of the folder with the latest copies of this member's state.</summary>
+    internal string CopiesFolder { get; private set; } = DivergenceFiles.FolderName;
+
     /// <summary>The difference between members that is believed to persist; null if there is none.</summary>
     internal StateComparison? OpenDifference => _history.OpenDifference;
 
@@ -131,6 +136,9 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         _confirmation.Start(server, isOrigin && _source is not null);
+        if (!_divergenceFiles.IsIncomplete)
+            _backoff.OnDifference(Now); // the copies show one before this start
+
         if (!_divergenceFiles.IsMarked)
             return;
 
@@ -303,13 +311,26 @@ public sealed class StateDigests
 
         _logger.LogError(
             "This node's state differs from the majority's at entry {Index}. It serves nothing until it has reloaded "
-            + "it, and copies its files to {Folder}", own.Index, _divergenceFiles.NextFolder);
+            + "it, and copies its files to {Folder}. If the majority is wrong, that folder may hold the only copy of "
+            + "acknowledged writes: to find them, load its file state-in-memory into a separate node and compare the "
+            + "data (see 'Nodes whose data differs' in troubleshooting.md)", own.Index, _divergenceFiles.NextFolder);
+        _backoff.OnDifference(Now);
+        if (HasDifferedAgain)
+        {
+            _logger.LogError(
+                "This node differs again after its repair, so the cause is probably a bug. It keeps its vote, and "
+                + "waits {Seconds} s before it reloads", _backoff.Delay / 1000);
+        }
+
         BeginRepair(server, copiesFiles: true);
     }
 
     private void BeginRepair(RaftServer server, bool copiesFiles)
     {
         _isCopyingFiles = copiesFiles;
+        if (copiesFiles)
+            CopiesFolder = Path.GetFileName(_divergenceFiles.NextFolder);
+
         _own = null;
         DivergedAt = _replica.Time.GetUtcNow();
         server.RequireSnapshot("its state differs from the majority's");
@@ -369,7 +390,7 @@ public sealed class StateDigests
         IFrameQueue? leader = server.Role == RaftRole.Leader ? null : _links.LinkTo(server.Leader)?.Queue;
 
         // The snapshot would replace the files that are being copied for diagnosis, so the request waits for the copy.
-        if (server.NeedsSnapshot && !_isCopyingFiles)
+        if (server.NeedsSnapshot && !_isCopyingFiles && _backoff.IsDue(Now))
             DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
 
         bool wantsComparison = _pending.NeedsComparison || WantsConfirmation(server);

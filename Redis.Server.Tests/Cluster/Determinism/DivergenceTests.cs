@@ -81,6 +81,50 @@ public sealed class DivergenceTests
             path => path.EndsWith($"/{folder}/state-in-memory", StringComparison.Ordinal))].Content());
     }
 
+    [Test]
+    public void ANodeThatDiffersAgain_SaysThatItIsProbablyABug_WaitsLonger_AndStillVotes()
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        SimulatedNode node = cluster[2];
+        foreach (int seconds in (int[])[0, 2, 4, 8])
+        {
+            node.Call(Corruption);
+            cluster[1].Call("RAFT.COMPARE");
+            cluster.RunUntil(() => Digests(node).IsDiverged);
+            TimeSpan began = cluster.Now;
+            string info = node.Call("INFO raft");
+            Assert.That(info.Contains("probably a bug", StringComparison.Ordinal), Is.EqualTo(seconds > 0));
+            Assert.That(info, Does.Contain($"'diverged{(seconds > 0 ? "-again" : "")}' may hold the only copy"));
+            if (seconds == 8)
+            {
+                cluster[3].Crash();
+                Assert.That(cluster[1].Call("SET other 1"), Is.EqualTo("OK"));
+                Assert.That(node.Call("GET balance"), Does.StartWith("-LOADING"));
+            }
+
+            cluster.RunUntil(() => !Digests(node).IsDiverged);
+            Assert.That(((cluster.Now - began).Seconds, node.Call("GET balance")), Is.EqualTo((seconds, "100")));
+        }
+
+        Assert.That(node.Warnings, Has.Exactly(3).Contains("differs again after its repair"));
+    }
+
+    [Test]
+    public void ANodeThatIsOutvoted_SaysWhereItsWritesAre()
+    {
+        using SimulatedCluster cluster = StartWithBalance(OnDemand);
+        cluster[1].Call("RAFT.COMPARE");
+        cluster[2].Call("RAFT.DEBUG EXEC DEL balance");
+        cluster[3].Call("RAFT.DEBUG EXEC DEL balance");
+
+        cluster[1].Call("RAFT.COMPARE");
+        cluster.RunFor(5000);
+
+        Assert.That(cluster[1].Call("EXISTS balance"), Is.EqualTo("0"));
+        Assert.That(cluster[1].Warnings, Has.Some.Contains("may hold the only copy of acknowledged writes"));
+        Assert.That(cluster[1].Call("INFO raft"), Does.Contain("'diverged' may hold the only copy"));
+    }
+
     [TestCase(false, "no snapshot was taken: raft.snapshot-fail is set")]
     [TestCase(true, "no snapshot was taken in time")]
     [LongInGate(DefaultCases = 1)]

@@ -178,7 +178,8 @@ internal static class Conditions
         Severity = Critical,
         Meaning = "A node has found that the nodes' data differs",
         Summary = terms => $"{terms.Node} has found that the nodes' data differs",
-        Action = "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory.",
+        Action = "redis-raft-server status HOST:PORT says whether it was repaired. "
+            + "Keep that node's diverged/, which may hold the only copy of acknowledged writes.",
         Runbook = "troubleshooting.md#nodes-whose-data-differs",
         Field = "raft_digest_warning",
         Measure = node => [Measurements.DataDifference(node)],

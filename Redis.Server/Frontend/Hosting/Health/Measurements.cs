@@ -39,17 +39,19 @@ internal static class Measurements
 
     public static Reading DataDifference(ModuleContext node)
     {
-        if (!node.Control.Digests.NeedsAttention)
+        StateDigests digests = node.Control.Digests;
+        if (!digests.NeedsAttention)
             return Healthy;
 
-        if (node.Control.Digests.IsDiverged)
-            return Fault("its data differs from the majority's, and it serves nothing until it has reloaded it");
-
-        if (node.Control.Digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split)
+        if (!digests.IsDiverged && digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split)
             return Fault($"the data of nodes {string.Join(", ", split.Differing)} differs, and no majority agrees");
 
-        return Fault(
-            "its data differed from the majority's and was reloaded; its earlier files are in the folder 'diverged'");
+        string state = digests.IsDiverged
+            ? "its data differs from the majority's, and it serves nothing until it has reloaded it"
+            : "its data differed from the majority's and was reloaded";
+        string cause = digests.HasDifferedAgain ? "; it has differed before, so the cause is probably a bug" : "";
+        return Fault($"{state}{cause}; the folder '{digests.CopiesFolder}' may hold the only copy of acknowledged "
+            + "writes: to find their keys, start a separate node from its file state-in-memory and compare");
     }
 
     public static Reading HeldEntry(ModuleContext node)
