@@ -111,7 +111,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has found that the nodes' data differs"
-          action: "redis-raft-server status HOST:PORT says whether it was repaired. Check that node's memory."
+          action: "redis-raft-server status HOST:PORT says whether it was repaired. Keep that node's diverged/, which may hold the only copy of acknowledged writes."
           runbook: "docs/troubleshooting.md#nodes-whose-data-differs"
 
       - alert: RedisRaftNodeHeld

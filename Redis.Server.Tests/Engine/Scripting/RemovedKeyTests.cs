@@ -12,9 +12,12 @@ internal sealed class RemovedKeyTests
     private const string Collect = "for i = 1, 300 do local garbage = string.rep('x', 4000) .. i end";
     private const string Exhaust = "do local s = ('x'):rep(1000000) local a = s .. s a = nil a = {s .. s .. s} end";
 
+    // Many surviving objects change the collector's mode.
+    private const string Crowd = "local crowd = {} for i = 1, 12000 do crowd[i] = {} end " + Collect;
+
     [Test]
     public void AKeyThatIsBuiltAgain_GivesTheSameOnEveryNode(
-        [Values(Short, Long)] string prefix, [Values(Collect, Exhaust)] string collect)
+        [Values(Short, Long)] string prefix, [Values(Collect, Exhaust, Crowd)] string collect)
     {
         string script = $$"""
             local t, seen = {}, {}

@@ -20,6 +20,7 @@ internal static unsafe partial class LuaApi
     public const int CollectAll = 2;
     public const int CollectStep = 5;
     public const int CollectByGenerations = 10;
+    public const int CollectIncrementally = 11;
 
     public const string Library = "lua54";
 
@@ -153,6 +154,9 @@ internal static unsafe partial class LuaApi
 
     [LibraryImport(Library)]
     public static partial int lua_gc(nint state, int what, int first, int second);
+
+    [LibraryImport(Library)]
+    public static partial int lua_gc(nint state, int what, int first, int second, int third);
 
     [LibraryImport(Library)]
     public static partial int lua_getstack(nint state, int level, byte* activation);

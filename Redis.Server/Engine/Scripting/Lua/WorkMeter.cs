@@ -79,6 +79,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     private InstructionCost _costs = null!;
     private RemovedKeys? _removedKeys; // null before GroupVersion.IsolatedScripts
     private bool _keepsOwners;
+    private bool _isIncremental;
     private nint _main; // the main Lua thread
     private LuaStack* _script; // the Lua thread (lua_State) on which scripts run
     private long _stackSize; // its number of slots when a script begins
@@ -102,6 +103,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     // The script's blocks, including its garbage.
     private long _heldBytes;
     private long _heldBlocks;
+    private long _survivingBlocks;
     private long _memoryLimit;
 
     // A collection is due when either of these is reached by _heldBytes or by Used.
@@ -226,6 +228,9 @@ internal sealed unsafe class WorkMeter : IDisposable
         }
 
         script.Top = 0;
+        if (_isIncremental)
+            _ = LuaApi.lua_gc(_main, LuaApi.CollectByGenerations, 0, 0);
+        _isIncremental = false;
         CollectBetweenScripts();
     }
 
@@ -367,7 +372,15 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     private void Collect()
     {
+        const int ManyBlocks = 10_000;
         _removedKeys?.BeforeCollection();
+
+        // Outside generational mode, a full collection takes one pass less over all objects, which offsets that one.
+        if (_removedKeys is not null && _survivingBlocks > ManyBlocks && OperatingSystem.IsLinux())
+        {
+            _ = LuaApi.lua_gc(_main, LuaApi.CollectIncrementally, 0, 0, 0);
+            _isIncremental = true;
+        }
 
         // Lua also shrinks the stack of a coroutine that an earlier script has left, which this one must not pay for.
         _keepsOwners = _removedKeys is not null;
@@ -411,6 +424,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         // _heldBytes leaves out short strings, so work alone must also lead to a collection.
         _collectAtWork = Used + Math.Max(MinCollectionInterval, garbage / 2);
         _heapAfterCollection = _heap.Used;
+        _survivingBlocks = _heldBlocks;
     }
 
     /// <summary>Forces a hook and a check, in the script's thread and in the coroutines that it waits for.</summary>
