@@ -10,6 +10,8 @@ internal sealed partial class LinkTests
         [SourceTree.PathOf("README.md"), SourceTree.PathOf("benchmarks", "README.md"),
             SourceTree.PathOf("docs", "examples", "README.md"),
             SourceTree.PathOf("Redis.Server", "Engine", "Formats", "README.md"),
+            .. ((string[])["Raft.Core", "Raft.Storage", "Redis.Server"])
+                .Select(package => SourceTree.PathOf(package, "README.md")),
             .. Manual.Pages,
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];
 
