@@ -30,7 +30,8 @@ case $1 in
     build)
         mkdir -p "$images/context"
         cp "$3" "$images/context/redis-raft-server"
-        cp "$deploy/entrypoint.sh" "$deploy/health-check.sh" "$images/context"
+        cp "$deploy/entrypoint.sh" "$deploy/health-check.sh" "$deploy"/../../{LICENSE,THIRD-PARTY-NOTICES} \
+            "$images/context"
         build_standalone --quiet "$images/context" ;;
     source)
         container=$(builder from --pull-never debian:bookworm-slim)

@@ -11,7 +11,7 @@ ENV NuGetAudit=false
 WORKDIR /context
 COPY . .
 # The options are those of the target Publish in .ci/cake/publish.cake.
-RUN set -e; mkdir /programs; \
+RUN set -e; mkdir /programs /notices; \
     if [ -f redis-raft-server ]; then \
         cp redis-raft-server /programs; \
     elif command -v dotnet >/dev/null; then \
@@ -20,11 +20,16 @@ RUN set -e; mkdir /programs; \
             -p:PublishSingleFile=true -p:PublishReadyToRun=true -p:DebugType=embedded \
             -p:GenerateDocumentationFile=false -p:NuGetLockFilePath=obj/publish.lock.json; \
         mv /tmp/published/Redis.Server /programs/redis-raft-server; \
+        cp "${NUGET_PACKAGES:-$HOME/.nuget/packages}"/microsoft.netcore.app.runtime.*/*/THIRD-PARTY-NOTICES.TXT \
+            dotnet-notices.txt; \
     else \
         echo "To build from source, add --build-arg SDK=mcr.microsoft.com/dotnet/sdk:10.0" >&2; exit 1; \
     fi; \
     for script in entrypoint.sh health-check.sh; do \
         if [ -f "$script" ]; then cp "$script" /programs; else cp "docs/deploy/$script" /programs; fi; \
+    done; \
+    for file in LICENSE THIRD-PARTY-NOTICES dotnet-notices.txt; do \
+        if [ -f "$file" ]; then install -m 644 "$file" /notices; fi; \
     done; \
     chmod 755 /programs/*
 
@@ -47,6 +52,7 @@ RUN for name in redis redis-raft valkey; do \
     done \
     && ln -s /usr/bin/redis-* /usr/local/bin/
 COPY --from=programs /programs/ /usr/local/bin/
+COPY --from=programs /notices/ /usr/share/doc/redis-on-raft/
 # No socket for debuggers and profilers, which needs a writable /tmp.
 ENV DOTNET_EnableDiagnostics=0
 # Fails the build if the program was published for another processor than the image's.
