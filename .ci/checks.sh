@@ -99,14 +99,19 @@ prepare_long_tests() {
     check "Install what the tests use" finish install_programs
 
     export NODE_PATH="$tools/node/node_modules" PYTHONPATH="$tools/huey"
-    export PATH="$PATH:$tools/helm/bin:$tools/valkey/bin" # last, so that Redis 7.0 stays the one on the PATH
+    # The pinned Helm wins over the machine's. Valkey comes last, so that Redis 7.0 stays the one on the PATH.
+    export PATH="$tools/helm/bin:$PATH:$tools/valkey/bin"
     [ -x "${REDIS6_SERVER:-}" ] || export REDIS6_SERVER="$tools/redis6/bin/redis-server"
     [ -x "${REDIS8_SERVER:-}" ] || export REDIS8_SERVER="$tools/redis8/bin/redis-server"
 }
 
-build_image() {
+prepare_base_image() {
     export REDIS_RAFT_IMAGES=$images
     check "Make the base of the container image" install_image
+}
+
+build_image() {
+    prepare_base_image
     check "Build the container image" .ci/image.sh build "$images" "$REDIS_RAFT_SERVER"
 }
 

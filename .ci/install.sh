@@ -3,12 +3,15 @@
 #   install.sh linters DIRECTORY     for the gate
 #   install.sh programs DIRECTORY    the servers and clients of the long tests
 #   install.sh image DIRECTORY       the base of the container image, after the programs
+#   install.sh builder DIRECTORY     for "publish.sh images"
+#   install.sh publisher DIRECTORY   for "publish.sh release"
 # The distribution fixes the versions of its packages. The others are pinned here and in node/package-lock.json.
 # What is already there in the right version is kept.
 # A failure is only reported here. The checks that lack a program then fail the run.
 set -uo pipefail
 here=$(dirname "$0")
 tools=$2
+helm=kubernetes-helm=4.2.0
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
 
@@ -25,8 +28,9 @@ from_debian() {
     dpkg -s "$@" && return
     as_root timeout 300 apt-get update -qq # one unreachable source fails this, though the others may suffice
     as_root env DEBIAN_FRONTEND=noninteractive timeout 600 apt-get install -y -qq --no-install-recommends "$@" || return
-    # Stop the server that the package starts; the tests start their own.
+    # Stop the servers that the packages start; the tests start their own.
     as_root service redis-server stop || true
+    as_root service docker-registry stop || true
 }
 
 from_conda() { # folder package=version option...
@@ -53,15 +57,21 @@ case $1 in
         # Debian's redis-server is 7.0. The tests of the manual simulate machines with iproute2. Ubuntu needs Debian's
         # keys to make the base of the image.
         retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs haproxy buildah mmdebstrap \
-            debian-archive-keyring curl python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq &
+            debian-archive-keyring curl python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq \
+            docker-registry skopeo jq &
         retry from_npm &
         # Debian 12 lacks these.
         [ -x "${REDIS6_SERVER:-}" ] || retry from_conda redis6 redis-server=6.2.6
         [ -x "${REDIS8_SERVER:-}" ] || retry from_conda redis8 redis-server=8.8.0
         retry from_conda valkey valkey-server=9.1.0
-        retry from_conda helm kubernetes-helm=4.2.0
+        retry from_conda helm "$helm"
         retry from_conda huey huey=2.6.0 --no-deps
         wait ;;
     image)
         retry "$here/image.sh" base "$tools" ;;
+    builder)
+        retry from_debian buildah ;;
+    publisher)
+        retry from_debian buildah skopeo curl jq
+        retry from_conda helm "$helm" ;;
 esac

@@ -37,6 +37,7 @@ checks_of_subject() {
     case $part in
         upgrades) build_earlier_releases ;;
         walks) check "Build the previous release" build_previous_release ;;
+        publishing) prepare_base_image ;;
         image)
             build_image
             build_image_from_source ;;

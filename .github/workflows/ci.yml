@@ -20,6 +20,7 @@ concurrency:
 env:
   DOTNET_NOLOGO: 1
   DOTNET_CLI_TELEMETRY_OPTOUT: 1
+  PUBLISH_PROJECT_URL: ${{ github.server_url }}/${{ github.repository }}
 
 jobs:
   gate:
@@ -138,20 +139,22 @@ jobs:
       - run: dotnet cake --target=PublishCheck
       - run: dotnet cake --target=Release
       - uses: actions/upload-artifact@v5
-        with: {name: release, path: artifacts/release}
+        with: {name: release, path: artifacts/release, overwrite: true}
 
-  # The files for other platforms, on those.
+  # Each archive on its platform. The release leaves out a platform that fails here, and needs only linux-x64.
   start:
     needs: publish
     strategy:
       fail-fast: false
       matrix:
         include:
+          - {runner: ubuntu-24.04, platform: linux-x64, program: redis-raft-server}
           - {runner: ubuntu-24.04-arm, platform: linux-arm64, program: redis-raft-server}
           - {runner: macos-15, platform: osx-arm64, program: redis-raft-server}
           - {runner: windows-2025, platform: win-x64, program: redis-raft-server.exe}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 20
+    continue-on-error: ${{ matrix.platform != 'linux-x64' }}
+    timeout-minutes: 30
     defaults:
       run: {shell: bash}
     steps:
@@ -159,17 +162,20 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
       - uses: actions/download-artifact@v5
-        with: {name: release, path: downloaded}
-      - run: |
-          cd downloaded
-          case ${{ matrix.platform }} in
-            win-*) unzip -q redis-raft-server-*-${{ matrix.platform }}.zip ;;
-            *) tar xzf redis-raft-server-*-${{ matrix.platform }}.tar.gz ;;
-          esac
-          mv redis-raft-server-*-${{ matrix.platform }} program
+        with: {name: release, path: artifacts/release}
+      - run: .ci/publish.sh start artifacts ${{ matrix.platform }} 6379
       - run: dotnet test -c Release Redis.Server.Tests --filter FullyQualifiedName~PublishedProgramTests
         env:
-          REDIS_RAFT_SERVER: ${{ github.workspace }}/downloaded/program/${{ matrix.program }}
+          REDIS_RAFT_SERVER: ${{ github.workspace }}/artifacts/program/${{ matrix.program }}
+      - if: runner.os == 'Linux'
+        run: |
+          .ci/install.sh builder artifacts/tools
+          sudo buildah pull docker.io/library/debian:bookworm-slim
+          sudo env BUILDAH_ISOLATION=chroot "PUBLISH_PROJECT_URL=$PUBLISH_PROJECT_URL" \
+            .ci/publish.sh images artifacts ${{ matrix.platform }}
+      - uses: actions/upload-artifact@v5
+        if: startsWith(github.ref, 'refs/tags/v')
+        with: {name: "started-${{ matrix.platform }}", path: artifacts/started, overwrite: true}
 
   # Both images, compose.yml, and the chart in a Kubernetes of one machine.
   containers:
@@ -245,31 +251,36 @@ jobs:
       - run: dotnet tool restore
       - run: dotnet cake --target=Arm64
 
-  # A release needs only the jobs whose commands are known to pass. "test", "start" and "containers" have never run:
-  # add each once it has passed.
+  # "test" and "containers" have never run: add each to "needs" once it has passed.
   release:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [gate, parts, packages, publish]
+    needs: [gate, parts, packages, start]
     runs-on: ubuntu-24.04
-    timeout-minutes: 10
+    timeout-minutes: 40
     permissions:
       contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
       - uses: actions/download-artifact@v5
-        with: {name: release, path: release}
-      - name: The tag is the version of Directory.Build.props
-        run: grep -q "<VersionPrefix>${GITHUB_REF_NAME#v}</VersionPrefix>" Directory.Build.props
-      - run: (cd release && sha256sum -c SHA256SUMS)
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes release/*
+        with: {name: release, path: artifacts/release}
+      - uses: actions/download-artifact@v5
+        with: {pattern: "started-*", path: artifacts/started, merge-multiple: true}
+      # Without root, buildah needs a user namespace.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/install.sh publisher "$RUNNER_TEMP/tools"
+      - run: PATH="$RUNNER_TEMP/tools/helm/bin:$PATH" .ci/publish.sh release artifacts "$GITHUB_REF_NAME"
         env:
-          GH_TOKEN: ${{ github.token }}
-      - name: The packages, where a key for NuGet is kept
-        run: '[ -z "$KEY" ] || dotnet nuget push "release/*.nupkg" --api-key "$KEY" --source https://api.nuget.org/v3/index.json'
-        env:
-          KEY: ${{ secrets.NUGET_API_KEY }}
+          PUBLISH_API: ${{ github.api_url }}/repos/${{ github.repository }}
+          PUBLISH_API_TOKEN: ${{ github.token }}
+          PUBLISH_REGISTRY: ghcr.io/${{ github.repository_owner }}
+          PUBLISH_REGISTRY_LOGIN: ${{ github.actor }}:${{ github.token }}
+          PUBLISH_FEED: https://api.nuget.org/v3/index.json
+          PUBLISH_FEED_KEY: ${{ secrets.NUGET_API_KEY }}
 
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -306,41 +317,33 @@ jobs:
         if: failure()
         with: {name: "failed-${{ strategy.job-index }}", path: artifacts/chaos, if-no-files-found: ignore}
 
+  # The run's page shows the tables and the trend. Only a crash or a regression fails the job.
   benchmark:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 240
+    env:
+      HISTORY_KEY: benchmark-${{ github.run_id }}-${{ github.run_attempt }}
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server redis-tools && sudo service redis-server stop
-      - run: dotnet tool restore
-      # The history: a file a night with ratios, machine and commit. Each night takes over those before it, and adds one.
-      - uses: actions/cache@v4
-        with: {path: history, key: "benchmark-${{ github.run_id }}", restore-keys: benchmark-}
-      - run: dotnet cake --target=ClusterBenchmark --rounds=3 --recorded=docs/cluster-benchmark.json --output="history/$(date -u +%F)-${GITHUB_SHA::8}.json"
-      - run: dotnet cake --target=LibraryBenchmark --libraries=raft,dotnext,kommander --failover --output="history/$(date -u +%F)-${GITHUB_SHA::8}-library.md"
-        if: ${{ !cancelled() }}
-      - name: Round trips, beside etcd
-        if: ${{ !cancelled() }}
-        shell: bash
-        run: |
-          sudo apt-get install -y --no-install-recommends etcd-server && sudo service etcd stop
-          status=0
-          for option in --link=40 --link=2 --link=1 --nodes=5; do
-            benchmarks/bin/Release/net10.0/benchmarks round-trips "$option" | tee -a "history/$(date -u +%F)-${GITHUB_SHA::8}-round-trips.md" || status=1
-          done
-          exit "$status"
       - uses: mamba-org/setup-micromamba@v2
-        if: ${{ !cancelled() }}
         with: {init-shell: none}
-      - name: Workloads, against Redis 8.8
-        if: ${{ !cancelled() }}
-        shell: bash
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server && sudo service etcd stop
+      - run: micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8.0
+      - run: dotnet build benchmarks -c Release
+      - run: dotnet build benchmarks/LibraryBenchmark -c Release --artifacts-path "$RUNNER_TEMP/library"
+      - uses: actions/cache/restore@v4
+        with: {path: history, key: "${{ env.HISTORY_KEY }}", restore-keys: benchmark-}
+      - id: measure
         run: |
-          micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8.0
-          PATH="$RUNNER_TEMP/redis8/bin:$PATH" benchmarks/bin/Release/net10.0/benchmarks workloads --rounds=5 | tee "history/$(date -u +%F)-${GITHUB_SHA::8}-workloads.md"
+          PATH="$RUNNER_TEMP/redis8/bin:$PATH" python3 .ci/benchmarks.py history "$(date -u +%F-%H%M)-${GITHUB_SHA::8}" \
+            benchmarks/bin/Release/net10.0/benchmarks "$RUNNER_TEMP/library/bin/LibraryBenchmark/release/LibraryBenchmark" \
+            >> "$GITHUB_STEP_SUMMARY"
+      - uses: actions/cache/save@v4
+        if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}
+        with: {path: history, key: "${{ env.HISTORY_KEY }}"}
       - uses: actions/upload-artifact@v5
-        if: always()
-        with: {name: benchmark-history, path: history, retention-days: 90}
+        if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}
+        with: {name: benchmark-history, path: history, retention-days: 90, overwrite: true}

@@ -4,7 +4,7 @@ replicas: 3
 bootstrapReplicas: 3
 
 image:
-  # docs/deploy/Dockerfile builds it. Load it on the machines, or push it to your registry and name that here.
+  # A release's chart names its image. In a clone, build docs/deploy/Dockerfile, and name your registry here.
   repository: redis-on-raft
   # Empty: the chart's appVersion.
   tag: ""
