@@ -98,8 +98,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         if (!isUndamaged)
             return new SnapshotDamagedException(store.Path, SnapshotRefusedException.Printable(exception));
 
-        return exception is RdbFormatException { BadKey: not null }
-            ? SnapshotRefusedException.ForBadKey(store.Path, exception)
+        return exception is RdbFormatException { BadKey: { } key }
+            ? SnapshotRefusedException.ForBadKey(store.Path, key)
             : SnapshotRefusedException.ForNewerVersion(store.Path, exception);
     }
 

@@ -11,12 +11,14 @@ internal sealed class SnapshotRefusedException(string file, string what, string 
 {
     /// <summary>The cause, with a message in which a key's bytes are escaped.</summary>
     public static Exception Printable(Exception cause) =>
-        cause is RdbFormatException { BadKey: { } key } ? new RdbFormatException($"{key}") { BadKey = key } : cause;
+        cause is RdbFormatException { BadKey: { } key } && cause.Message.AsSpan().ContainsAnyExceptInRange(' ', '~')
+            ? ErrorOf(key) : cause;
 
-    public static SnapshotRefusedException ForBadKey(string file, Exception cause) => new(
+    public static SnapshotRefusedException ForBadKey(string file, BadKey key) => new(
         file, "is whole, but cannot be loaded by this version",
         "If a newer version made the file, start that. If other nodes are running, delete the key there, and replace "
-            + $"this node. Otherwise, recover {Tools.BadKeyRemover.Option} DIRECTORY keeps all other keys.", cause);
+            + $"this node. Otherwise, recover {Tools.BadKeyRemover.Option} DIRECTORY keeps all other keys.",
+        ErrorOf(key));
 
     /// <summary>This node's own snapshot is undamaged, but has a newer format.</summary>
     public static SnapshotRefusedException ForNewerVersion(string file, Exception cause) => new(
@@ -45,4 +47,6 @@ internal sealed class SnapshotRefusedException(string file, string what, string 
         file, "is damaged",
         "Copy it once more from the server that made it; redis-check-rdb tells there whether that one is in order.",
         cause);
+
+    private static RdbFormatException ErrorOf(BadKey key) => new($"{key}") { BadKey = key };
 }

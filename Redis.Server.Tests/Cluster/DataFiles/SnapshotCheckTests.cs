@@ -73,6 +73,23 @@ internal sealed class SnapshotCheckTests : FreshSimulation
         Assert.That($"{verdict.Outcome}: {verdict.Reason}", Is.EqualTo(expected));
     }
 
+    [Test]
+    public void ADuplicate_IsNamed_WhereverItIs([Values(1, 3000, 20_000)] int length, [Values(0, 100)] int after)
+    {
+        byte[] name = [.. Enumerable.Repeat((byte)'n', length)];
+        byte[] file = Build(output =>
+        {
+            for (int copy = 0; copy < 2; copy++)
+            {
+                RdbFile.WriteKey(output, name, RdbType.String, expiry: -1);
+                output.String("v"u8);
+            }
+
+            WriteStrings(output, after, isDeclared: false);
+        }, compress: true);
+        Assert.That(Run(file).Reason, Does.Match("^key 'n+'.* twice$"));
+    }
+
     [TestCase(new[] { 0, 2, 1, 0 }, true)]
     [TestCase(new[] { 0, 2, 1, 2 }, false)]
     [TestCase(new[] { 0, 2, 0, 1 }, false)]

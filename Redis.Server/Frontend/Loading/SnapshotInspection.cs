@@ -75,6 +75,7 @@ internal sealed class SnapshotInspection : IRdbInspector
     {
         _memory.BeginValue();
         _reader.Load(new Databases(), stop);
+        _keys.Flush();
         if (BadKeys.Count == 0 && !_databases.Values.All(tally => tally.IsOrderValid()))
             throw new RdbFormatException("The order of keys is damaged");
     }
@@ -132,7 +133,7 @@ internal sealed class SnapshotInspection : IRdbInspector
         try
         {
             if (_reader.CheckValue(_keys.Key, type))
-                Add(database, tally);
+                Add(tally);
         }
         catch (RdbFormatException exception) when (FindValueEnd is not null && exception.BadKey is { } bad)
         {
@@ -157,10 +158,11 @@ internal sealed class SnapshotInspection : IRdbInspector
             Warnings.Add(warning);
     }
 
-    private void Add(int database, Tally tally)
+    private void Add(Tally tally)
     {
-        if (!_keys.TryAdd())
-            throw RdbReader.DuplicateKeyError(_keys.Key.ToArray(), database);
+        _keys.Add();
+        if (FindValueEnd is not null)
+            _keys.Flush(); // a duplicate must be found while its bytes are known
 
         tally.Loaded++;
     }
