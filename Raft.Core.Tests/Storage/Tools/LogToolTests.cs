@@ -50,6 +50,34 @@ internal sealed class LogToolTests
         Assert.That(output.ToString(), Does.Contain("no log"));
     }
 
+    [TestCase("dump.rdb.1798762117")]
+    [TestCase("dump.rdb.0102270430")]
+    [TestCase("dump.rdb.0000000001")]
+    [TestCase("deleted.conf.2027010204")]
+    [TestCase("log.0000000001.1798762117")]
+    public void ACopyWhoseNameEndsInTenDigits_IsNoLog(string name)
+    {
+        using TemporaryDirectory temporary = Log();
+        File.WriteAllText(temporary["dump.rdb"], "REDIS0012");
+        string original = Path.GetFileNameWithoutExtension(name);
+        File.Copy(temporary[File.Exists(temporary[original]) ? original : "dump.rdb"], temporary[name]);
+
+        Assert.That(LogTool.LogsIn(temporary.Path), Is.EqualTo(["log"]));
+        Assert.That(LogTool.Verify(temporary.Path, TextWriter.Null));
+    }
+
+    [Test]
+    public void SegmentsWithoutAHeader_StillBelongToALog()
+    {
+        using TemporaryDirectory temporary = Log();
+        File.WriteAllText(temporary["log"], "");
+        File.WriteAllText(temporary["log.0000000007"], "");
+        File.WriteAllText(temporary["other.0000000003"], "");
+
+        Assert.That(LogTool.SegmentsIn(temporary.Path),
+            Is.SupersetOf(["log.0000000001", "log.0000000007", "other.0000000003"]));
+    }
+
     private static TemporaryDirectory Log()
     {
         TemporaryDirectory temporary = new();

@@ -14,6 +14,9 @@ public static class LogTool
     // The dot and the ten digits that end the name of a segment.
     private const int SequenceLength = 11;
 
+    // Ten digits of a date or a Unix time are never below this.
+    private const uint LowestDate = 100_000_000;
+
     private static readonly PosixDisk Disk = new();
 
     /// <summary>
@@ -82,6 +85,9 @@ public static class LogTool
     [Experimental(LowLevelApi.Id)]
     public static IEnumerable<string> SegmentsIn(string directory) => Disk.List(directory)
         .Where(name => name.Length > SequenceLength && SegmentFile.TryParseName(name[..^SequenceLength], name, out _))
+        .GroupBy(name => name[..^SequenceLength], StringComparer.Ordinal)
+        .Where(files => IsLog(directory, files.Key, files))
+        .SelectMany(files => files)
         .Order(StringComparer.Ordinal);
 
     /// <summary>The names of the logs in a directory.</summary>
@@ -129,6 +135,18 @@ public static class LogTool
     {
         using DiskFileStream file = new(Disk.Open(path, DiskOpen.Read));
         return NodeSnapshot.Read(file, path, clusterId, out _, out _).Id.Last;
+    }
+
+    /// <summary>Tells a log, even one whose headers are all damaged, from copies such as dump.rdb.1798762117.</summary>
+    private static bool IsLog(string directory, string log, IEnumerable<string> files)
+    {
+        bool mayBeCopies = File.Exists(Path.Combine(directory, log));
+        return files.Any(name => SegmentFile.TryParseName(log, name, out uint sequence)
+            && ((sequence < LowestDate && !mayBeCopies) || HasHeader(name, sequence)));
+
+        bool HasHeader(string name, uint sequence) =>
+            SegmentFile.TryReadHeader(Disk, Path.Combine(directory, name), out SegmentHeader header)
+            && header.Sequence == sequence;
     }
 
     private static void CheckOwner(string directory, string log, Metadata owner)
