@@ -60,6 +60,39 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
         await Eventually.TrueAsync("the replay", async () => await small.AskAsync("DBSIZE") == ":31");
     }
 
+    /// <summary>The copy has the string "big", which fits in memory once, but not twice.</summary>
+    [TestCase("SETBIT big 230000000 1;SETRANGE big 30000000 x;BITFIELD big SET u8 #31000000 1", true)]
+    [TestCase("BITFIELD other GET u8 #30000000 SET u8 0 1", true)]
+    [TestCase("BITFIELD other OVERFLOW SAT INCRBY i16 #15000000 1", false)]
+    [TestCase("SELECT 1;SETBIT big 230000000 1", false)]
+    [TestCase("MULTI;RENAME big old;SETBIT big 230000000 1;EXEC", false)]
+    [TestCase("SETBIT big 230000000 1;RENAME big old;SETBIT big 230000000 1", false)]
+    [TestCase("DEL big;SETBIT a 230000000 1;DEL a;SETBIT b 230000000 1;SETBIT a 230000000 1", false)]
+    [Category("Long")]
+    public async Task AWriteAtALargeOffset_NeedsMemoryOnlyBeyondTheStringsEnd(string commands, bool fits)
+    {
+        TestNode node = await StartAsync(Cluster.Place("node", LoopbackPorts.Next()));
+        await Cluster.FormAsync();
+        using FakeMaster source = new(output =>
+        {
+            using RdbOutput value = new(compress: true);
+            value.String(new byte[30 * Megabyte]);
+            RdbFile.WriteKey(output, "big"u8, RdbType.String, expiry: -1);
+            output.Raw(value.Written);
+        });
+        await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
+        await node.PrintedAsync("finished: 1 keys");
+
+        foreach (string command in $"{commands};SELECT 0;SET last 1".Split(';'))
+            await source.SayAsync(command);
+
+        await Eventually.TrueAsync("the outcome",
+            async () => IsRefused() || await node.AskAsync("GET", "last") == "$1");
+        Assert.That(IsRefused(), Is.EqualTo(!fits));
+
+        bool IsRefused() => node.Output.Contains("its writes do not fit", StringComparison.Ordinal);
+    }
+
     [Test]
     [Category("Long")]
     public async Task AFileThatExpandsBeyondTheMemory_IsNeitherImportedNorRestored()

@@ -28,19 +28,11 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     // Once stored, small elements take up to this many times as much memory as they did in the command.
     private const int MaxExpansion = 8;
 
-    // Padding up to this string length is ignored.
-    private const int MinTrackedLength = 4096;
-
-    private const int MaxTrackedKeys = 16 * 1024;
     private const long MaxUncheckedInput = 1 << 20;
     private const long MaxPaddingPerEntry = 1 << 20;
 
-    // SETRANGE and SETBIT pad a string up to their offset. These are the highest offsets so far, by the key's hash.
-    private readonly Dictionary<ulong, long> _highestOffsets = [];
-
-    // For the commands that were inspected but not yet admitted: the bytes by which they may pad strings, and whether
-    // any of them adds data.
-    private long _padding;
+    // Both are about the commands that were inspected but not yet admitted.
+    private readonly StringPadding _padding = new();
     private bool _addsData;
 
     // An upper estimate of the memory in use once the admitted commands are applied. UsedMemory alone would miss those
@@ -48,7 +40,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private long _projectedMemory;
 
     /// <summary>Whether the inspected commands pad so much that the link should end the entry and admit it.</summary>
-    public bool IsBatchFull => _padding > MaxPaddingPerEntry;
+    public bool IsBatchFull => _padding.MaxBytes > MaxPaddingPerEntry;
 
     private string Shortage => $"a node has memory for {InfoText.HumanBytes(capacity)} of data, and the cluster "
         + $"holds {InfoText.HumanBytes(node.Capacity.UsedMemory)}. Give the nodes more memory";
@@ -106,13 +98,10 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
         length > MaxUncheckedInput ? CheckMemory((long)CommandCopies * length) : null;
 
     /// <summary>Records a command for the next <see cref="AdmitAsync"/>.</summary>
-    public void Inspect(CommandArgs args, bool addsData)
+    public void Inspect(CommandArgs args, int database, bool addsData)
     {
         _addsData |= addsData;
-        if (args.Is(0, "setrange"u8) && Numbers.TryParseInteger(args[2], out long byteOffset))
-            CountPadding(args[1], byteOffset);
-        else if (args.Is(0, "setbit"u8) && Numbers.TryParseInteger(args[2], out long bitOffset))
-            CountPadding(args[1], bitOffset / 8);
+        _padding.Inspect(args, database);
     }
 
     /// <summary>
@@ -124,47 +113,34 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     /// <param name="proposer">The proposer of the earlier commands, used to wait until they are applied.</param>
     public async ValueTask<string?> AdmitAsync(int length, bool isPartial, SourceProposer proposer)
     {
-        long padding = _padding;
-        bool addsData = _addsData;
+        string? refusal = _addsData ? await CheckGrowthAsync(length, proposer).ConfigureAwait(false) : null;
 
         // Commands that are held back are not inspected again, so the totals must remain for the next call.
         if (!isPartial)
         {
-            _padding = 0;
+            _padding.BeginBatch();
             _addsData = false;
         }
 
-        if (!addsData)
-            return null;
+        return refusal;
+    }
 
-        long growth = ((long)MaxExpansion * length) + padding;
-        _projectedMemory = Math.Max(_projectedMemory, node.Capacity.UsedMemory) + growth;
+    private async ValueTask<string?> CheckGrowthAsync(int length, SourceProposer proposer)
+    {
+        long expanded = (long)MaxExpansion * length;
+        _projectedMemory = Math.Max(_projectedMemory, node.Capacity.UsedMemory) + expanded + _padding.MaxBytes;
         if (_projectedMemory <= capacity)
             return null;
 
         // The estimate is only an upper bound. Before refusing, measure what the earlier commands have really added.
         await proposer.SettledAsync().ConfigureAwait(false);
-        _projectedMemory = node.Capacity.UsedMemory + growth;
+        Completion<long> measured = new();
+        node.ApplyLoop.Post(() => measured.SetResult(_padding.Measure(node.Engine.Databases)));
+        long padding = await measured.Task.ConfigureAwait(false);
+        _projectedMemory = node.Capacity.UsedMemory + expanded + padding;
 
         // A refusal is based on the commands' plain size, without the pessimistic MaxExpansion.
         return CheckMemory(length + padding);
-    }
-
-    private void CountPadding(ReadOnlySpan<byte> key, long byteOffset)
-    {
-        long length = Math.Min(byteOffset, int.MaxValue);
-        ulong hash = SipHash.Hash(key);
-
-        // Count only the growth beyond the key's highest offset so far. Forgetting offsets merely overestimates it.
-        long known = _highestOffsets.GetValueOrDefault(hash, MinTrackedLength);
-        if (length <= known)
-            return;
-
-        if (_highestOffsets.Count == MaxTrackedKeys)
-            _highestOffsets.Clear();
-
-        _highestOffsets[hash] = length;
-        _padding += length - known;
     }
 
     private string? CheckMemory(long bytes) =>

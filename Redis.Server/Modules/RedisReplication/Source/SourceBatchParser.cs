@@ -112,10 +112,10 @@ internal sealed class SourceBatchParser(
                 if (SourceCommandClassifier.Resolve(context, args, _database, out Command? command) is { } reason)
                     return reason;
 
-                admission.Inspect(args, command!.Has(CommandFlags.DenyOom));
+                admission.Inspect(args, _database, command!.Has(CommandFlags.DenyOom));
                 break;
             case SourceCommandKind.Newer: // a command of a newer Redis, which will be rewritten
-                admission.Inspect(args, addsData: true);
+                admission.Inspect(args, _database, addsData: true);
                 break;
             case SourceCommandKind.Select:
                 if (Numbers.TryParseInteger(args[1], out long number))
