@@ -109,6 +109,38 @@ internal sealed class LogSinkTests
         });
     }
 
+    [Test]
+    [LongInGate]
+    public void TheLauncher_GetsTheMark_EvenIfTheQueueWasFull()
+    {
+        using StalledLauncher launcher = new();
+        using LogSink sink = new(LogFile, new StoppedClock(), launcher);
+        sink.Write(LogVerbosity.Notice, "first");
+        Assert.That(launcher.Stalled.Task.Wait(TimeSpan.FromSeconds(30)));
+        for (int i = 0; i < 20_000; i++)
+            sink.Write(LogVerbosity.Notice, "more");
+
+        sink.DetachFromLauncher();
+        launcher.Resumed.SetResult();
+
+        Assert.That(SpinWait.SpinUntil(() => !launcher.CanWrite, TimeSpan.FromSeconds(30)));
+        Assert.That(launcher.ToArray()[^1], Is.EqualTo(LogSink.StartedMark));
+        Assert.That(File.ReadLines(LogFile).Count(), Is.EqualTo(10_001));
+    }
+
+    private sealed class StalledLauncher : MemoryStream
+    {
+        public TaskCompletionSource Stalled { get; } = new();
+
+        public TaskCompletionSource Resumed { get; } = new();
+
+        public override void Write(ReadOnlySpan<byte> buffer)
+        {
+            Stalled.TrySetResult();
+            Resumed.Task.Wait();
+        }
+    }
+
     private sealed class StoppedClock : TimeProvider
     {
         public override TimeZoneInfo LocalTimeZone => TimeZoneInfo.Utc;

@@ -23,7 +23,7 @@ internal sealed class LogSink : IDisposable
     // A sentinel in the queue of lines, compared by reference. It makes the log thread send StartedMark.
     private static readonly byte[] StartupFinished = [];
 
-    private readonly BlockingCollection<byte[]> _lines = new(MaxQueuedLines);
+    private readonly BlockingCollection<byte[]> _lines = [];
     private readonly Thread _thread;
     private readonly string? _path;
     private readonly Stream? _output;
@@ -85,7 +85,8 @@ internal sealed class LogSink : IDisposable
         byte[] line = Encoding.UTF8.GetBytes($"{Environment.ProcessId}:{Role} {time} {Letter(verbosity)} {message}\n");
         try
         {
-            _lines.TryAdd(line); // dropped if the queue is full, because logging must not block
+            if (_lines.Count < MaxQueuedLines) // else it is dropped, because logging must not block
+                _lines.Add(line);
         }
         catch (InvalidOperationException)
         {
@@ -94,7 +95,7 @@ internal sealed class LogSink : IDisposable
     }
 
     /// <summary>Tells the launching process that startup has finished, and stops copying lines to it.</summary>
-    public void DetachFromLauncher() => _lines.TryAdd(StartupFinished);
+    public void DetachFromLauncher() => _lines.Add(StartupFinished);
 
     /// <summary>Flushes the queued lines, waiting at most a second.</summary>
     public void Dispose()

@@ -371,18 +371,18 @@ internal sealed class ProxyLink : IPeerReceiver
             ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
             Forget(session);
         }
-        else if (HasClientLeft(session))
+        else if (!IsCurrent(session))
         {
             Forget(session);
         }
     }
 
-    private bool HasClientLeft(ProxySession session) => !_byClient.ContainsKey(session.Queue);
+    private bool IsCurrent(ProxySession session) => _byClient.GetValueOrDefault(session.Queue) == session;
 
     private void Forget(ProxySession session)
     {
         _byId.Remove(session.Id);
-        if (_byClient.TryGetValue(session.Queue, out ProxySession? current) && current == session)
+        if (IsCurrent(session))
             _byClient.Remove(session.Queue);
     }
 }
