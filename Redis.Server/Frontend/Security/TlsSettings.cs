@@ -56,8 +56,9 @@ internal sealed class TlsSettings
         _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
         _authorities = new TrustedAuthorities(options);
         _trust = TrustPolicy(_authorities);
-        _serverPair = reusable?._serverPair ?? LoadPair(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
-        _clientPair = reusable?._clientPair ?? LoadClientPair(options, _trust) ?? _serverPair;
+        _serverPair = Copy(reusable?._serverPair) ?? LoadServerPair(options, _trust);
+        _clientPair = _clientCertFile.Length == 0 ? _serverPair
+            : Copy(reusable?._clientPair) ?? LoadClientPair(options, _trust);
         _expiries = ComputeExpiries();
     }
 
@@ -123,7 +124,7 @@ internal sealed class TlsSettings
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
             ? TrustPolicy(new TrustedAuthorities(options)) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? pair = tls.CertFile.Length > 0
-            ? LoadPair(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
+            ? LoadServerPair(options, trust).Current : null;
         return host => new SslClientAuthenticationOptions
         {
             TargetHost = host,
@@ -319,22 +320,31 @@ internal sealed class TlsSettings
         return policy;
     }
 
-    /// <summary>Returns null if tls-client-cert-file is not set.</summary>
-    private static RenewableCertificate? LoadClientPair(ServerOptions options, X509ChainPolicy trust)
+    /// <summary>The previous settings return if CONFIG SET is refused, so they must keep their certificate.</summary>
+    private static RenewableCertificate? Copy(RenewableCertificate? pair) =>
+        pair is null ? null : new RenewableCertificate(pair, pair.Current);
+
+    private static RenewableCertificate LoadServerPair(ServerOptions options, X509ChainPolicy trust)
     {
         TlsSection tls = options.Tls;
-        if (tls.ClientCertFile.Length == 0)
-            return null;
-        string keyFile = tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile;
-        return LoadPair(options, tls.ClientCertFile, keyFile, tls.ClientKeyFilePass, trust);
+        return LoadPair(
+            options, ("tls-cert-file", tls.CertFile), ("tls-key-file", tls.KeyFile), tls.KeyFilePass, trust);
     }
 
-    private static RenewableCertificate LoadPair(ServerOptions options, string certFile, string keyFile,
-        string passphrase, X509ChainPolicy trust)
+    private static RenewableCertificate LoadClientPair(ServerOptions options, X509ChainPolicy trust)
     {
-        string certPath = options.ResolvePath(certFile);
-        string keyPath = options.ResolvePath(keyFile);
-        _ = TrustedAuthorities.Read("tls-cert-file", certPath); // so that any error below concerns the key
+        TlsSection tls = options.Tls;
+        (string, string) certificate = ("tls-client-cert-file", tls.ClientCertFile);
+        (string, string) key = tls.ClientKeyFile.Length > 0 ? ("tls-client-key-file", tls.ClientKeyFile) : certificate;
+        return LoadPair(options, certificate, key, tls.ClientKeyFilePass, trust);
+    }
+
+    private static RenewableCertificate LoadPair(ServerOptions options, (string Option, string File) certificate,
+        (string Option, string File) key, string passphrase, X509ChainPolicy trust)
+    {
+        string certPath = options.ResolvePath(certificate.File);
+        string keyPath = options.ResolvePath(key.File);
+        _ = TrustedAuthorities.Read(certificate.Option, certPath); // so that any error below concerns the key
         try
         {
             return new RenewableCertificate(certPath, keyPath, passphrase, trust.CustomTrustStore);
@@ -346,7 +356,7 @@ internal sealed class TlsSettings
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
             or CryptographicException or ArgumentException)
         {
-            throw new FormatException($"tls-key-file: '{keyPath}' cannot be read, is not the key of '{certPath}', or needs another passphrase (encrypted keys must be in PKCS#8): {exception.Message}", exception);
+            throw new FormatException($"{key.Option}: '{keyPath}' cannot be read, is not the key of '{certPath}', or needs another passphrase (encrypted keys must be in PKCS#8): {exception.Message}", exception);
         }
     }
 }

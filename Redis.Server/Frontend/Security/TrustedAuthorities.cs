@@ -14,7 +14,7 @@ internal sealed class TrustedAuthorities
     {
         TlsSection tls = options.Tls;
         if (tls.CaCertFile.Length > 0)
-            Add(Read("tls-ca-cert", options.ResolvePath(tls.CaCertFile)), "tls-ca-cert-file", tls.CaCertFile);
+            Add(Read("tls-ca-cert-file", options.ResolvePath(tls.CaCertFile)), "tls-ca-cert-file", tls.CaCertFile);
 
         if (tls.CaCertDir.Length == 0)
             return;
