@@ -37,8 +37,6 @@ internal sealed class Node : INode
         Scripts.Of(Context).Log = (level, text) => scriptLog.Log(ScriptLogLevels[level], "{Text}", text);
         ILogger loadLog = loggers.CreateLogger<DataReplacement>();
         DataReplacement.Of(Context).Repaired = warning => loadLog.LogWarning("{Warning}", warning);
-        options.Table.OnApply(
-            option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(engine.Users, options.Security));
 
         TlsEndpoint tls = new(options, loggers.CreateLogger<TlsEndpoint>());
         TransportDialer dial = (address, cancellation) =>
@@ -62,6 +60,10 @@ internal sealed class Node : INode
         _host.Ticked += () => Volatile.Write(ref _ticks, _ticks + 1);
         _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Drain, Scripts.Of(Context).Monitor,
             options.Raft, loggers.CreateLogger<Node>());
+
+        // Last, because it cannot be rolled back: it replaces passwords that requirepass has not set.
+        options.Table.OnApply(
+            option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(engine.Users, options.Security));
     }
 
     /// <summary>All commands that clients can call: replicated, node-local, and those of the modules.</summary>

@@ -22,6 +22,7 @@ public sealed class GeneratorCoverageTests
         ("It is for debugging, and may change one node alone", "debug raft.debug pfdebug pfselftest"),
         ("It carries the tokens of a moved slot, and the slots that move have none", "raft.answers"),
         ("It uses no state", "lolwut"),
+        ("It is another way to run RAFT.TRANSFER_LEADER, which is generated", "sentinel|failover"),
     ];
 
     private static readonly (string Reason, string Names)[] ExcludedOptions =
@@ -38,7 +39,7 @@ public sealed class GeneratorCoverageTests
         ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
         ("It concerns only the files of redis-cli --rdb", "rdb-field-times"),
         ("It has only one valid value", "rdma-port cluster-enabled replicaof"),
-        ("It is only reported", "save appendonly appendfsync replica-priority replica-announced"),
+        ("It is only reported", "save appendonly appendfsync replica-priority replica-announced availability-zone"),
         ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),
         ("It unlocks commands that are not generated", "enable-debug-command enable-protected-configs"),
         ("The model of a client expects the default", "raft.follower-proxy raft.follower-role databases"),

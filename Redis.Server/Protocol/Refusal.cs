@@ -62,6 +62,7 @@ internal sealed class Refusal
     public static readonly Refusal NoCluster = new("NOCLUSTER ", Unavailable, "No Raft Cluster");
     public static readonly Refusal Joining = new("NOCLUSTER ", Unavailable, "No Raft Cluster (joining now)");
     public static readonly Refusal InDoubt = new("TIMEOUT ", RefusalTraits.Transient, "not committed yet");
+    public static readonly Refusal LogNotReplayed = Loading.With("This node has not applied its log since it started");
     public static readonly Refusal NoQuorum = InDoubt.With("no quorum for read");
     public static readonly Refusal NoReply = InDoubt.With("no reply from leader");
     public static readonly Refusal Busy = new("BUSY ", RefusalTraits.Transient);

@@ -224,13 +224,20 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     /// <summary>Begins a read barrier, unless no leader is known.</summary>
-    public bool TryBegin(Action<bool> done) =>
-        Replica.TryRead(OwnWaiter(fate => done(fate == ProposalFate.Committed)), needsLeader: true);
+    public bool TryBegin(Action<bool> done) => Replica.TryRead(BarrierWaiter(done), needsLeader: true);
 
     /// <summary>Begins a read barrier that waits for an election, up to raft.proxy-response-timeout.</summary>
-    public void BeginAcrossElections(Action<bool> done) => Replica.TryRead(
-        OwnWaiter(fate => done(fate == ProposalFate.Committed)) with { SurvivesLeaderChange = true },
-        needsLeader: false);
+    public void BeginAcrossElections(Action<bool> done) =>
+        Replica.TryRead(BarrierWaiter(done) with { SurvivesLeaderChange = true }, needsLeader: false);
+
+    private RaftWaiter BarrierWaiter(Action<bool> done) => OwnWaiter(fate =>
+    {
+        bool hasPassed = fate == ProposalFate.Committed;
+        if (hasPassed)
+            Group.OnBarrierPassed();
+
+        done(hasPassed);
+    });
 
     /// <summary>
     /// Raft hands the apply thread only a limited amount of committed entries at a time. True removes that limit, for

@@ -11,6 +11,8 @@ namespace Redis.Server.Replica;
 internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
     : IGroupView
 {
+    private volatile bool _hasPassedBarrier;
+
     public event Action<RaftChange>? StateChanged;
 
     public long LastIndexAtStartup { get; set; }
@@ -62,6 +64,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public IReadOnlyList<PeerLink> Links => consensus.Mesh.Links;
 
     public bool IsFollower => nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;
+
+    public bool IsReplayingLog => !_hasPassedBarrier && (nodeStatus.State is NodeState.Loading or NodeState.Up)
+        && (!IsStarted || AppliedIndex < LastIndexAtStartup);
 
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     public bool IsUpToDateLeader =>
@@ -184,6 +189,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         bool isTermKnown = applied >= log.Base.Index;
         return isTermKnown && log.TermAt(applied) == server.Term;
     }
+
+    /// <summary>Any entry of the old log that is still unapplied was not committed when this node started.</summary>
+    public void OnBarrierPassed() => _hasPassedBarrier = true;
 
     public void OnStateChanged(RaftChange change) => StateChanged?.Invoke(change);
 

@@ -6,9 +6,11 @@ namespace Raft.Storage.Membership;
 /// <summary>Starts a leadership transfer (thesis, section 3.10), and waits for the result of the election.</summary>
 internal sealed class LeadershipTransfer(MembershipContext context)
 {
+    public const string InProgress = "transfer already in progress";
+    public const string NoSuccessor = "the node is no voter or does not answer";
+
     private const int AnyVoter = 0;
     private const string TimedOut = "transfer timed out";
-    private const string NoSuccessor = "the node is no voter or does not answer";
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
@@ -62,7 +64,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             return "invalid node id";
 
         if (server.Status().IsTransferring)
-            return "transfer already in progress";
+            return InProgress;
 
         return target == server.NodeId ? "invalid node id" : null;
     }

@@ -50,6 +50,16 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    public void RaftConfig_SharesAValue_AndReadsItAtOnceAtALaggingNode()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(100));
+
+        Assert.That(cluster[2].Call("RAFT.CONFIG SET client-scope group"), Is.EqualTo("OK"));
+        Assert.That(cluster[3].Call("RAFT.CONFIG GET client-scope"), Is.EqualTo("[client-scope, group]"));
+    }
+
+    [Test]
     [LongInGate(DefaultCases = 1)]
     public void AValue_SurvivesRestarts_AndReachesANewMember([Values] bool isCompacted)
     {

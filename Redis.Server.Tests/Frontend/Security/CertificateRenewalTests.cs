@@ -234,6 +234,49 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
         Assert.That(ServerSubject, Is.EqualTo("CN=new"));
     }
 
+    /// <summary>The value of maxmemory is refused before the certificates are loaded, and maxclients after.</summary>
+    [Test]
+    public void ARefusedCommand_LoadsNoCertificate(
+        [Values("another pair", "the same pair", "another authority")] string change,
+        [Values("maxmemory", "maxclients")] string refused)
+    {
+        Start("--tls-cluster", "yes");
+        _options.Table.OnApply(option => option.Name == "maxclients", _ => "too many");
+        using PemAuthority foreign = new();
+        Renew("node", foreign.Issue("foreign"));
+        _authority.Issue("next").Write(_directory["next"]);
+        File.WriteAllText(_directory["foreign.crt"], foreign.Root);
+        (string, string)[] pairs = change switch
+        {
+            "another pair" => [("tls-cert-file", _directory["next.crt"]), ("tls-key-file", _directory["next.key"])],
+            "the same pair" => [("tls-cert-file", _directory["node.crt"])],
+            _ => [("tls-ca-cert-file", _directory["foreign.crt"])],
+        };
+
+        Assert.That(_options.Table.Set([.. pairs, (refused, refused == "maxmemory" ? "lots" : "5")]),
+            Does.Contain(refused));
+        Poll();
+
+        Assert.That(new[] { ServerSubject, ClientSubject }, Is.All.EqualTo("CN=old"));
+    }
+
+    [Test]
+    public void AMissingFile_IsReportedUnderItsOption(
+        [Values("cert", "key", "client-cert", "client-key", "ca-cert")] string file)
+    {
+        _authority.Issue("client").Write(_directory["client"]);
+
+        Assert.That(() => Start([.. ClientFiles, $"--tls-{file}-file", _directory["missing"]]),
+            Throws.TypeOf<ConfigurationException>().With.Message.Contains($"tls-{file}-file: '"));
+    }
+
+    [Test]
+    public void AClientCertificateWithoutAKey_IsReportedUnderItsOption()
+    {
+        Assert.That(() => Start("--tls-client-cert-file", _directory["node.crt"]),
+            Throws.TypeOf<ConfigurationException>().With.Message.Contains("tls-client-cert-file: '"));
+    }
+
     [Test]
     public void ARefusedReload_IsRefusedAgain()
     {

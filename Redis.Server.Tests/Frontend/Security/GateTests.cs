@@ -138,8 +138,34 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
         StartAlone("--port", "7000", "--sentinel-port", $"{SimulatedNode.Port}", "--sentinel-anonymous", anonymous,
             "--user", "default", "on", ">pw", "-@all");
 
-        Assert.That(Cluster[1].Connect().Pipeline("CLIENT SETNAME app", "ACL LIST", "CLIENT LIST"),
-            Is.EqualTo(new[] { anonymous == "yes" ? "OK" : noAuth, noAuth, noAuth }));
+        Assert.That(Cluster[1].Connect().Pipeline("CLIENT SETNAME app", "CLIENT CAPA redirect"),
+            Is.All.EqualTo(anonymous == "yes" ? "OK" : noAuth));
+        Assert.That(Cluster[1].Connect().Pipeline("ACL LIST", "CLIENT LIST", "SENTINEL FAILOVER mymaster"),
+            Is.All.EqualTo(noAuth));
+    }
+
+    [TestCase("maxmemory lots")]
+    [TestCase("tls-cluster yes tls-port 6380")]
+    public void ARefusedConfigSet_LeavesThePasswordsOfTheDefaultUser(string refused)
+    {
+        StartAlone("--user", "default", "on", ">pw", "+@all");
+
+        Assert.That(Cluster[1].Connect().Pipeline("AUTH pw", $"CONFIG SET requirepass other {refused}")[1],
+            Does.StartWith("-ERR CONFIG SET failed"));
+        Assert.That(Cluster[1].Connect().Pipeline("PING", "AUTH pw"),
+            Is.EqualTo(["-NOAUTH Authentication required.", "OK"]));
+    }
+
+    [Test]
+    public void ANodeIdBeyond32Bits_NamesNoMember()
+    {
+        const long likeTwo = (1L << 32) + 2;
+        Cluster[1].Compact();
+
+        using IDisposable all = Assert.EnterMultipleScope();
+        Assert.That(Cluster[1].Call($"RAFT.DEBUG NODECFG {likeTwo} +voting"), Is.EqualTo("-ERR invalid node id"));
+        Assert.That(Cluster[1].Call($"RAFT.DEBUG SENDSNAPSHOT {likeTwo}"), Is.EqualTo("-ERR invalid node id"));
+        Assert.That(Cluster[1].Call(Handshake($"{likeTwo} 1 {Cluster[2].Address}")), Does.StartWith("-ERR malformed"));
     }
 
     private string Handshake(string rest) =>

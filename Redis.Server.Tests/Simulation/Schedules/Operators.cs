@@ -25,6 +25,8 @@ internal sealed class Operators(SimulatedCluster cluster, RunHistory history)
         "SENTINEL MASTERS", "SENTINEL MYID", "SENTINEL MASTER mymaster",
         "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL REPLICAS mymaster", "SENTINEL SLAVES mymaster",
         "SENTINEL SENTINELS mymaster", "SENTINEL CKQUORUM mymaster",
+        "SENTINEL PRIMARIES", "SENTINEL PRIMARY mymaster", "SENTINEL GET-PRIMARY-ADDR-BY-NAME mymaster",
+        "CLIENT CAPA redirect",
     ];
 
     /// <summary>How long an operator stays connected.</summary>

@@ -11,7 +11,7 @@ internal sealed class AclRights
     [ThreadStatic]
     private static List<KeyPosition>? _threadKeys;
 
-    private byte[]? _rules;
+    private SerializedRules? _rules;
 
     /// <summary>The "on" flag: the user may authenticate.</summary>
     public bool IsEnabled { get; set; }
@@ -103,7 +103,14 @@ internal sealed class AclRights
     }
 
     /// <summary>The serialized rules, for log entries that carry their caller's permissions.</summary>
-    public byte[] RulesBytes() => _rules ??= AclText.Bytes(AclText.Rules(this));
+    public byte[] RulesBytes(int groupVersion)
+    {
+        SerializedRules? rules = _rules;
+        if (rules?.Version != groupVersion)
+            _rules = rules = new SerializedRules(groupVersion, AclText.Bytes(AclText.Rules(this, groupVersion)));
+
+        return rules.Bytes;
+    }
 
     private static List<KeyPosition> FindKeys(Command command, CommandArgs args, int version)
     {
@@ -118,4 +125,6 @@ internal sealed class AclRights
 
         return keys;
     }
+
+    private sealed record SerializedRules(int Version, byte[] Bytes);
 }

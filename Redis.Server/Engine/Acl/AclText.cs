@@ -1,5 +1,6 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Acl;
 
@@ -13,7 +14,7 @@ namespace Redis.Server.Engine.Acl;
 /// <code>
 /// List                    the reply of ACL LIST
 /// Line                    a line of an aclfile or configuration file
-/// Rules, PortableRules    log entries, snapshots and messages between nodes
+/// Rules                   log entries, snapshots and messages between nodes
 /// Permissions             comparing users, however their rules were written
 /// </code>
 /// </remarks>
@@ -24,11 +25,6 @@ internal static class AclText
     // For text that is parsed again. StoredRule does not shorten the key pattern %RW~* to ~*, after which the parser
     // would reject further patterns.
     private static readonly Notation Stored = new(static key => key.StoredRule, static commands => commands.Rules);
-
-    private static readonly Notation Portable = Stored with
-    {
-        FormatCommands = static commands => commands.Rules.Where(rule => !UnimplementedCommands.AreNamedBy(rule)),
-    };
 
     public static string Decode(ReadOnlySpan<byte> bytes) => Encoding.Latin1.GetString(bytes);
 
@@ -50,11 +46,15 @@ internal static class AclText
     /// <summary>Serializes rights for <see cref="AclRules.Parse"/>. Spaces inside a rule are escaped.</summary>
     public static string Rules(AclRights rights) => AclQuoting.JoinRules(AllRules(rights, Stored));
 
-    /// <summary>
-    /// Like <see cref="Rules(AclRights)"/>, for nodes of release 0.2.0. It omits rules that name Redis commands which
-    /// this server does not implement, because that release cannot parse them.
-    /// </summary>
-    public static string PortableRules(AclRights rights) => AclQuoting.JoinRules(AllRules(rights, Portable));
+    /// <summary>Omits the rules that members at this group version may be unable to parse.</summary>
+    public static string Rules(AclRights rights, int groupVersion)
+    {
+        Notation portable = Stored with { FormatCommands = commands => commands.Rules.Where(IsKnown) };
+        return AclQuoting.JoinRules(AllRules(rights, portable));
+
+        bool IsKnown(string rule) => RuleVersions.Of(rule) <= groupVersion
+            && (groupVersion >= GroupVersion.Redis88Details || !UnimplementedCommands.AreNamedBy(rule));
+    }
 
     /// <summary>
     /// The canonical form of a user's permissions, without flags and passwords. Users with equal permissions get equal

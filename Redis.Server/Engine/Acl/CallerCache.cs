@@ -52,7 +52,7 @@ internal sealed class CallerCache(CommandContext context)
     /// </summary>
     public static byte[] Serialize(AclUser user, int groupVersion)
     {
-        byte[] rules = user.Rights.RulesBytes();
+        byte[] rules = user.Rights.RulesBytes(groupVersion);
         return groupVersion >= GroupVersion.CallerNames
             ? [.. AclText.Bytes($"{NamePrefix}{user.Name} "), .. rules] : rules;
     }

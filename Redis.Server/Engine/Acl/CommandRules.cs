@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Acl;
 
@@ -34,6 +35,10 @@ internal static class CommandRules
         AddCommandRules(commands, described, table.Commands, rules);
         return rules;
     }
+
+    // Nodes of earlier releases compare the rules too, and these subcommands are never relayed.
+    private static IEnumerable<Command> SubcommandsOf(Command command) =>
+        command.Subcommands.Where(static subcommand => subcommand.Since != GroupVersion.ValkeyNames);
 
     private static string NameOf(AclCategories category) =>
         CommandInfo.Categories.First(one => one.Category == category).Name;
@@ -84,7 +89,7 @@ internal static class CommandRules
                     off++;
             }
 
-            (int subOn, int subOff) = Count(commands, command.Subcommands, category);
+            (int subOn, int subOff) = Count(commands, SubcommandsOf(command), category);
             on += subOn;
             off += subOff;
         }
@@ -108,7 +113,7 @@ internal static class CommandRules
                 described.Change(command, isAllowed);
             }
 
-            AddCommandRules(commands, described, command.Subcommands, rules);
+            AddCommandRules(commands, described, SubcommandsOf(command), rules);
             if (!isAllowed)
                 rules.AddRange(commands.FirstArguments(command).Select(argument => $"+{command.FullName}|{argument}"));
         }

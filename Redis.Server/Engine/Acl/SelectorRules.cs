@@ -60,6 +60,9 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
 
     private AclRuleError ChangeCommands(AclSelector selector, string rule)
     {
+        if (RuleVersions.Of(rule) > groupVersion)
+            return AclRuleError.UnknownCommand;
+
         AclRuleError error = rule switch
         {
             [_, '@', ..] => ChangeCategory(selector, rule),

@@ -25,7 +25,7 @@ internal static class UnimplementedCommands
         cluster|flushslots cluster|forget cluster|getslotmigrations cluster|links cluster|meet cluster|migrateslots
         cluster|migration cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot
         cluster|syncslots clusterscan trimslots
-        client|capa client|import-source commandlog script|show
+        client|import-source commandlog script|show
         """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries).ToFrozenSet(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>

@@ -369,4 +369,7 @@ internal static class GroupVersion
 
     /// <summary>The hard limit also bounds the results of BITOP ONE, RESTORE and FUNCTION LOAD.</summary>
     public const int ChargedResults = 10;
+
+    /// <summary>Scripts and ACL rules know Valkey's subcommands of SENTINEL and CLIENT.</summary>
+    public const int ValkeyNames = 10;
 }

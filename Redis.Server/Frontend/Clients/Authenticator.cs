@@ -24,6 +24,9 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     /// <summary>The log in which callers record failed logins and handshakes.</summary>
     public PeerRefusalLog RefusalLog => refusalLog;
 
+    /// <summary>Whether the log may have a user or a password that this node has yet to apply.</summary>
+    public bool MayLackUsers => !users.UsesFile && group.IsReplayingLog;
+
     /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
     public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> userName, ReadOnlySpan<byte> password)
     {

@@ -25,6 +25,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
         users.Changed += (user, _) => applyLoop.Post(() => DisconnectSubscribersOf(user));
+        users.Changed += (user, _) => DisconnectRevokedLogins(user);
 
         // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
         applyLoop.ScriptAnswers.Overdue += what =>
@@ -69,6 +70,20 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             client => client.Session.User == user && client.ApplySide.ReceivesPushes))
         {
             if (HasForbiddenSubscription(client, user) || users.Replicated.LocksOut(client.Session.AdmittedAt))
+                client.End(ConnectionState.Killed);
+        }
+    }
+
+    /// <summary>A change that a restarted node replays is older than all of its clients' logins.</summary>
+    private void DisconnectRevokedLogins(AclUser user)
+    {
+        bool isFromLog = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
+        if (!isFromLog || !group.IsReplayingLog)
+            return;
+
+        foreach (ClientConnection client in clients.InAnyOrder.Where(client => client.Session.User == user))
+        {
+            if (client.Session is { PeerUser: null, Login: { Password.Length: > 0, IsStillValid: false } })
                 client.End(ConnectionState.Killed);
         }
     }

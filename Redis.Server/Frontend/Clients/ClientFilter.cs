@@ -18,6 +18,12 @@ internal sealed class ClientFilter
 
     public long? Id => _id;
 
+    /// <summary>The link to a followed Redis is not among the clients.</summary>
+    public bool MatchesNobody => _type is "master" or "primary";
+
+    public static bool IsType(string type) =>
+        type is "normal" or "master" or "primary" or "replica" or "slave" or "pubsub";
+
     public static bool TryParse(CommandArgs args, UserDirectory users, RespWriter reply,
         [NotNullWhen(true)] out ClientFilter? filter)
     {
@@ -74,7 +80,7 @@ internal sealed class ClientFilter
                     break;
                 case "type":
                     filter._type = value.ToLowerInvariant();
-                    if (filter._type is not ("normal" or "master" or "replica" or "slave" or "pubsub"))
+                    if (!IsType(filter._type))
                     {
                         reply.Error("ERR Unknown client type '"u8, args[i + 1], "'"u8);
                         return false;

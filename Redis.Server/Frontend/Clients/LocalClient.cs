@@ -128,6 +128,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public LocalResult Run(Command command, CommandArgs args, RespWriter reply)
     {
+        if (node.Group.IsReplayingLog && node.Handlers.NeedsReplayedLog(command, args))
+            return reply.Refuse(Refusal.LogNotReplayed.Reply);
+
         if (node.Handlers.Find(command) is { } local)
             return local.Run(connection, args, reply);
 

@@ -127,7 +127,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
     private static Handshake? Parse(CommandArgs args)
     {
         if (!Numbers.TryParseInteger(args[VersionPosition], out long version)
-            || !Numbers.TryParseInteger(args[FromPosition], out long from)
+            || !Numbers.TryParseInteger(args[FromPosition], out long from) || from != (int)from
             || !Numbers.TryParseInteger(args[ToPosition], out long to))
         {
             return null;

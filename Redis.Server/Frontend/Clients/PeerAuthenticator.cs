@@ -87,7 +87,7 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
                 && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed));
             if (hasBegun && await caughtUp.Task.ConfigureAwait(false))
             {
-                if (!IsStillValid(login))
+                if (!login.IsStillValid)
                     transport.Close();
 
                 return;
@@ -95,12 +95,6 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
 
             await Platform.Delay(options.Raft.ElectionTimeout).ConfigureAwait(false);
         }
-    }
-
-    private static bool IsStillValid(ClientLogin login)
-    {
-        AclRights rights = login.User.Rights;
-        return rights.IsEnabled && (rights.NeedsNoPassword || rights.Passwords.Contains(login.Password));
     }
 
     private bool IsOwnPassword(ReadOnlySpan<byte> password) =>

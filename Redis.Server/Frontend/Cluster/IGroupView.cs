@@ -67,6 +67,9 @@ internal interface IGroupView
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     bool IsUpToDateLeader { get; }
 
+    /// <summary>Whether it has yet to apply the log that it had at startup, which takes a leader.</summary>
+    bool IsReplayingLog { get; }
+
     /// <summary>
     /// Whether this node leads, and its commit index may lag a follower's. A follower can commit entries that the
     /// leader has synced, and reply to its clients, before the leader commits them (follower commit).
@@ -94,6 +97,9 @@ internal interface IGroupView
     /// log may lack the unapplied increase.
     /// </summary>
     int AppliedVersion { get; }
+
+    /// <summary>Clients remember this, so it must not come from a group version that the log will raise.</summary>
+    string ReportedRedisVersion => IsReplayingLog ? RedisVersion.Text : RedisVersion.ForClients(Version);
 
     /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
     long Time { get; }

@@ -34,24 +34,26 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
             SetUser,
             DelUser,
             new Local("getuser", 3, Admin, AclCategories.None, self => self.Get)
-            { AllowsPipelining = true, WaitsAtFollowers = true },
+            { AllowsPipelining = true, WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.HasUsersInLog },
             new Local("list", 2, Admin, AclCategories.None, self => self.List)
-            { AllowsPipelining = true, WaitsAtFollowers = true },
+            { AllowsPipelining = true, WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.HasUsersInLog },
             new Local("users", 2, Admin, AclCategories.None, self => self.Users)
-            { AllowsPipelining = true, WaitsAtFollowers = true },
+            { AllowsPipelining = true, WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.HasUsersInLog },
             new Local("whoami", 2, NonAdmin, AclCategories.None,
                 _ => (client, _, reply) =>
                     reply.BulkString(AclText.Bytes(client.Session.User.Name))) { AllowsPipelining = true },
             new Local("cat", -2, NonAdmin, AclCategories.None, self => self.Categories) { AllowsPipelining = true },
             new Local("genpass", -2, NonAdmin, AclCategories.None, _ => GeneratePassword) { AllowsPipelining = true },
             new Local("dryrun", -4, Admin, AclCategories.None, self => self.DryRun)
-            { AllowsPipelining = true, WaitsAtFollowers = true },
+            { AllowsPipelining = true, WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.HasUsersInLog },
             new LocalCommand<AclLogCommand>("log", -2, Admin, AclCategories.None, self => self.Run),
             new LocalCommand<AclFileCommands>("load", 2, Admin, AclCategories.None, self => self.Load),
             new LocalCommand<AclFileCommands>("save", 2, Admin, AclCategories.None, self => self.Save),
             HelpSubcommand.Create("ACL"),
         ]),
     ];
+
+    private bool HasUsersInLog(CommandArgs args) => !users.UsesFile;
 
     private void Set(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -20,8 +20,6 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     private const CommandFlags NonAdmin = Flags | CommandFlags.NoBarrier;
     private const CommandFlags Admin = Flags | CommandFlags.Admin;
 
-    private static readonly string[] Types = ["normal", "master", "replica", "slave", "pubsub"];
-
     /// <summary>
     /// CLIENT UNBLOCK. If the target waits in a command such as BLPOP, its wait is replicated state. The request then
     /// goes through the log instead of this handler (<see cref="UnblockEntry"/>).
@@ -39,6 +37,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             new Local("getname", 2, NonAdmin, AclCategories.Connection, _ => GetName),
             new Local("setname", 3, NonAdmin, AclCategories.Connection, _ => SetName),
             new Local("setinfo", 4, NonAdmin, AclCategories.Connection, _ => SetInfo),
+            new Local("capa", -3, NonAdmin | CommandFlags.AllowBusy, AclCategories.Connection,
+                _ => (_, _, reply) => reply.Ok()) { Since = GroupVersion.ValkeyNames },
             new Local("info", 2, NonAdmin, AclCategories.Connection,
                 _ => (client, _, reply) =>
                     reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Describe(client) + "\n"))),
@@ -165,7 +165,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         if (args.Count == 4 && args.Is(2, "type"u8))
         {
             string type = Encoding.Latin1.GetString(args[3]).ToLowerInvariant();
-            if (!Types.Contains(type))
+            if (!ClientFilter.IsType(type))
             {
                 reply.Error("ERR Unknown client type '"u8, args[3], "'"u8);
                 return LocalResult.Replied;
@@ -256,7 +256,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     // With an ID filter, the id decides whether other members are asked. Otherwise raft.client-scope decides.
     private bool KillsAtOtherMembers(ClientFilter filter, bool isIdElsewhere) =>
-        filter.Id is null ? groupClients.CoversGroup : isIdElsewhere;
+        !filter.MatchesNobody && (filter.Id is null ? groupClients.CoversGroup : isIdElsewhere);
 
     /// <summary>The old form: CLIENT KILL address.</summary>
     private LocalResult KillByAddress(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)

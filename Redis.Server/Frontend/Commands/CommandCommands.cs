@@ -3,7 +3,7 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>COMMAND, which each node answers from its own table (<see cref="CommandIntrospection"/>).</summary>
-internal sealed class CommandCommands(CommandTable commands)
+internal sealed class CommandCommands(CommandTable commands, CommandContext context)
 {
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
 
@@ -29,6 +29,10 @@ internal sealed class CommandCommands(CommandTable commands)
         },
     ];
 
+    private CommandTable TableOfScripts => context.Version >= GroupVersion.ValkeyNames ? commands : EarlierTable;
+
+    private CommandTable EarlierTable => field ??= commands.WithoutSubcommandsSince(GroupVersion.ValkeyNames);
+
     private static LocalCommand<CommandCommands> Row(string name, int arity, Handler handler) =>
         new(name, arity, Flags, AclCategories.Connection, _ => From(handler))
         { AllowsPipelining = true, InScript = self => self.FromScript(handler) };
@@ -38,5 +42,5 @@ internal sealed class CommandCommands(CommandTable commands)
     private static LocalReplyHandler From(Handler handler) =>
         (client, args, reply) => handler(client.Commands, args, reply);
 
-    private NodeReplyHandler FromScript(Handler handler) => (args, reply) => handler(commands, args, reply);
+    private NodeReplyHandler FromScript(Handler handler) => (args, reply) => handler(TableOfScripts, args, reply);
 }

@@ -10,8 +10,9 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
-internal sealed class ConfigCommands(ServerOptions options, CommandContext context, INodeControl control,
-    UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus, TimeAboveLimit aboveLimit)
+internal sealed class ConfigCommands(ServerOptions options, CommandContext context, IGroupView group,
+    INodeControl control, UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus,
+    TimeAboveLimit aboveLimit)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -20,10 +21,17 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     [
         new("config", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("get", -3, Admin, AclCategories.None, self => self.Get) { Role = LocalRole.GetOptions },
+            new Local("get", -3, Admin, AclCategories.None, self => self.Get)
+            {
+                Role = LocalRole.GetOptions,
+                NeedsReplayedLogIf = self => args => PatternsIn(args).Exists(self.NeedsReplayedLog),
+            },
             new Local("set", -4, Admin, AclCategories.None,
                 self => (client, args, reply) => self.Set(client, args, reply, mayWait: true))
-            { InTransaction = self => (client, args, reply) => self.Set(client, args, reply, mayWait: false) },
+            {
+                InTransaction = self => (client, args, reply) => self.Set(client, args, reply, mayWait: false),
+                NeedsReplayedLogIf = self => self.BeginsChangeStream,
+            },
             new Local("rewrite", 2, Admin, AclCategories.None,
                 self => (client, _, reply) => self.Rewrite(client, reply, mayWait: true))
             { InTransaction = self => (client, _, reply) => self.Rewrite(client, reply, mayWait: false) },
@@ -32,14 +40,46 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         ]),
     ];
 
-    private void Get(ClientConnection client, CommandArgs args, RespWriter reply)
+    // A node in place of Redis takes its options from its configuration, and shows them while it loads.
+    private bool HasOptionsInLog => !options.Raft.FormsAlone || group.Members.LeaderFirst.Count > 1;
+
+    /// <summary>A pattern that also matches the node's own options is answered without the group's.</summary>
+    public bool NeedsReplayedLog(string pattern) => options.Table.MatchesOnlyGroupOptions(pattern) && HasOptionsInLog;
+
+    public List<(string Name, string Value)> Find(ClientConnection client, List<string> patterns)
+    {
+        // Passwords are shown only to users who may run CONFIG SET.
+        List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Session.User));
+        if (group.IsReplayingLog && HasOptionsInLog)
+            found.RemoveAll(one => options.Table.Find(one.Name)!.Has(OptionFlags.Group));
+
+        return found;
+    }
+
+    private static List<string> PatternsIn(CommandArgs args)
     {
         List<string> patterns = [];
         for (int i = 2; i < args.Count; i++)
             patterns.Add(ByteText.Decode(args[i]));
 
-        // Passwords are shown only to users who may run CONFIG SET.
-        List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Session.User));
+        return patterns;
+    }
+
+    private static List<(string Name, string Value)> PairsIn(CommandArgs args)
+    {
+        List<(string Name, string Value)> pairs = [];
+        for (int i = 2; i + 1 < args.Count; i += 2)
+            pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
+
+        return pairs;
+    }
+
+    private bool BeginsChangeStream(CommandArgs args) =>
+        PairsIn(args).Exists(pair => options.Data.ChangeStream.IsNewKey(pair.Name, pair.Value));
+
+    private void Get(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        List<(string Name, string Value)> found = Find(client, PatternsIn(args));
         reply.MapHeader(found.Count);
         foreach ((string name, string value) in found)
         {
@@ -48,15 +88,12 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         }
     }
 
-    private LocalResult Set(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait)
+    private LocalResult Set(ClientConnection client, CommandArgs args, RespWriter reply, bool mayWait) =>
+        args.Count % 2 == 0 ? Set(client, PairsIn(args), reply, mayWait) : reply.Fail(Errors.Syntax);
+
+    public LocalResult Set(
+        ClientConnection client, List<(string Name, string Value)> pairs, RespWriter reply, bool mayWait)
     {
-        if (args.Count % 2 != 0)
-            return reply.Fail(Errors.Syntax);
-
-        List<(string Name, string Value)> pairs = [];
-        for (int i = 2; i < args.Count; i += 2)
-            pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
-
         // Whether change-stream may be set depends on the group's state, so it is checked before any value is stored.
         string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context))
             .FirstOrDefault(error => error is not null);

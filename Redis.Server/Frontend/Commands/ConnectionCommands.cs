@@ -18,12 +18,10 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale
         | CommandFlags.NoBarrier;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
+    private const string WrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
+    private const string UnknownLogin =
+        "LOADING This node does not know that login, but has not applied its log since it started";
 
-    /// <summary>
-    /// The rows of the command table: name, arity, flags, ACL categories, and a function that selects the handler from
-    /// an instance of this class. With AllowsPipelining, later requests are checked without waiting for the reply. A
-    /// Role identifies a command that the request path treats specially.
-    /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new Local("ping", -1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection, _ => Ping)
@@ -135,7 +133,14 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             return;
         }
 
-        if (args.Count == 2 && users.Default.Rights.NeedsNoPassword)
+        bool isPasswordUnwanted = args.Count == 2 && users.Default.Rights.NeedsNoPassword;
+        if (isPasswordUnwanted && logins.MayLackUsers)
+        {
+            reply.Error(UnknownLogin);
+            return;
+        }
+
+        if (isPasswordUnwanted)
         {
             reply.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"u8);
             return;
@@ -154,7 +159,10 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             users.Log.Add(
                 new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
                     AclText.Decode(command), AclText.Decode(user), ClientDescription.Describe(client)));
-            reply.Error("WRONGPASS invalid username-password pair or user is disabled."u8);
+
+            // Clients give up at WRONGPASS. Nodes need it, because no leader is elected until they agree on a password.
+            bool mayBeNode = options.PeerCredentials is { } own && user.SequenceEqual(ByteText.Encode(own.User));
+            reply.Error(logins.MayLackUsers && !mayBeNode ? UnknownLogin : WrongPassword);
             return false;
         }
 
@@ -244,11 +252,13 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
 
         // On a module's own port, such as Sentinel's, the reply has that module's mode and no role.
         IModulePort? port = client.Session.ModulePort;
-        reply.MapHeader(port is null ? 7 : 6);
+        string zone = options.AvailabilityZone;
+        int fields = port is null ? 7 : 6;
+        reply.MapHeader(zone.Length > 0 ? fields + 1 : fields);
         reply.BulkString("server"u8);
         reply.BulkString("redis"u8);
         reply.BulkString("version"u8);
-        reply.BulkString(RedisVersion.ForClients(group.Version));
+        reply.BulkString(group.ReportedRedisVersion);
         reply.BulkString("proto"u8);
         reply.Integer(version);
         reply.BulkString("id"u8);
@@ -267,6 +277,11 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
 
         reply.BulkString("modules"u8);
         reply.EmptyArray();
+        if (zone.Length > 0)
+        {
+            reply.BulkString("availability_zone"u8);
+            reply.BulkString(ByteText.Encode(zone));
+        }
     }
 
     /// <summary>

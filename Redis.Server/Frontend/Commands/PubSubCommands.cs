@@ -35,7 +35,8 @@ internal sealed class PubSubCommands(CommandContext context, Channels channels, 
 
     private static LocalCommand<PubSubCommands> Row(string name, int arity,
         Func<PubSubCommands, NodeReplyHandler> run) =>
-        new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true, ReadsReplicatedState = true };
+        new(name, arity, Flags, AclCategories.None, run)
+        { AllowsPipelining = true, ReadsReplicatedState = true, NeedsReplayedLogIf = _ => Command.Always };
 
     private void List(CommandArgs args, RespWriter reply, SubscriptionKind kind)
     {

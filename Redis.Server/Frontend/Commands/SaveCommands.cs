@@ -18,7 +18,7 @@ internal sealed class SaveCommands(IGroupView group, SnapshotManager snapshots)
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new Local("save", 1, Flags | CommandFlags.NoMulti, AclCategories.None, self => self.Save)
-        { WaitsAtFollowers = true },
+        { WaitsAtFollowers = true, NeedsReplayedLogIf = _ => Command.Always },
         new Local("bgsave", -1, Flags, AclCategories.None,
             self => (_, args, reply) => self.BackgroundSave(args, reply, "Background saving started"u8))
         {
@@ -26,12 +26,14 @@ internal sealed class SaveCommands(IGroupView group, SnapshotManager snapshots)
             InTransaction = self => (_, args, reply) =>
                 self.BackgroundSave(args, reply, "Background saving scheduled"u8),
             WaitsAtFollowers = true,
+            NeedsReplayedLogIf = _ => Command.Always,
         },
         new Local("bgrewriteaof", 1, Flags, AclCategories.None,
             self => (_, _, reply) => self.RewriteLog(reply, isInTransaction: false))
         {
             InTransaction = self => (_, _, reply) => self.RewriteLog(reply, isInTransaction: true),
             WaitsAtFollowers = true,
+            NeedsReplayedLogIf = _ => Command.Always,
         },
         new Local("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
             AclCategories.Admin | AclCategories.Dangerous, self => self.LastSave),

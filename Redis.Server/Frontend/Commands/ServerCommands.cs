@@ -27,6 +27,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
             // Monitoring tools send a plain INFO, which must not wait, because they need it most when commits stall.
             NeedsAllWritesIf = static args => HasArgument(args, "keyspace"u8),
             WaitsAtFollowers = true,
+            NeedsReplayedLogIf = self => self.CountsKeysAfterLoading,
         },
         new Local("role", 1, Always | CommandFlags.NoScript, AclCategories.Admin | AclCategories.Dangerous,
             self => self.Role),
@@ -48,13 +49,16 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         return false;
     }
 
+    // While the snapshot loads, INFO shows its progress as in Redis.
+    private bool CountsKeysAfterLoading(CommandArgs args) => HasArgument(args, "keyspace"u8) && group.IsStarted;
+
     private void Time(ClientConnection client, CommandArgs args, RespWriter reply) =>
         KeylessCommands.WriteTime(reply, clock.Next());
 
     /// <summary>LOLWUT, with only the version line.</summary>
     private void Lolwut(CommandArgs args, RespWriter reply)
     {
-        string line = $"Redis ver. {RedisVersion.ForClients(group.Version)}\n";
+        string line = $"Redis ver. {group.ReportedRedisVersion}\n";
         if (args.Count > 2 && args.Is(1, "version"u8) && !Numbers.TryParseInteger(args[2], out _))
             reply.Error(Errors.NotInteger);
         else

@@ -102,9 +102,11 @@ internal sealed class OptionTable
     }
 
     /// <summary>Whether <see cref="Get"/> would return an option of the whole group. Thread-safe.</summary>
-    public bool MatchesGroupOption(IReadOnlyList<string> patterns) => _options.Exists(option =>
-        option.Has(OptionFlags.Group) && Array.Exists([option.Name, option.Alias, option.ValkeyName],
-            name => name is not null && MatchName(option, name, patterns) is not null));
+    public bool MatchesGroupOption(IReadOnlyList<string> patterns) =>
+        _options.Exists(option => option.Has(OptionFlags.Group) && Matches(option, patterns));
+
+    public bool MatchesOnlyGroupOptions(string pattern) => MatchesGroupOption([pattern])
+        && !_options.Exists(option => !option.Has(OptionFlags.Group) && Matches(option, [pattern]));
 
     /// <summary>Implements CONFIG SET atomically. Returns null on success, otherwise the error reply.</summary>
     /// <param name="pairs">The option names and their new values.</param>
@@ -124,16 +126,17 @@ internal sealed class OptionTable
             string[] oldTexts = [.. targets.Select(option => option.FullText)];
             refusal = StoreValues(pairs, targets) ?? CheckConstraints(targets);
             List<Option> changed = [.. targets.Where((option, i) => option.FullText != oldTexts[i])];
+            List<Action> reapply = [];
             if (refusal is null)
             {
                 // A Volatile option names a file whose content may have changed, so even the same value is applied.
                 List<Option> due = targets.FindAll(one => one.Has(OptionFlags.Volatile) || changed.Contains(one));
-                refusal = RunAppliers(due);
+                refusal = RunAppliers(due, reapply);
             }
 
             if (refusal is not null)
             {
-                RollBack(targets, oldValues, changed);
+                RollBack(targets, oldValues, reapply);
                 return refusal;
             }
             foreach (Option option in changed.Distinct())
@@ -145,6 +148,10 @@ internal sealed class OptionTable
     /// <summary>The error reply of CONFIG SET for a refused value.</summary>
     public static string Failed(string name, string reason) =>
         $"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}";
+
+    private static bool Matches(Option option, IReadOnlyList<string> patterns) =>
+        Array.Exists([option.Name, option.Alias, option.ValkeyName],
+            name => name is not null && MatchName(option, name, patterns) is not null);
 
     private static string? MatchName(Option option, string name, IReadOnlyList<string> patterns)
     {
@@ -199,8 +206,8 @@ internal sealed class OptionTable
         return null;
     }
 
-    /// <summary>Restores the old values, and applies them in case a callback has already acted on a new one.</summary>
-    private void RollBack(List<Option> targets, object?[] oldValues, List<Option> changed)
+    /// <summary>Restores the old values, and applies them through the callbacks that have seen the new ones.</summary>
+    private void RollBack(List<Option> targets, object?[] oldValues, List<Action> reapply)
     {
         for (int i = 0; i < targets.Count; i++)
             targets[i].Restore(oldValues[i]);
@@ -208,7 +215,7 @@ internal sealed class OptionTable
         IsRollingBack = true;
         try
         {
-            RunAppliers(changed);
+            reapply.ForEach(static apply => apply());
         }
         finally
         {
@@ -226,12 +233,16 @@ internal sealed class OptionTable
         return null;
     }
 
-    private string? RunAppliers(List<Option> changed)
+    private string? RunAppliers(List<Option> changed, List<Action> reapply)
     {
         foreach ((Predicate<Option> concerns, Func<IReadOnlyList<Option>, string?> apply) in _appliers)
         {
             List<Option> own = changed.FindAll(concerns);
-            if (own.Count > 0 && apply(own) is { } reason)
+            if (own.Count == 0)
+                continue;
+
+            reapply.Add(() => apply(own));
+            if (apply(own) is { } reason)
                 return Failed(own[0].Name, reason);
         }
         return null;

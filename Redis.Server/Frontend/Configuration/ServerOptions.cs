@@ -138,6 +138,12 @@ internal sealed class ServerOptions(OptionTable table)
 
     public int MaxClients => (int)Math.Min(_maxClients.Value, int.MaxValue);
 
+    private readonly TextOption _availabilityZone = table.Add(new TextOption(
+        "availability-zone", "", OptionFlags.NotInRedis,
+        "This node's zone, which INFO and HELLO report as in Valkey."));
+
+    public string AvailabilityZone => _availabilityZone.Value;
+
     private readonly IntegerOption _timeout = table.Add(new IntegerOption(
         "timeout", 0, 0, int.MaxValue, "s", OptionFlags.Group,
         "Idle time after which a client is disconnected; 0: never."));

@@ -110,9 +110,10 @@ internal sealed class NodeFrontend : IDisposable
         NodeClock clock = new(context, group);
         applyLoop.Observers.NodeClock = clock.Next;
         HealthCommand healthCommand = new(membership);
+        ConfigCommands config = new(options, context, group, control, users, clients, meter, nodeStatus, _aboveLimit);
         LocalHandlers handlers = new(context.Table,
         [
-            clientCommands, healthCommand, .. hooks.CommandFamilies,
+            clientCommands, healthCommand, config, .. hooks.CommandFamilies,
             new ConnectionCommands(options, context, scripts, group, applyLoop, users, logins, hooks, role,
                 subscriptions),
             new TrackingCommands(options, invalidations, clients, hooks, groupClients, _relay),
@@ -121,7 +122,6 @@ internal sealed class NodeFrontend : IDisposable
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, clock, requestShutdown),
             new SaveCommands(group, control.Snapshots),
-            new ConfigCommands(options, context, control, users, clients, meter, nodeStatus, _aboveLimit),
             new SlowLogCommands(meter),
             new LatencyCommands(options, commands, meter),
             new HotKeysCommands(meter, hooks),
@@ -129,7 +129,7 @@ internal sealed class NodeFrontend : IDisposable
             new AclCommands(commands, users),
             new AclLogCommand(users),
             new AclFileCommands(options, users, _logger),
-            new CommandCommands(commands),
+            new CommandCommands(commands, context),
             new ClusterCommands(options, databases, group, applyLoop, nodeStatus, hooks, role, _slotIndexer),
             new RaftCommands(options, group, control, nodeStatus, membership),
             new BootstrapCommand(membership),
@@ -138,7 +138,7 @@ internal sealed class NodeFrontend : IDisposable
             new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),
             new NodeShutdownCommand(group, membership, control),
             new AccessCommand(_access),
-            new RaftConfigCommand(options, users),
+            new RaftConfigCommand(config),
             new WaitCommands(group, applyLoop, hooks),
         ]);
 

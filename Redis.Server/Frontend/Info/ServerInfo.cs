@@ -125,7 +125,7 @@ internal sealed class ServerInfo
     {
         long uptime = (Platform.UnixMilliseconds - _nodeStatus.StartedAt) / 1000;
         InfoText.Section(text, "Server",
-            ("redis_version", RedisVersion.ForClients(_group.Version)),
+            ("redis_version", _group.ReportedRedisVersion),
             ("redis_git_sha1", ServerVersion.GitSha1),
             ("redis_git_dirty", 0),
             ("redis_build_id", 0),
@@ -149,7 +149,8 @@ internal sealed class ServerInfo
             ("lru_clock", Platform.UnixMilliseconds / 1000 & 0xFFFFFF), // seconds in 24 bits, as in Redis
             ("executable", Environment.ProcessPath ?? ""),
             ("config_file", _options.ConfigFile ?? ""),
-            ("io_threads_active", 0));
+            ("io_threads_active", 0),
+            ("availability_zone", _options.AvailabilityZone));
         InfoText.Fields(text, [.. Listeners(_options).Select((listener, i) => ($"listener{i}", (object)listener))]);
         InfoText.Fields(text, ("redis_on_raft_version", ServerVersion.Text));
     }

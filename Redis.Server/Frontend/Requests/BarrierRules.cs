@@ -26,7 +26,7 @@ internal enum AccessVerdict : byte
 /// request                               what this node may not have applied yet
 /// AUTH, or one that the ACL refuses     a change of users
 /// one that may get OOM                  a deletion, or a higher maxmemory
-/// CONFIG GET of a group's option        a CONFIG SET
+/// CONFIG GET of a group's option, etc.  a CONFIG SET, or the log that it had at startup
 /// PING of a subscriber                  a write whose message must precede the reply
 /// PUBSUB NUMSUB and the like            a change of the replicated state that it shows
 /// SAVE and most other LocalCommands     any acknowledged write
@@ -64,7 +64,7 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
         // There is one condition for each row of the table above.
         return needsUsers
             || gate.MayLackMemory(command)
-            || ReadsGroupOptionAtFollower(command, args)
+            || MayMissLoggedState(command, args)
             || IsPingOfSubscriber(command)
             || command is LocalCommand { ReadsReplicatedState: true }
             || MayMissAcknowledgedWrite(command, args)
@@ -99,11 +99,12 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
         return node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower);
     }
 
-    private bool ReadsGroupOptionAtFollower(Command command, CommandArgs args) =>
-        command is LocalCommand { Role: LocalRole.GetOptions }
-        && node.Group.IsFollower
+    private bool MayMissLoggedState(Command command, CommandArgs args) =>
+        command is LocalCommand local
+        && (node.Group.IsFollower || node.Group.IsReplayingLog)
         && !client.Transaction.IsOpen // inside MULTI, the reply is only QUEUED
-        && AsksForGroupOption(args);
+        && (local.Role == LocalRole.GetOptions
+            ? AsksForGroupOption(args) : node.Handlers.NeedsReplayedLog(command, args));
 
     /// <summary>
     /// A client that gets messages or invalidations takes the reply to PING as proof that it has received those of all

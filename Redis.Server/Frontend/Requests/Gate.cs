@@ -242,7 +242,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             if (command == PeerHandshake.Row)
                 LogRefusedPeer(needsAuth);
 
-            Refuse(command, needsAuth ? NoAuth : _access.Deny(denial, command, args));
+            byte[] error = needsAuth ? NoAuth : _access.Deny(denial, command, args);
+            bool mayBeGrantedInLog = !needsAuth && command is not LocalCommand && client.Session.PeerUser is null
+                && node.Logins.MayLackUsers;
+            Refuse(command, mayBeGrantedInLog ? Refusal.LogNotReplayed.Reply : error);
             return false;
         }
 

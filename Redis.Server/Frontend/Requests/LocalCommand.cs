@@ -150,6 +150,9 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
     /// </summary>
     public Func<T, Func<ClientConnection, string?>>? Refusal { get; init; }
 
+    /// <summary>Selects the calls that wait or are refused while <c>IsReplayingLog</c> is true. Thread-safe.</summary>
+    public Func<T, CallPredicate>? NeedsReplayedLogIf { get; init; }
+
     /// <summary>
     /// Runs as soon as the command arrives, for a command that changes how the requests pipelined after it are treated.
     /// Its handler is still called later, in request order.
@@ -171,7 +174,8 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
         T family = families.OfType<T>().FirstOrDefault()
             ?? throw new InvalidOperationException($"The node has no {typeof(T).Name} to run {FullName}.");
         return new BoundCommand(run(family), InTransaction?.Invoke(family), InScript?.Invoke(family),
-            Refusal?.Invoke(family), OnArrival?.Invoke(family), InlineReply?.Invoke(family));
+            Refusal?.Invoke(family), OnArrival?.Invoke(family), InlineReply?.Invoke(family),
+            NeedsReplayedLogIf?.Invoke(family));
     }
 
     private static LocalReplyHandler ForClients(NodeReplyHandler handler) => (_, args, reply) => handler(args, reply);
@@ -181,7 +185,7 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
 internal sealed record BoundCommand(
     LocalHandler Run, LocalReplyHandler? InTransaction, NodeReplyHandler? InScript,
     Func<ClientConnection, string?>? Refusal, Action<ClientConnection, CommandArgs>? OnArrival,
-    Func<byte[]>? InlineReply);
+    Func<byte[]>? InlineReply, CallPredicate? NeedsReplayedLogIf);
 
 /// <summary>The handlers of all local commands on one node.</summary>
 internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> families)
@@ -195,6 +199,9 @@ internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> fa
 
     /// <summary>The handlers of a local command; null for any other command.</summary>
     public BoundCommand? Find(Command command) => command is LocalCommand ? _byOrdinal[command.Ordinal] : null;
+
+    public bool NeedsReplayedLog(Command command, CommandArgs args) =>
+        Find(command)?.NeedsReplayedLogIf?.Invoke(args) == true;
 }
 
 /// <summary>The usual ways in which a <see cref="LocalHandler"/> ends.</summary>

@@ -8,10 +8,6 @@ namespace Redis.Server.Frontend.Requests;
 /// Decides what a client's request must wait for before the <see cref="Gate"/> checks it: CLIENT PAUSE, the election of
 /// a leader, or earlier requests of other connections (<see cref="ArrivalOrder"/>). Network thread only.
 /// </summary>
-/// <remarks>
-/// A LocalCommand, such as PING or CONFIG, is handled by this node itself. A session has a ModulePort if it came in on
-/// a module's extra port, such as Sentinel's, which serves no data.
-/// </remarks>
 internal readonly struct WaitRules(PipelineContext node, ClientConnection client, RequestPipeline pipeline, Gate gate)
 {
     // Whether the client is a subscriber or a monitor (ReceivesPushes), or uses CLIENT TRACKING.
@@ -113,6 +109,9 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         {
             return client.Session.ModulePort is null;
         }
+
+        if (node.Group.IsReplayingLog && node.Handlers.NeedsReplayedLog(command, args))
+            return true;
 
         // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
         // forward requests. A data command needs a leader unless it is a read after READONLY.

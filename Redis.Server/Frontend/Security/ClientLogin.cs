@@ -6,6 +6,9 @@ namespace Redis.Server.Frontend.Security;
 /// <param name="Commands">The command table that the user's permissions refer to.</param>
 internal sealed record ClientLogin(AclUser User, string Password, CommandTable Commands)
 {
+    public bool IsStillValid =>
+        User.Rights is { IsEnabled: true } rights && (rights.NeedsNoPassword || rights.Passwords.Contains(Password));
+
     /// <summary>Describes the login for the node to which the client's requests are forwarded.</summary>
     public RemoteLogin Describe() => new(User.Name, Password, AclText.Permissions(User.Rights, Commands));
 }

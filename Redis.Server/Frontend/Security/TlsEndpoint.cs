@@ -20,9 +20,7 @@ internal sealed class TlsEndpoint : IDisposable
     private readonly ILogger _logger;
     private volatile TlsSettings? _settings;
     private ITimer? _pollTimer;
-
-    // Whether the last call of Reconfigure failed, and so left _settings as it was.
-    private bool _lastReloadFailed;
+    private TlsSettings? _beforeReload;
 
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
     public TlsEndpoint(ServerOptions options, ILogger logger)
@@ -135,23 +133,24 @@ internal sealed class TlsEndpoint : IDisposable
             _pollTimer?.Change(RenewableCertificate.PollInterval, RenewableCertificate.PollInterval);
     }
 
-    /// <summary>
-    /// Replaces the settings after CONFIG SET. Returns null on success; otherwise the error text. If the command fails,
-    /// here or elsewhere, OptionTable restores any changed TLS options and calls this again, with IsRollingBack set.
-    /// </summary>
+    /// <summary>Replaces the settings after CONFIG SET. Returns null on success; otherwise the error text.</summary>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {
-        bool undoesFailedReload = _lastReloadFailed && _options.Table.IsRollingBack;
-        _lastReloadFailed = false;
+        if (_options.Table.IsRollingBack)
+        {
+            _settings = _beforeReload; // the files may hold a refused renewal by now
+            return null;
+        }
+
+        _beforeReload = _settings;
         if (!IsEnabled)
             return null;
 
         try
         {
             // Load the certificates anew only if one of their paths was set (even to the same value), a passphrase has
-            // changed, or none is loaded yet. The rollback of a failed reload keeps them: the old ones are still in
-            // use, and their files may be bad by now.
-            bool keepsCertificates = undoesFailedReload || !changed.Any(IsCertificateOrKey);
+            // changed, or none is loaded yet.
+            bool keepsCertificates = !changed.Any(IsCertificateOrKey);
             _settings = keepsCertificates && _settings is { } current
                 ? LoadKeepingCertificates(current)
                 : LoadAllFiles();
@@ -160,7 +159,6 @@ internal sealed class TlsEndpoint : IDisposable
         }
         catch (FormatException exception)
         {
-            _lastReloadFailed = true;
             _logger.LogWarning("Failed to configure TLS: {Reason}", exception.Message);
             return "Unable to update TLS configuration. Check server logs.";
         }

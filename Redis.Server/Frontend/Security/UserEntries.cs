@@ -145,14 +145,7 @@ internal sealed class UserEntries(UserDirectory users)
     {
         string name = AclText.Decode(args[ClientNameAt]);
         AclRights? localRights = users.FindLocal(name);
-        string localRules;
-        if (localRights is null)
-            localRules = "";
-        else if (groupVersion >= GroupVersion.Redis88Details)
-            localRules = AclText.Rules(localRights);
-        else
-            localRules = AclText.PortableRules(localRights); // without the rules that older members cannot parse
-
+        string localRules = localRights is null ? "" : AclText.Rules(localRights, groupVersion);
         List<byte[]> words =
         [
             SetName,

@@ -124,7 +124,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
         {
             reply.Raw(notRunning);
         }
-        else if (!Numbers.TryParseInteger(args[2], out long id))
+        else if (!Numbers.TryParseInteger(args[2], out long id) || id != (int)id)
         {
             reply.Error("ERR invalid node id"u8);
         }

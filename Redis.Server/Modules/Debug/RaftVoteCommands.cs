@@ -16,7 +16,7 @@ internal sealed class RaftVoteCommands(IGroupView group, INodeControl control, C
         if (group.RefusalFor(Need.Member) is { } notRunning)
             return reply.Refuse(notRunning);
 
-        if (!Numbers.TryParseInteger(args[2], out long id))
+        if (!Numbers.TryParseInteger(args[2], out long id) || id != (int)id)
             return reply.Fail("ERR invalid node id"u8);
 
         if (group.Status?.Configuration.Find((int)id) is not { } member)

@@ -13,8 +13,10 @@ namespace Redis.Server.Modules.Sentinel;
 internal sealed class SentinelCommands(ServerOptions options, IGroupView group, ServerApplyLoop applyLoop,
     SentinelView view)
 {
+    public const string NoSuchMaster = "ERR No such master with that name";
+
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
-    private const string NoSuchMaster = "ERR No such master with that name";
+    private const CommandFlags Admin = Flags | CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti;
 
     private delegate void MasterHandler(ClientConnection client, string name, RespWriter reply);
 
@@ -33,13 +35,31 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
                 InTransaction = self => self.ForMaster(self.CheckQuorumInTransaction),
             },
             Row("myid", 2, self => self.MyId),
-            HelpSubcommand.Create("SENTINEL"),
+            new LocalCommand<SentinelCommands>("help", 2, Flags, AclCategories.None,
+                _ => (_, _, reply) => WriteHelp(reply, GroupVersion.Newest))
+            { AllowsPipelining = true, InScript = self => self.HelpForScript },
+            Row("get-primary-addr-by-name", 3, self => self.Address, GroupVersion.ValkeyNames),
+            Row("primaries", 2, self => self.Masters, GroupVersion.ValkeyNames),
+            Row("primary", 3, self => self.ForMaster(self.Master), GroupVersion.ValkeyNames),
+            new LocalCommand<SentinelFailover>("failover", -3, Admin, AclCategories.None, self => self.Run)
+            { Since = GroupVersion.ValkeyNames },
         ]),
     ];
 
     private static LocalCommand<SentinelCommands> Row(string name, int arity,
-        Func<SentinelCommands, LocalReplyHandler> run) =>
-        new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true };
+        Func<SentinelCommands, LocalReplyHandler> run, int since = GroupVersion.Oldest) =>
+        new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true, Since = since };
+
+    private static void WriteHelp(RespWriter reply, int groupVersion)
+    {
+        List<string> lines = [.. HelpReply.LinesOf("SENTINEL")];
+        if (groupVersion >= GroupVersion.ValkeyNames)
+            lines.AddRange(HelpReply.LinesOf("SENTINEL of Valkey"));
+
+        HelpReply.Write(reply, "SENTINEL", lines);
+    }
+
+    private void HelpForScript(CommandArgs args, RespWriter reply) => WriteHelp(reply, group.AppliedVersion);
 
     /// <summary>
     /// Wraps a handler whose argument is a master name, and rejects unknown names. No name is accepted without a

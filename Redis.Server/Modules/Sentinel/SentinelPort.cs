@@ -18,8 +18,8 @@ internal sealed class SentinelPort(SentinelOptions options, CommandTable command
     // What libraries send to find the leader. None of it reveals or changes users or other clients.
     private static readonly string[] DiscoveryCommands =
     [
-        "client|getname", "client|id", "client|setinfo", "client|setname", "hello", "info", "ping", "psubscribe",
-        "punsubscribe", "role", "subscribe", "unsubscribe",
+        "client|capa", "client|getname", "client|id", "client|setinfo", "client|setname", "hello", "info", "ping",
+        "psubscribe", "punsubscribe", "role", "subscribe", "unsubscribe",
     ];
 
     public int Number => options.Port;
@@ -30,7 +30,7 @@ internal sealed class SentinelPort(SentinelOptions options, CommandTable command
 
     public Channels Channels => view.Channels;
 
-    public bool IsPublic(string command) => options.AllowsAnonymous
+    public bool IsPublic(string command) => options.AllowsAnonymous && command != "sentinel|failover"
         && (DiscoveryCommands.Contains(command) || command.StartsWith("sentinel|", StringComparison.Ordinal));
 
     public IEnumerable<InfoSection> InfoSections(IEnumerable<InfoSection> standard) =>

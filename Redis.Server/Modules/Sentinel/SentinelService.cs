@@ -20,6 +20,9 @@ internal sealed class SentinelService : IModuleService
             node.ApplyLoop.Observers.Channels);
         node.Hooks.CommandFamilies.Add(new SentinelCommands(node.Options, node.Group, node.ApplyLoop,
             _view));
+        SentinelFailover failover = new(node, _view);
+        node.Hooks.CommandFamilies.Add(failover);
+        node.Hooks.NodeSubcommands[SentinelFailover.RelayName] = failover.RunForPeer;
         _hasPort = node.Options.Sentinel.Port > 0;
         if (_hasPort)
         {

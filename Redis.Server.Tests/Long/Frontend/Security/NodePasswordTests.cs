@@ -90,7 +90,8 @@ internal sealed class NodePasswordTests() : FreshCluster(0)
         await alone.ReadyAsync();
         using TestClient client = await TestClient.ConnectAsync(alone.Port);
         Assert.That(await client.AskAsync("AUTH", "nodes", ""), Does.StartWith("-WRONGPASS"));
-        Assert.That(await client.AskAsync("AUTH", "default", "new"), Does.StartWith("-WRONGPASS"));
+        Assert.That(await client.AskAsync("AUTH", "default", "new"),
+            Does.StartWith("-LOADING This node does not know that login"));
         Assert.That(await client.AskAsync("AUTH", "nodes", "new"), Is.EqualTo("+OK"));
         Assert.That(await client.AskAsync("GET", "kept"), Does.StartWith("-NOPERM"));
         Assert.That(await client.AskAsync("ACL", "LIST"), Does.StartWith("-NOPERM"));

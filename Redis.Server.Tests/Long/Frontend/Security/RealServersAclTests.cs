@@ -75,6 +75,7 @@ internal sealed class RealServersAclTests() : SingleNode("--aclfile", AclPath)
         AclRules older = new(table, false, GroupVersion.Redis88Details - 1), newer = new(table, false);
         Assert.That(older.Apply(older.NewUser(), [rule], out _), Is.Not.Null);
         Assert.That(newer.Apply(newer.NewUser(), ["+get", rule], out AclRights rights), Is.Null);
-        Assert.That(older.Parse(AclText.PortableRules(rights)).Selectors[0].Commands.Has(table.Find("get"u8)!));
+        string portable = AclText.Rules(rights, GroupVersion.Oldest);
+        Assert.That(older.Parse(portable).Selectors[0].Commands.Has(table.Find("get"u8)!));
     }
 }

@@ -37,7 +37,7 @@ internal sealed class CommandDocs
         _notes.TryGetProperty(command.FullName, out JsonElement notes) ? notes[index].GetString() : null;
 
     /// <summary>Writes a command's documentation as a map. Only implemented subcommands are included.</summary>
-    public void Write(Command command, RespWriter reply)
+    public void Write(CommandTable table, Command command, RespWriter reply)
     {
         if (!TryFind(command, out JsonElement docs))
         {
@@ -53,7 +53,7 @@ internal sealed class CommandDocs
         {
             reply.BulkString(property.Name);
             if (property.NameEquals("subcommands"))
-                WriteSubcommands(command, reply);
+                WriteSubcommands(table, command, reply);
             else
                 WriteValue(property.Name, property.Value, reply);
         }
@@ -93,13 +93,14 @@ internal sealed class CommandDocs
     private static JsonElement[] Items(JsonElement owner, string name) =>
         owner.TryGetProperty(name, out JsonElement items) ? [.. items.EnumerateArray()] : [];
 
-    private void WriteSubcommands(Command command, RespWriter reply)
+    private void WriteSubcommands(CommandTable table, Command command, RespWriter reply)
     {
-        reply.MapHeader(command.Subcommands.Count);
-        foreach (Command subcommand in command.Subcommands)
+        IReadOnlyList<Command> subcommands = table.SubcommandsOf(command);
+        reply.MapHeader(subcommands.Count);
+        foreach (Command subcommand in subcommands)
         {
             reply.BulkString(subcommand.FullName);
-            Write(subcommand, reply);
+            Write(table, subcommand, reply);
         }
     }
 

@@ -29,6 +29,8 @@ internal static class HelpReply
             Write(context.Reply, container, LegacyTexts.Value[container]);
     }
 
+    public static IReadOnlyList<string> LinesOf(string section) => Texts.Value[section];
+
     /// <summary>Writes the given lines between the header and the entry for HELP itself.</summary>
     public static void Write(RespWriter reply, string container, List<string> lines)
     {

@@ -36,7 +36,7 @@ internal static class CommandInfo
     ];
 
     /// <summary>Writes the ten-element description of a command.</summary>
-    public static void Write(Command command, RespWriter reply)
+    public static void Write(CommandTable table, Command command, RespWriter reply)
     {
         reply.ArrayHeader(10);
         reply.BulkString(command.FullName);
@@ -60,9 +60,10 @@ internal static class CommandInfo
             return;
         }
 
-        reply.ArrayHeader(command.Subcommands.Count);
-        foreach (Command subcommand in command.Subcommands)
-            Write(subcommand, reply);
+        IReadOnlyList<Command> subcommands = table.SubcommandsOf(command);
+        reply.ArrayHeader(subcommands.Count);
+        foreach (Command subcommand in subcommands)
+            Write(table, subcommand, reply);
     }
 
     /// <summary>Writes the flags of a key specification.</summary>

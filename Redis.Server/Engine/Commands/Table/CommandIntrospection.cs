@@ -11,7 +11,7 @@ internal static class CommandIntrospection
     {
         reply.ArrayHeader(table.Commands.Count);
         foreach (Command command in table.Commands)
-            CommandInfo.Write(command, reply);
+            CommandInfo.Write(table, command, reply);
     }
 
     /// <summary>COMMAND COUNT</summary>
@@ -31,7 +31,7 @@ internal static class CommandIntrospection
         for (int i = 2; i < args.Count; i++)
         {
             if (Find(table, args[i]) is { } command)
-                CommandInfo.Write(command, reply);
+                CommandInfo.Write(table, command, reply);
             else
                 reply.Null();
         }
@@ -51,7 +51,7 @@ internal static class CommandIntrospection
         foreach (Command command in commands)
         {
             reply.BulkString(command.FullName);
-            CommandDocs.Instance.Write(command, reply);
+            CommandDocs.Instance.Write(table, command, reply);
         }
     }
 
@@ -70,7 +70,7 @@ internal static class CommandIntrospection
 
         int headerOffset = reply.BeginDeferred();
         int count = 0;
-        foreach (Command command in table.Commands.SelectMany(command => command.Subcommands.Prepend(command)))
+        foreach (Command command in table.Commands.SelectMany(row => table.SubcommandsOf(row).Prepend(row)))
         {
             if (isFiltered && !MatchesFilter(command, args))
                 continue;

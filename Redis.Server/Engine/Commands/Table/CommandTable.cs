@@ -12,6 +12,7 @@ internal sealed class CommandTable
     // A hash table with linear probing, at most half full.
     private readonly Slot[] _slots;
     private readonly Dictionary<Command, CommandTable> _subcommands = [];
+    private readonly IReadOnlyList<(string Name, Command Command)> _rows;
 
     private readonly record struct Slot(byte[] Name, Command Command, CommandTable? Subcommands);
 
@@ -21,8 +22,10 @@ internal sealed class CommandTable
     }
 
     /// <param name="rows">The commands, each with the name that clients use for it.</param>
-    public CommandTable(IReadOnlyList<(string Name, Command Command)> rows)
+    /// <param name="hasSubcommand">Selects the subcommands; null for all.</param>
+    public CommandTable(IReadOnlyList<(string Name, Command Command)> rows, Func<Command, bool>? hasSubcommand = null)
     {
+        _rows = rows;
         Commands = [.. rows.Select(row => row.Command)];
         _slots = new Slot[BitOperations.RoundUpToPowerOf2((uint)Commands.Count * 2 + 1)];
         foreach ((string name, Command command) in rows)
@@ -31,7 +34,8 @@ internal sealed class CommandTable
             if (taken)
                 throw new ArgumentException($"Command '{name}' has two rows.");
             HasRenamed |= name != command.Name;
-            CommandTable? subcommands = command.Subcommands.Count > 0 ? new CommandTable(command.Subcommands) : null;
+            IEnumerable<Command> selected = command.Subcommands.Where(hasSubcommand ?? (static _ => true));
+            CommandTable? subcommands = command.Subcommands.Count > 0 ? new CommandTable(selected) : null;
             _slots[slot] = new Slot(Encoding.Latin1.GetBytes(name), command, subcommands);
             if (subcommands is not null)
                 _subcommands.Add(command, subcommands);
@@ -43,6 +47,11 @@ internal sealed class CommandTable
 
     /// <summary>The top-level commands, in the order given.</summary>
     public IReadOnlyList<Command> Commands { get; }
+
+    public IReadOnlyList<Command> SubcommandsOf(Command command) =>
+        _subcommands.GetValueOrDefault(command)?.Commands ?? [];
+
+    public CommandTable WithoutSubcommandsSince(int groupVersion) => new(_rows, row => row.Since < groupVersion);
 
     /// <summary>The command of this name, or null.</summary>
     public Command? Find(ReadOnlySpan<byte> name) => _slots[SlotOf(name, out _)].Command;

@@ -32,10 +32,6 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
     private const int LastSlot = KeySlot.Count - 1;
 
-    /// <summary>
-    /// The rows for the command table, with name, arity, flags and ACL categories. A Local command runs on this node
-    /// without a log entry. The rows are static, so each has a function that gets its handler from an instance.
-    /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("cluster", -2, CommandFlags.None, AclCategories.None,
@@ -152,7 +148,11 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private static Local SlotKeysCommand(
         string name, int arity, CommandFlags flags, Func<ClusterCommands, GroupHandler> handler) =>
         new(name, arity, flags, AclCategories.None, self => self.WhenIndexed(self.RequireMembership(handler(self))))
-        { InTransaction = self => self.RequireMembership(handler(self)), ReadsReplicatedState = true };
+        {
+            InTransaction = self => self.RequireMembership(handler(self)),
+            ReadsReplicatedState = true,
+            NeedsReplayedLogIf = _ => Command.Always,
+        };
 
     private LocalHandler WhenIndexed(LocalReplyHandler answer) => (client, args, reply) =>
     {

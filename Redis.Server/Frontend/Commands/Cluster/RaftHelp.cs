@@ -22,7 +22,7 @@ internal static class RaftHelp
         ["RAFT.CONFIG"] =
         [
             ("GET <pattern>", "Return raft.* options, named without the prefix."),
-            ("SET <name> <value>", "Set a raft.* option on this node."),
+            ("SET <name> <value>", "Set a raft.* option as CONFIG SET does."),
         ],
     };
 

@@ -43,13 +43,15 @@ internal sealed class ChangeStreamSection(OptionTable table)
     public int VersionToStart =>
         HasShardingOptions() ? GroupVersion.ChangeStreamWithSharding : GroupVersion.ChangeStream;
 
+    public bool IsNewKey(string name, string key) => table.Find(name) == _key && key.Length > 0 && key != _key.Value;
+
     /// <summary>
     /// The error for "CONFIG SET name key" if the name is change-stream and the group cannot record to that key now;
     /// otherwise null. A value that the group has replicated is not checked, because a node must always adopt it.
     /// </summary>
     public string? RefusalOf(string name, string key, CommandContext context)
     {
-        if (table.Find(name) != _key || key.Length == 0 || key == _key.Value)
+        if (!IsNewKey(name, key))
             return null;
 
         string? reason;

@@ -232,7 +232,6 @@ internal sealed class CompatibilityOptions
     private void AddValkey()
     {
         Number("active-defrag-cycle-us", 500, 0, 100000, Hidden);
-        Text("availability-zone", "", Hidden);
         Text("cluster-announce-client-ipv4", "", Hidden);
         Text("cluster-announce-client-ipv6", "", Hidden);
         Number("cluster-announce-client-port", 0, 0, 65535, Hidden);

@@ -18,9 +18,11 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
         new Local("replconf", -1, Admin | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.AllowBusy
             | CommandFlags.NoBarrier,
             AclCategories.None, self => self.ReplConf),
-        new Local("psync", -3, Sync, AclCategories.None, self => self.PSync) { WaitsAtFollowers = true },
+        new Local("psync", -3, Sync, AclCategories.None, self => self.PSync)
+        { WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.IsUp },
         new Local("sync", 1, Sync, AclCategories.None,
-            self => (client, _, reply) => self.Begin(client, null, 0, reply)) { WaitsAtFollowers = true },
+            self => (client, _, reply) => self.Begin(client, null, 0, reply))
+        { WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.IsUp },
     ];
 
     private void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -87,6 +89,8 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
 
         reply.Ok();
     }
+
+    private bool IsUp(CommandArgs args) => nodeStatus.State == NodeState.Up;
 
     private void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -7,11 +7,6 @@ namespace Redis.Server.Modules.RedisReplication;
 /// but a committed entry that exhausts the memory would stop every node, and would do so again at each restart. Each
 /// link to the upstream Redis has its own instance. The data of a full sync is called the "copy".
 /// </summary>
-/// <remarks>
-/// During a full sync, the link calls CheckCopy for each chunk. Afterwards it calls Inspect for each parsed command,
-/// and AdmitAsync before it proposes these commands as one entry. Their memory is estimated from their length, plus
-/// "padding": the short command SETRANGE key 1000000 x fills a new string with a million zero bytes.
-/// </remarks>
 /// <param name="node">This node.</param>
 /// <param name="capacity">The bytes of data that the group can hold.</param>
 internal sealed class SourceAdmission(ModuleContext node, long capacity)

@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>Estimates the zeros with which a batch of commands extends strings up to their offsets.</summary>
+/// <summary>Estimates the zeros with which commands such as SETRANGE key 1000000 x extend strings.</summary>
 internal sealed class StringPadding
 {
     // Shorter padding is ignored at the start of a string, and is not worth a look at the key elsewhere.

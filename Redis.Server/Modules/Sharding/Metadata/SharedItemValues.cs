@@ -66,7 +66,8 @@ internal sealed class SharedItemValues(CommandContext context, ShardState state)
         if (RightsOf(user) is not { } rights)
             return null;
 
-        // Gossip is the protocol of release 0.2.0, which can parse only the portable rules.
-        return AclText.Bytes(state.Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights));
+        // Gossip is the protocol of release 0.2.0. Without it, the other groups' versions are unknown.
+        int version = state.Coordination.IsGossiping ? GroupVersion.Oldest : GroupVersion.Redis88Details;
+        return AclText.Bytes(AclText.Rules(rights, version));
     }
 }

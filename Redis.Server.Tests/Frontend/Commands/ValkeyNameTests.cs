@@ -1,0 +1,131 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Tests.Modules.Sharding;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Commands;
+
+/// <summary>Valkey's names for what this server does, and what members of release 0.9.0 must not see of them.</summary>
+internal sealed class ValkeyNameTests : FreshSimulation
+{
+    private const int VersionWithoutThem = 9;
+
+    [Test]
+    public void Primary_MeansMaster([Values] bool isUpgraded)
+    {
+        Start(isUpgraded);
+        string[] requests =
+        [
+            "SENTINEL GET-MASTER-ADDR-BY-NAME m", "SENTINEL MASTER m", "SENTINEL MASTERS", "CLIENT LIST TYPE MASTER",
+            "CLIENT KILL TYPE MASTER",
+        ];
+        string[] replies = Cluster[2].Connect().Pipeline(requests);
+
+        Assert.That(replies, Has.None.StartsWith("-"));
+        Assert.That(Cluster[2].Connect().Pipeline([.. requests.Select(Renamed)]), Is.EqualTo(replies));
+        Assert.That(Cluster[2].Call("CLIENT CAPA redirect unknown"), Is.EqualTo("OK"));
+
+        static string Renamed(string request) => request.Replace("MASTERS", "PRIMARIES", StringComparison.Ordinal)
+            .Replace("MASTER", "PRIMARY", StringComparison.Ordinal);
+    }
+
+    [Test]
+    public void TheAvailabilityZone_IsInInfo_AndInHelloIfItIsSet()
+    {
+        Cluster[2].Call("CONFIG SET availability-zone eu-1a");
+
+        Assert.That(Cluster[2].Call("INFO server"), Does.Contain("\r\navailability_zone:eu-1a\r\n"));
+        Assert.That(Cluster[2].Call("HELLO 3"), Does.EndWith("modules, [], availability_zone, eu-1a]"));
+        Assert.That(Cluster[1].Call("INFO server"), Does.Contain("\r\navailability_zone:\r\n"));
+        Assert.That(Cluster[1].Call("HELLO 2"), Does.EndWith("modules, []]"));
+    }
+
+    [Test]
+    public void Scripts_SeeTheNames_OnceAllMembersKnowThem([Values] bool isUpgraded)
+    {
+        Start(isUpgraded);
+        string[] calls =
+        [
+            "call('SENTINEL', 'HELP')", "call('COMMAND', 'INFO', 'sentinel')", "call('COMMAND', 'DOCS', 'client')",
+            "call('COMMAND', 'INFO', 'client|capa')", "call('COMMAND', 'LIST', 'FILTERBY', 'PATTERN', 'client*')",
+        ];
+
+        using IDisposable all = Assert.EnterMultipleScope();
+        foreach (string call in calls)
+        {
+            Assert.That(Evaluate($"return redis.{call}"), isUpgraded
+                ? Does.Match("(?i)primaries|capa") : Does.Not.Match("(?i)primar|capa|failover|^-"), call);
+        }
+
+        Assert.That(Evaluate("return redis.call('SENTINEL', 'PRIMARIES')"),
+            Does.Contain(isUpgraded ? "not allowed from script" : "Unknown Redis command"));
+        Assert.That(Cluster[1].Call("SENTINEL HELP"), Does.Contain("PRIMARIES"));
+    }
+
+    [Test]
+    public void Rules_NameThem_OnceAllMembersKnowThem([Values] bool isUpgraded)
+    {
+        Start(isUpgraded);
+
+        using IDisposable all = Assert.EnterMultipleScope();
+        foreach (string rule in (string[])["+sentinel|primary", "-SENTINEL|FAILOVER", "(+sentinel|primaries)"])
+        {
+            Assert.That(Cluster[2].Call($"ACL SETUSER u {rule}"),
+                isUpgraded ? Is.EqualTo("OK") : Does.Contain("Unknown command or category"), rule);
+        }
+
+        Assert.That(Cluster[2].Call("ACL SETUSER u +client|capa"), Is.EqualTo("OK"));
+        Assert.That(Cluster[2].Call("ACL DRYRUN u CLIENT CAPA redirect"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void TheRulesOfAConfiguredUser_EnterTheLog_OnlyAsEarlierMembersCanReadThem()
+    {
+        Start(isUpgraded: false, "--user u on nopass ~* +eval +set +sentinel|primary");
+
+        Assert.That(Cluster[1].Connect().Pipeline(
+                "AUTH u any", "EVAL \"return redis.call('SET', 'k', 1)\" 0", "AUTH default any", "ACL SETUSER u +get"),
+            Is.All.EqualTo("OK"));
+
+        string log = "";
+        Cluster[1].Post(() => Cluster[1].Server.Parts.Control.ReadLog(1, 100, long.MaxValue,
+            entry => log += AclText.Decode(entry.Payload.Span)));
+        Cluster.RunFor(10);
+        Assert.That(log, Does.Contain("+eval +set").And.Not.Contain("primary"));
+    }
+
+    [TestCase("-@all +client -client|capa +sentinel -sentinel|failover", "-@all +client +sentinel")]
+    [TestCase("+@all -sentinel|primary", "+@all")]
+    public void ThePermissionsThatAnotherGroupCompares_LeaveThemOut(string rules, string without)
+    {
+        CommandTable table = new(Node.Commands);
+
+        Assert.That(Describe(rules), Is.EqualTo(Describe(without)));
+
+        string Describe(string text) => AclText.Permissions(new AclRules(table, false).Parse(text), table);
+    }
+
+    [Test]
+    public void AnotherGroup_WhichMayRunAnEarlierRelease_GetsNoRuleAboutThem()
+    {
+        using SimulatedShards shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });
+
+        Assert.That(shards[0].Call("ACL SETUSER u +get +sentinel|primary +client|capa"), Is.EqualTo("OK"));
+
+        string[] users = [.. shards.Groups.Select(group => group.Call("ACL GETUSER u"))];
+        Assert.That(users, Has.All.Contains("+get").And.All.Contains("+client|capa"));
+        Assert.That(users, Has.Exactly(1).Contains("primary"));
+    }
+
+    private string Evaluate(string script) => Cluster[2].Call($"EVAL \"{script}\" 0");
+
+    private void Start(bool isUpgraded, string options = "")
+    {
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = options });
+        if (!isUpgraded)
+            Cluster.VersionLimit = VersionWithoutThem;
+
+        Cluster.Form();
+    }
+}
