@@ -53,7 +53,6 @@ public sealed class StateDigests
     private volatile bool _isCopyingFiles;
     private BackgroundThread? _copyThread;
 
-    // The log index at which the leader has requested a digest.
     private long _awaitedIndex;
     private long _askAgainAt; // when OnTick may repeat AskLeader, in monotonic milliseconds
 

@@ -16,8 +16,8 @@ namespace Redis.Server.Tests.Modules.Sharding;
 /// </summary>
 /// <remarks>
 /// The rules: at most one group owns a slot; a counter never goes back, unless a group that held its slot was restored;
-/// a user whose deletion was acknowledged never reads again; a snapshot has the module's whole state; and once the faults
-/// end, all groups agree.
+/// a user whose deletion was acknowledged never reads again; a snapshot has the module's whole state; and once the
+/// faults end, all groups agree.
 /// </remarks>
 internal sealed class ShardedRun : IDisposable
 {

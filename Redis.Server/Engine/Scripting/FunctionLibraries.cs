@@ -6,11 +6,7 @@ using Redis.Server.Engine.Scripting.Language;
 
 namespace Redis.Server.Engine.Scripting;
 
-/// <summary>A loaded function library.</summary>
-/// <param name="Name">The library name from the shebang line.</param>
-/// <param name="Code">The source, including the shebang line.</param>
-/// <param name="CodeStart">The offset at which the shebang line ends.</param>
-/// <param name="Functions">The functions that the library registers.</param>
+/// <summary>A loaded function library. Its code includes the shebang line, which ends at CodeStart.</summary>
 internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart,
     IReadOnlyList<RegisteredFunction> Functions)
 {
@@ -109,7 +105,6 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         return part;
     }
 
-    /// <summary>Returns the Lua registry reference of the whole library.</summary>
     public int GetOrCompile(FunctionLibrary library)
     {
         // Get the engine first: that may replace the Lua state, and so clear Compiled.
@@ -133,12 +128,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error) =>
         Load(code, replaces, out error, out _);
 
-    /// <summary>Loads a library, and reports a conflict with another library. Returns null on error.</summary>
-    /// <param name="code">The source, including the shebang line.</param>
-    /// <param name="replaces">Whether to replace an existing library of the same name.</param>
-    /// <param name="error">The error reply, if loading failed.</param>
-    /// <param name="conflictingLibrary">The library that already defines one of the functions, if that caused the
-    /// failure.</param>
+    /// <summary>Also names the library that already defines one of the functions, if that is the error.</summary>
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? conflictingLibrary) =>
         Load(code, replaces, LoadKind.Requested, out error, out conflictingLibrary);
 

@@ -166,19 +166,15 @@ internal sealed class ScriptEngine : IDisposable
     public static ReadOnlySpan<int> Versions =>
         [GroupVersion.Oldest, GroupVersion.ScriptCosts, GroupVersion.IsolatedScripts];
 
-    /// <summary>One of <see cref="Versions"/>.</summary>
     public int Version { get; }
 
     /// <inheritdoc cref="LuaMachine.IsMetered"/>
     public bool IsMetered => _machine.IsMetered;
 
-    /// <summary>Whether the running script has called a write command.</summary>
     public bool HasWritten => _redis.Run.HasWritten;
 
-    /// <summary>Whether the running script exceeds its memory limit on this node.</summary>
     public bool IsLocalHeapOverLimit => _machine.IsLocalHeapOverLimit;
 
-    /// <summary>The size of the Lua heap in bytes.</summary>
     public long UsedMemory => _machine.UsedMemory;
 
     // The last version without shortcuts if they are on, and otherwise the first one with them.
@@ -206,12 +202,7 @@ internal sealed class ScriptEngine : IDisposable
             _machine.Main.Release(variant);
     }
 
-    /// <summary>Runs a script and writes its reply.</summary>
-    /// <param name="reference">The compiled script.</param>
-    /// <param name="name">The script's SHA-1 digest, for error messages.</param>
-    /// <param name="run">The restrictions on this run.</param>
-    /// <param name="args">The arguments of EVAL.</param>
-    /// <param name="keys">The number of keys, which start at argument index 3.</param>
+    /// <summary>Runs a compiled script and writes its reply. Its name, the SHA-1 digest, is for errors.</summary>
     public void RunScript(int reference, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
@@ -219,16 +210,10 @@ internal sealed class ScriptEngine : IDisposable
         Execute(lua, arguments: 1, name, isFunction: false, run, args, keys);
     }
 
-    /// <summary>Runs a library function and writes its reply.</summary>
-    /// <param name="library">The compiled library code.</param>
-    /// <param name="isPart">
-    /// Whether the code is only the part of the library that this function needs (<see cref="LibraryPart"/>). Such code
-    /// runs without registration checks.
-    /// </param>
-    /// <param name="name">The function name.</param>
-    /// <param name="run">The restrictions on this run.</param>
-    /// <param name="args">The arguments of FCALL.</param>
-    /// <param name="keys">The number of keys, which start at argument index 3.</param>
+    /// <summary>
+    /// Runs a function of a compiled library and writes its reply. A <see cref="LibraryPart"/> runs without
+    /// registration checks.
+    /// </summary>
     public void RunFunction(int library, bool isPart, string name, ScriptRun run, CommandArgs args, int keys)
     {
         LuaThread lua = _machine.Script;
@@ -237,13 +222,10 @@ internal sealed class ScriptEngine : IDisposable
         Execute(lua, arguments: 2, name, isFunction: true, run, args, keys);
     }
 
-    /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
-    /// <param name="library">The compiled library code.</param>
-    /// <param name="isRequested">
-    /// True if a client's command loads the library. False if the library is being restored: it has loaded successfully
-    /// before, so neither <see cref="ScriptMonitor"/> nor the present free memory may stop it.
-    /// </param>
-    /// <param name="error">The error message, if loading failed.</param>
+    /// <summary>
+    /// Runs a library's top-level code and returns the functions it registers, or null on error. Unless a client has
+    /// requested it, it has loaded before, so neither <see cref="ScriptMonitor"/> nor the free memory may stop it.
+    /// </summary>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
     {
         LuaOutcome outcome = RunLibrary(library, isRequested, _context.Version, out error);
@@ -557,7 +539,6 @@ internal sealed class ScriptEngine : IDisposable
         return false;
     }
 
-    /// <summary>Compiles a string for Lua's loadstring and load.</summary>
     private int LoadText(LuaThread lua)
     {
         if (IsMetered)
@@ -735,9 +716,7 @@ internal sealed class ScriptEngine : IDisposable
             AddFunctions(lua, functions.Select(row => (prefix + row.Name, row.Function)), isDirect: true);
     }
 
-    /// <summary>
-    /// Adds a table of functions as a field of the table on top of the stack, and pushes the new table.
-    /// </summary>
+    /// <summary>Adds a table of functions to the table on top of the stack, and pushes the new table.</summary>
     private void AddTable(LuaThread lua, ReadOnlySpan<byte> name,
         IEnumerable<(string Name, LuaFunction Function)> functions)
     {

@@ -29,7 +29,6 @@ internal sealed class Scripts : IDisposable
 
     public ScriptCache Cache { get; }
 
-    /// <summary>Monitors the running script.</summary>
     public ScriptMonitor Monitor { get; }
 
     public FunctionLibraries Libraries { get; }

@@ -52,13 +52,10 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
 
     public Emitter Output { get; } = new();
 
-    /// <summary>The scope of the function being translated.</summary>
     public FunctionScope Scope { get; set; } = new(null, isVariadic: true);
 
-    /// <summary>Translates one expression.</summary>
     public LuaOperand Parse() => Parse(limit: 0);
 
-    /// <summary>Translates a comma-separated list of expressions.</summary>
     public void ParseList()
     {
         Parse();
@@ -112,7 +109,6 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return operand;
     }
 
-    /// <summary>Copies the current token to the output, and advances.</summary>
     public void CopyToken()
     {
         Output.Write(tokens.Current.Text, tokens.Current.Line);

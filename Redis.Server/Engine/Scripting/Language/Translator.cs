@@ -358,7 +358,6 @@ internal sealed class Translator
         Output.Append(";");
     }
 
-    /// <summary>Copies the current token to the output and advances.</summary>
     private void CopyToken() => _expressions.CopyToken();
 
     private string CopyName() => _expressions.CopyName();

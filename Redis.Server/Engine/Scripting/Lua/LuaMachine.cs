@@ -149,7 +149,6 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>Whether work is charged by what it costs (<see cref="GroupVersion.ScriptCosts"/>).</summary>
     public bool IsMetered => _meter is not null;
 
-    /// <inheritdoc cref="GroupVersion.IsolatedScripts"/>
     public bool IsIsolated { get; }
 
     /// <summary>
@@ -168,7 +167,6 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>The main Lua thread, used for setup. Index 1 of its stack holds the script thread.</summary>
     public LuaThread Main => new(_main);
 
-    /// <summary>The thread in which scripts run.</summary>
     public LuaThread Script => _script;
 
     /// <summary>
@@ -249,7 +247,6 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private long UnmeteredWork => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
 
-    /// <summary>Pushes <paramref name="function"/> as a Lua function.</summary>
     public void PushFunction(LuaThread lua, LuaFunction function, bool isDirect = false)
     {
         LuaApi.lua_pushinteger(lua.Handle, _functions.Count);
