@@ -23,7 +23,7 @@ internal sealed class SnapshotCheckTests : FreshSimulation
     private static readonly SnapshotCheck InFullHeap = Check with { Heap = new NodeHeap(1 << 20, IsLimited: true) };
 
     [Test]
-    [LongInGate]
+    [Category("Long")]
     public void AnyChangedByte_IsRefusedExactlyIfALoadRefusesIt()
     {
         byte[] whole = SnapshotOfEverything();
