@@ -20,6 +20,9 @@ internal static class Program
             case ["simulate-groups", string seconds, string seed]:
                 return ShardedScheduleTests.Soak(
                     Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
+            case ["generate-logs", string seconds, string seed]:
+                return GeneratedLogProperties.Soak(
+                    Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
             case ["print", string seed]:
                 Console.WriteLine(ScheduleOf(seed));
                 return 0;
@@ -39,7 +42,8 @@ internal static class Program
             default:
                 Console.Error.WriteLine(
                     "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | print SEED | shrink SEED|FILE | replay SEED|FILE"
-                    + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE | build-release COMMIT");
+                    + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE | build-release COMMIT"
+                    + " | generate-logs SECONDS FIRST-SEED");
                 return 2;
         }
     }

@@ -10,20 +10,32 @@ namespace Raft.Core.Tests.Harness;
 /// </summary>
 /// <param name="isLeftOut">Selects fields by their type, and by their name in the form <c>Class.Field</c>.</param>
 /// <param name="viewOf">Returns what to compare in place of an object, which is usually the object itself.</param>
-internal sealed class ObjectGraph(Func<Type, string, bool> isLeftOut, Func<object, object>? viewOf = null)
+/// <param name="contentOf">Returns what to compare besides an object's fields, or null.</param>
+internal sealed class ObjectGraph(
+    Func<Type, string, bool> isLeftOut, Func<object, object>? viewOf = null, Func<object, object?>? contentOf = null)
 {
     private readonly ConcurrentDictionary<Type, (string Name, FieldInfo Field)[]> _fields = [];
 
     /// <summary>The path to the first difference, and both values; null if there is none.</summary>
-    public string? FindDifference(object? expected, object? actual)
+    public string? FindDifference(object? expected, object? actual) =>
+        FindDifference(expected, actual, new Dictionary<object, object?>(ReferenceEqualityComparer.Instance));
+
+    private string? FindDifference(object? expected, object? actual, Dictionary<object, object?> compared)
     {
         expected = ViewOf(expected);
         actual = ViewOf(actual);
+        if (expected is byte[] bytes && actual is byte[] otherBytes && bytes.AsSpan().SequenceEqual(otherBytes))
+            return null;
+
         if (IsLeaf(expected) || IsLeaf(actual))
         {
             (object? left, object? right) = (ValueOf(expected), ValueOf(actual));
             return Equals(left, right) ? null : $" is '{right}' instead of '{left}'";
         }
+
+        // This also ends cycles.
+        if (expected is not ValueType && !compared.TryAdd(expected!, actual) && compared[expected!] == actual)
+            return null;
 
         List<(object Name, object? Value)> wanted = ChildrenOf(expected!), found = ChildrenOf(actual!);
         if (wanted.Count != found.Count)
@@ -34,7 +46,7 @@ internal sealed class ObjectGraph(Func<Type, string, bool> isLeftOut, Func<objec
             if (!name.Equals(otherName))
                 return $" has {otherName} instead of {name}";
 
-            if (FindDifference(left, right) is { } difference)
+            if (FindDifference(left, right, compared) is { } difference)
                 return $" > {name}{difference}";
         }
 
@@ -68,15 +80,25 @@ internal sealed class ObjectGraph(Func<Type, string, bool> isLeftOut, Func<objec
         IDictionary map => Sorted(map.Keys.Cast<object?>().Select(key => (key, map[key!]))),
         IEnumerable set when Is(set, typeof(HashSet<>)) => Sorted(set.Cast<object?>().Select(item => (item, item))),
         IEnumerable list => [.. list.Cast<object?>().Select((item, index) => ((object)index, item))],
-        _ => [.. _fields.GetOrAdd(parent.GetType(), FieldsOf).Select(one => (one.Name, one.Field.GetValue(parent)))],
+        _ => MembersOf(parent),
     };
+
+    private List<(object Name, object? Value)> MembersOf(object parent)
+    {
+        List<(object Name, object? Value)> members = [("content", contentOf?.Invoke(parent))];
+        foreach ((string name, FieldInfo field) in _fields.GetOrAdd(parent.GetType(), FieldsOf))
+            members.Add((name, field.GetValue(parent)));
+        return members;
+    }
 
     /// <summary>The field of a property or of a constructor's parameter has that name, in angle brackets.</summary>
     private (string Name, FieldInfo Field)[] FieldsOf(Type type) =>
     [
-        .. from field in type.GetFields(BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic)
+        .. from field in type.GetFields(
+               BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly)
            let name = $"{type.Name}.{field.Name.TrimStart('<').Split('>')[0]}"
            where !isLeftOut(field.FieldType, name)
            select (name, field),
+        .. type.BaseType is { } parent ? FieldsOf(parent) : [],
     ];
 }

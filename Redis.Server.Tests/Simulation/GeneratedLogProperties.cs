@@ -1,19 +1,12 @@
-using System.Text;
+using System.Reflection;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Raft.Core;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine.Acl;
-using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
-using Redis.Server.Engine.PubSub;
-using Redis.Server.Engine.Rdb;
-using Redis.Server.Engine.Store;
-using Redis.Server.Engine.Values;
-using Redis.Server.Frontend.Cluster;
-using Redis.Server.Protocol;
 using Redis.Server.Tests.Oracle.Families;
+using Kind = Redis.Server.Tests.Simulation.LogStepKind;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -48,21 +41,16 @@ public sealed class GeneratedLogProperties
             $"RAFT.SETUSER {key} 0 0 \"\" on %R~{number}* &{number} +@read -get \"(~q{number} +blpop)\"")
         select Request.Parse(line);
 
-    private enum Kind
-    {
-        Plain,
-        Token,
-        Script,
-        Transaction,
-        Watching,
-        Pause,
-        Election,
-        Restart,
-        Claim,
-        Release,
-        Options,
-        Subscribers,
-    }
+    private static readonly (string Reason, string Names)[] UngeneratedWrites =
+    [
+        ("A kind of step sends it around other commands", "raft.once"),
+        ("Nodes and tools propose it, and the simulators of whole clusters run it beside a SnapshotTwin",
+            "raft.answers raft.backup raft.restore raft.unblock"),
+    ];
+
+    // They create what other commands need.
+    private static readonly string[] Suppliers =
+        ["set", "rpush", "hset", "sadd", "zadd", "geoadd", "xadd", "xgroup|create", "xreadgroup", "raft.setuser"];
 
     private static IEnumerable<string> Subjects => AllFamilies.List.Select(family => family.Name).Append("queues");
 
@@ -75,17 +63,172 @@ public sealed class GeneratedLogProperties
     [Category("Long")]
     public void TheSame_ForMoreLogs([ValueSource(nameof(Subjects))] string subject) => Check(subject, TestScale.Of(2));
 
+    [Test]
+    public void EveryWriteAndOption_Succeeds_AndLeavesNothingUnsaved() =>
+        Assert.That(string.Join(", ", RunDocumentedCommands((int)TestDefaults.Seed, steps: 120)), Is.Empty,
+            "These have never succeeded.");
+
+    [Test]
+    public void Applications_CrossEveryThreshold_AndLeaveNothingUnsaved()
+    {
+        Thresholds thresholds = new();
+        RunApplications((int)TestDefaults.Seed, thresholds);
+        Assert.That(thresholds.Missed, Is.Empty);
+    }
+
+    [Test]
+    public void EveryUnsavedField_Exists()
+    {
+        const BindingFlags all = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic;
+        IEnumerable<string> fields =
+            from assembly in typeof(Node).Assembly.GetReferencedAssemblies().Select(Assembly.Load)
+                .Append(typeof(Node).Assembly)
+            where assembly.FullName!.StartsWith('R')
+            from type in assembly.GetTypes()
+            from field in type.GetFields(all)
+            select $"{type.Name.Split('`')[0]}.{field.Name.TrimStart('<').Split('>')[0]}";
+
+        Assert.That(UnsavedState.Names.Except(fields), Is.Empty);
+    }
+
+    /// <summary>Runs one seed after another until the time is up. Returns false at the first failure.</summary>
+    internal static bool Soak(int firstSeed, TimeSpan duration, TextWriter output)
+    {
+        long began = TimeProvider.System.GetTimestamp();
+        int seed = firstSeed;
+        try
+        {
+            do
+            {
+                RunDocumentedCommands(seed, steps: 600);
+                RunApplications(seed, new Thresholds());
+                seed++;
+            }
+            while (TimeProvider.System.GetElapsedTime(began) < duration);
+        }
+        catch (SimulationException failure)
+        {
+            output.WriteLine($"seed {seed} FAILS: {failure.Message}");
+            return false;
+        }
+
+        output.WriteLine($"{seed - firstSeed} seeds hold");
+        return true;
+    }
+
+    /// <summary>Runs a log for each group of commands. Returns the writes and options that never succeeded.</summary>
+    private static IEnumerable<string> RunDocumentedCommands(int seed, int steps)
+    {
+        Random random = new(seed);
+        Command[] rows = RowsOfEntries();
+        WriteCoverage coverage = new(rows.Where(row => row.MayWrite || row.EntersLog).Select(row => row.FullName));
+        string[] all = [.. rows.SelectMany(row => Enumerable.Repeat(row.FullName, WeightOf(row)))];
+        foreach (IGrouping<string, string> group in all.GroupBy(DocumentedCommands.GroupOf))
+        {
+            // Generic commands need keys, and streams have by far the most state.
+            string[] mix = [.. random.GetItems(all, group.Count() / (group.Key == "generic" ? 1 : 8)), .. group];
+            int length = group.Key == "stream" ? 3 * steps : steps;
+            RunGroup(mix, length, GroupVersion.Newest);
+            if (group.Key is "stream" or "server")
+                RunGroup(mix, length, GroupVersion.WholeSnapshots - 1);
+
+            void RunGroup(string[] names, int count, int version)
+            {
+                using GeneratedLog log = new(random.Next(), snapshotEvery: 12, compareEvery: 16, version);
+                DocumentedCommands commands = new(random, log.Engine);
+                for (int i = 0; i < count; i++)
+                {
+                    if (version < GroupVersion.Newest && i == count * 3 / 4)
+                        log.Upgrade();
+                    coverage.Run(log, commands.Next(Pick(names)), KindOf(random), random.Next(100));
+                }
+
+                // Whatever the seed, go on with what has not succeeded yet.
+                int number = LogStep.OrdinaryNumbers[0];
+                log.Run(new LogStep(Kind.Subscribers, DocumentedCommands.Channel, new Request("PING")));
+                for (int left = 500; left > 0 && coverage.MissingOf(group) is [_, ..] wanted; left--)
+                {
+                    while (log.Engine.Context.Databases.Blocked.Count > 0)
+                        log.Run(new LogStep(Kind.Unblock, number, new Request("PING")));
+
+                    string[] words = Pick(wanted).Split(' ');
+                    string[] suppliers = [.. Suppliers.Intersect(names)];
+                    coverage.Run(log, commands.Next(Pick(Pick([names, [.. suppliers, words[0]]]))), Kind.Plain, number);
+                    coverage.Run(log, commands.Next(words[0], words[1..]), Kind.Plain, number);
+                }
+
+                log.Finish();
+            }
+        }
+
+        return coverage.Missing;
+
+        T Pick<T>(T[] choices) => choices[random.Next(choices.Length)];
+    }
+
+    /// <summary>What an entry can run, without the reads whose replies describe one node's memory.</summary>
+    private static Command[] RowsOfEntries()
+    {
+        using OracleEngine engine = new([], file: null);
+        return
+        [
+            .. engine.Context.Table.Commands.SelectMany(row => row.Subcommands.Count > 0 ? row.Subcommands : [row])
+                .Where(row => row.Handler is not null && !row.Has(CommandTraits.NodeLocalReply))
+                .Where(row => row.MayWrite || row.EntersLog
+                    || (row.Keys.Count > 0 && row.Container?.Name != "object" && row.Name != "watch"))
+                .Where(row => !UngeneratedWrites.Any(excluded => excluded.Names.Split(' ').Contains(row.FullName)))
+                .OrderBy(row => row.FullName, StringComparer.Ordinal),
+        ];
+    }
+
+    /// <summary>Options need more attempts, and additions must outweigh removals.</summary>
+    private static int WeightOf(Command row) => row.FullName switch
+    {
+        string name when Suppliers.Contains(name) => 40,
+        "xidmprecord" => 15,
+        _ when row.MayWrite => 3 + DocumentedCommands.OptionsOf(row.FullName).Count(),
+        _ => 1,
+    };
+
+    private static Kind KindOf(Random random) => random.Next(8) switch
+    {
+        0 => (Kind)random.Next(Enum.GetValues<Kind>().Length),
+        1 => (Kind)random.Next((int)Kind.Watching),
+        _ => Kind.Plain,
+    };
+
+    private static void RunApplications(int seed, Thresholds thresholds)
+    {
+        Kind[] events = [Kind.Pause, Kind.Election, Kind.Confirm, Kind.Confirm, Kind.Claim, Kind.Release, Kind.Retry];
+        Random random = new(seed);
+        foreach (Func<ApplicationLoads, IEnumerable<Request>> load in ApplicationLoads.All)
+        {
+            using GeneratedLog log = new(random.Next(), snapshotEvery: 20, compareEvery: 100);
+            thresholds.Reset();
+            foreach (Request request in load(new ApplicationLoads(random, log.Engine.Context)))
+            {
+                int number = LogStep.OrdinaryNumbers[random.Next(LogStep.OrdinaryNumbers.Count)];
+                log.Run(new LogStep(random.Next(4) == 0 ? Kind.Token : Kind.Plain, number, request));
+                thresholds.Measure(log.Engine.Context);
+                if (random.Next(8) == 0)
+                    log.Run(new LogStep(events[random.Next(events.Length)], number, request));
+            }
+
+            log.Finish();
+        }
+    }
+
     private static void Check(string subject, int cases)
     {
         Gen<Request> own = AllFamilies.List.FirstOrDefault(family => family.Name == subject)
             ?.Requests ?? Queues;
         Gen<Request> any = Gen.OneOf(AllFamilies.List.Select(family => family.Requests));
-        Gen<Step> step =
+        Gen<LogStep> step =
             from kind in Gen.Frequency((4, Gen.Constant(Kind.Plain)), (2, Gen.Elements(Enum.GetValues<Kind>())),
                 (2, Gen.Elements(Kind.Token, Kind.Script, Kind.Transaction)))
             from number in Gen.Choose(0, 99)
             from request in Gen.Frequency((16, own), (2, any), (1, Queues), (2, Others)).Where(IsWrite)
-            select new Step(kind, number, request);
+            select new LogStep(kind, number, request);
         Prop.ForAll(Arb.From(step.ArrayOf(Steps), ScheduleProperty.Shorten), Run)
             .Check(TestDefaults.Properties.WithMaxTest(cases).WithQuietOnSuccess(true));
     }
@@ -94,114 +237,11 @@ public sealed class GeneratedLogProperties
         && (Workload.Table.Find(request.Args[0]) is { Handler: not null, MayWrite: true }
             || request.Name is "xgroup" or "xread" or "script" or "function" or "raft.setuser" or "raft.deluser");
 
-    private static void Run(Step[] steps)
+    private static void Run(LogStep[] steps)
     {
-        List<LogEntry> log = [];
-        using OracleEngine engine = new(log, file: null);
-        engine.Context.Version = GroupVersion.Newest;
-        using SnapshotTwin twin = new(log, engine, snapshotEvery: 8, seed: steps.Sum(step => step.Number));
-        using EffectReplica replica = new(engine, compareEvery: 1);
-        ChangeStreamChecker changes = new(log, engine) { ComparesValues = true };
-        (long term, long time) = (1, SimulatedTime.Start.ToUnixTimeMilliseconds());
-        long[] sessions = [1L << 32, 2L << 32, 3L << 32];
-        Append(EntryType.Noop, []);
-        if (steps is [{ Number: < 50 }, ..])
-        {
-            DataOptions recording = new() { ChangeStream = new(ChangeStreamChecker.Key, MaxLength: 30) };
-            Append(EntryType.Application, [EntryPayload.Options, .. DataOptionsCodec.Encode(recording)]);
-        }
-
-        foreach (Step step in steps)
-        {
-            int node = step.Number % sessions.Length;
-            term += step.Kind == Kind.Election ? 1 : 0;
-            time += step.Kind == Kind.Pause ? step.Number * step.Number : 1;
-            sessions[node] += step.Kind == Kind.Restart ? 1 : 0;
-            if (step.Kind == Kind.Election)
-            {
-                Append(EntryType.Noop, []);
-                continue;
-            }
-
-            // Few generated commands set a time to live, but every command has to keep or clear it.
-            if (step is { Kind: <= Kind.Transaction, Number: < 30, Request.Args: [_, byte[] key, ..] })
-            {
-                Request expire = new("PEXPIRE", Encoding.Latin1.GetString(key), "100000");
-                Propose(step with { Kind = Kind.Plain, Request = expire }, node);
-            }
-
-            Propose(step, node);
-        }
-
-        void Propose(Step step, int node) =>
-            Append(EntryType.Application, ProposalIdPayload.Header.Wrap(sessions[node], PayloadOf(step, node).Span));
-
-        void Append(EntryType type, byte[] payload)
-        {
-            log.Add(new LogEntry(new EntryId(term, log.Count + 1), type, time, payload));
-            engine.Apply(log[^1]);
-            twin.OnApplied();
-            replica.OnApplied();
-            changes.OnApplied();
-        }
-
-        ReadOnlyMemory<byte> PayloadOf(Step step, int node) => step.Kind switch
-        {
-            Kind.Pause => EntryPayload.TickBytes,
-            Kind.Restart => SessionEndedPayload.Build(node + 1, sessions[node]),
-            Kind.Claim or Kind.Release => ClaimPayload.Build(term,
-            [
-                .. engine.Context.Databases.Blocked.Reservations.NewestFirst().Where(one => one.Waiter.Node == node + 1)
-                    .Select(one => (one.Waiter.Id, step.Kind == Kind.Claim)),
-            ]),
-            Kind.Options => (byte[])[EntryPayload.Options, .. DataOptionsCodec.Encode(engine.Context.Options with
-            {
-                HashMaxListpackEntries = step.Number % 4, SetMaxListpackEntries = step.Number % 5,
-                ZsetMaxListpackEntries = step.Number % 3, ListMaxListpackSize = 1 + (step.Number % 2),
-            })],
-            Kind.Subscribers => SubscribersPayload.Build(
-                step.Number < 25 ? ReportKind.Dropped : ReportKind.Complete,
-                step.Number < 25 && SubscriberCounts.Of(engine.Context).LastOf(node + 1) is { } last
-                    ? last : new ReportId(node + 1, sessions[node], log.Count),
-                [.. Enum.GetValues<SubscriptionKind>().Select(kind => (new Topic(kind, [(byte)step.Number]), 2))]),
-            _ => (byte[])
-            [
-                .. step.Kind == Kind.Watching ? WatchHeader(step.Number, log.Count - (step.Number % 4)) : [],
-                .. UserPayload.Header($"{"abc"[node]}", ReplicatedUsers.Of(engine.Context).Revision, isShared: false),
-                .. DatabasePayload.Wrap(step.Number % 7 / 5, RequestOf(step, log.Count)).Span,
-            ],
-        };
-    }
-
-    private static byte[] RequestOf(Step step, int index) => step.Kind switch
-    {
-        Kind.Plain => FrameOf(step.Request),
-        Kind.Token => FrameOf(step.Request, "RAFT.ONCE", $"t{index}"),
-        Kind.Script => FrameOf(step.Request, "EVAL", "return redis.pcall(unpack(ARGV))", "0"),
-        _ => TransactionPayload.Build([FrameOf(step.Request), FrameOf(step.Request)]),
-    };
-
-    /// <summary>Watches two keys from an entry on, half of the time with the help of the recent changes.</summary>
-    private static byte[] WatchHeader(int number, long applied)
-    {
-        ByteBuilder keys = new ByteBuilder().Put(0).PutFlag(true).PutWord("b"u8)
-            .Put(1).PutFlag(false).PutWord([(byte)number]);
-        return new ByteBuilder().Put(number < 50 ? EntryPayload.Watched : EntryPayload.WatchedRecently)
-            .Put((byte)(number < 50 ? 0 : 4)).Put(applied).Put(long.MaxValue).PutWord(keys.ToArray()).ToArray();
-    }
-
-    private static byte[] FrameOf(Request request, params string[] prefix)
-    {
-        using RespWriter frame = new();
-        new Request([.. prefix.Select(Encoding.Latin1.GetBytes), .. request.Args]).WriteTo(frame);
-        return frame.Written.ToArray();
-    }
-
-    /// <param name="Kind">Only the first five use the request.</param>
-    /// <param name="Number">Selects the node, the database and the rest.</param>
-    /// <param name="Request">A write.</param>
-    private sealed record Step(Kind Kind, int Number, Request Request)
-    {
-        public override string ToString() => $"{Kind} {Number}{(Kind <= Kind.Watching ? $": {Request}" : "")}";
+        using GeneratedLog log = new(seed: steps.Sum(step => step.Number), snapshotEvery: 8, compareEvery: 1);
+        foreach (LogStep step in steps)
+            log.Run(step);
+        log.Finish();
     }
 }

@@ -2,11 +2,9 @@ using System.Text;
 using NUnit.Framework;
 using Raft.Core;
 using Redis.Server.Engine.Entries;
-using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Store;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Protocol;
-using Redis.Server.Snapshots;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Engine.Rdb;
@@ -62,15 +60,7 @@ internal sealed class EngineGroup : IDisposable
     public void Raise(int version) => Apply([EntryPayload.Version, (byte)version]);
 
     /// <summary>A snapshot of the first engine.</summary>
-    public byte[] Save()
-    {
-        SnapshotSink sink = new(long.MaxValue);
-        using SnapshotView view = Engines[0].BeginSnapshot(sink);
-        Assert.That(view.Step(int.MaxValue));
-        using MemoryStream file = new();
-        sink.WriteTo(file);
-        return file.ToArray();
-    }
+    public byte[] Save() => Engines[0].Save();
 
     /// <summary>Adds an engine that has loaded a snapshot of the last entry.</summary>
     public OracleEngine Load(byte[] snapshot)

@@ -27,33 +27,6 @@ internal static class Exemptions
         "object", "memory", "dump", "publish", "spublish",
     ];
 
-    // The fields that a snapshot need not preserve.
-    private static readonly HashSet<string> Unsaved =
-    [
-        .. ((string[])
-        [
-            // Caches, and bounds that only save work.
-            "AclRights._rules SubscriberCounts._saved ReplicatedWatches._nextDeadline ScriptCache._lookupCache",
-            "ScriptCache._digestCache CachedScript.Compiled CachedScript.IsInferredReadOnly FunctionLibrary.Compiled",
-            "FunctionLibrary.Parts FunctionLibrary.PartBytes BlockedClients._lastWakeCheck Reservations._byKey",
-
-            // Counters of which only the order matters, which is compared.
-            "ScriptCache._uses CachedScript.LastUse CachedScript.LruNode Reservations._sequence Reservation.Sequence",
-
-            // Buffers with unused space. StateDigest has their content.
-            "RecentChanges._hashes RecentChanges._indexes PendingChanges._bytes",
-
-            // A waiter that has been served needs none. StateDigest has those of the others.
-            "BlockedClient.User",
-
-            // What one node has seen or keeps for its clients.
-            "ScriptCache._evicted ReplicaFeed._offsets ReplicaFeed._effects Backlog._chunks Backlog._readers",
-            "Backlog.First BackupTimes._beganAt BackupTimes._scheduledAt ShardState.Changes ShardState.Refusal",
-            "PublishedMessages._buffer PublishedMessages._bytes PublishedMessages._firstRetained",
-            "PopReplyStore._sources PopReplyStore._index PopReplies._commands",
-        ]).SelectMany(names => names.Split(' ')),
-    ];
-
     // Errors and delays.
 
     public static bool OutsideHealthyMajority(Operation request) =>
@@ -321,7 +294,7 @@ internal static class Exemptions
     public static bool RestoreWithReservations(OracleEngine oracle) =>
         Use(oracle.Context.Databases.Blocked.Reservations.Count > 0);
 
-    public static bool UnsavedField(string name) => Use(Unsaved.Contains(name));
+    public static bool UnsavedField(Type type, string name) => Use(UnsavedState.Includes(type, name));
 
     /// <summary>Earlier group versions leave out of snapshots and effects what their releases cannot read.</summary>
     public static bool EarlierFormat(OracleEngine engine) => Use(engine.Context.Version < GroupVersion.Newest);

@@ -1,3 +1,4 @@
+using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
@@ -32,6 +33,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     private readonly Dictionary<EntryPosition, byte[]> _reserved = [];
     private readonly Dictionary<string, Operation> _interrupted = [];
     private readonly List<EntryPart> _skipped;
+    private readonly List<byte> _output = [];
     private ClusterConfiguration _members = ClusterConfiguration.Empty;
 
     /// <param name="log">Where scripts find the leader's answers.</param>
@@ -52,6 +54,17 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     }
 
     public CommandContext Context => _state.Context;
+
+    public CommandRunner Runner => _runner;
+
+    /// <summary>Whether to keep <see cref="Output"/>.</summary>
+    public bool RecordsOutput { get; init; }
+
+    /// <summary>All that the last entry has sent to clients, including those of waiters.</summary>
+    public byte[] Output => [.. _output];
+
+    /// <summary>What the loader has repaired.</summary>
+    public List<string> Repairs { get; } = [];
 
     public EntryPosition Last { get; private set; }
 
@@ -78,6 +91,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     /// <summary>Applies the next entry, and notes the outcomes of the requests that it carries, if given.</summary>
     public void Apply(LogEntry entry, Operation?[]? operations = null)
     {
+        _output.Clear();
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId name = entry.Type == EntryType.Application ? ProposalIdPayload.Header.Remove(ref payload) : default;
         (Last, Time) = (entry.Id.Position, entry.Time);
@@ -125,6 +139,17 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         return SnapshotView.Begin(Context.Databases, extras, sink, compress: true);
     }
 
+    /// <summary>A whole snapshot. No other may be under way.</summary>
+    public byte[] Save()
+    {
+        SnapshotSink sink = new(long.MaxValue);
+        using SnapshotView view = BeginSnapshot(sink);
+        view.Step(int.MaxValue);
+        using MemoryStream file = new();
+        sink.WriteTo(file);
+        return file.ToArray();
+    }
+
     /// <summary>Replaces the state by a snapshot, as a node does with the leader's.</summary>
     public void Install(byte[] snapshot)
     {
@@ -160,6 +185,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         else
             outcome?.Reply = _reply.Written.ToArray();
 
+        Record("reply", entry.Id.Position, _reply.Written);
         _runner.EndApply(); // may already serve the command that has just blocked
     }
 
@@ -200,27 +226,43 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
     void IWaiterReplies.End(EntryPosition waiter)
     {
+        Record("reply", waiter, _late.Written);
         if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
             (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_late.Written.ToArray(), Last.Index);
     }
 
-    void IWaiterReplies.OnReserved(BlockedClient waiter) => _reserved[waiter.Id] = _late.Written.ToArray();
+    void IWaiterReplies.OnReserved(BlockedClient waiter)
+    {
+        Record("reserved", waiter.Id, _late.Written);
+        _reserved[waiter.Id] = _late.Written.ToArray();
+    }
 
     void IWaiterReplies.OnClaimed(Reservation reservation)
     {
         EntryPosition waiter = reservation.Waiter.Id;
+        Record("claimed", waiter, []);
         if (_blocked.Remove(waiter, out (Operation, Outcome Outcome) blocked))
             (blocked.Outcome.Reply, blocked.Outcome.RepliedAt) = (_reserved[waiter], Last.Index);
     }
 
     void IWaiterReplies.OnInterrupted(BlockedClient waiter)
     {
+        Record("interrupted", waiter.Id, []);
         if (_blocked.Remove(waiter.Id, out (Operation Operation, Outcome Outcome) blocked))
         {
             blocked.Outcome.Reply = [];
             _interrupted[ResumeKey(waiter.IncarnationId, new Envelope(ResumedPayload.Build(waiter)))] =
                 blocked.Operation;
         }
+    }
+
+    private void Record(string what, EntryPosition request, ReadOnlySpan<byte> reply)
+    {
+        if (!RecordsOutput)
+            return;
+
+        _output.AddRange(Encoding.ASCII.GetBytes($"[{what} {request.Index}]"));
+        _output.AddRange(reply);
     }
 
     private SnapshotFields? Load(byte[] file)
@@ -230,7 +272,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         header.ReadFields();
         SnapshotFields? fields = SnapshotFields.Read(header.Extras);
         stream.Position = 0;
-        RdbReader reader = new(stream, DataOptionsPart.Read(header.Extras));
+        RdbReader reader = new(stream, DataOptionsPart.Read(header.Extras)) { Repaired = Repairs.Add };
         Databases loaded = new() { Now = fields?.Time ?? 0 };
         reader.Load(loaded);
         Context.Databases.ReplaceWith(loaded);

@@ -1,21 +1,18 @@
 using System.Text;
 using Raft.Core;
-using Redis.Server.Engine.Acl;
-using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Rdb;
-using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Loading;
-using Redis.Server.Protocol;
 using Redis.Server.Snapshots;
 
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// An engine that again and again installs a snapshot of another. It must then equal the original in every field of
-/// every <see cref="ISnapshotPart"/>, and in the order of keys and elements. It must still do so after further entries.
+/// An engine that again and again installs a snapshot of another. It must then equal the original in every field
+/// (<see cref="EngineGraph"/>), and still do so after further entries. If the original records its output, the twin
+/// must give the same bytes, and so must a second one that loads only one snapshot.
 /// </summary>
 /// <param name="log">What the original applies.</param>
 /// <param name="original">Half of its snapshots are written in small slices, between which it applies entries.</param>
@@ -23,25 +20,25 @@ namespace Redis.Server.Tests.Simulation;
 /// <param name="seed">Decides when they are taken.</param>
 internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, int snapshotEvery, int seed) : IDisposable
 {
-    private static readonly Type[] Services =
-    [
-        typeof(CommandContext), typeof(CommandTable), typeof(Databases), typeof(Keyspace), typeof(Scripts),
-        typeof(ISnapshotPart), typeof(AclRules), typeof(RequestParser), typeof(RespWriter), typeof(IncomingCopy),
-        typeof(Delegate), typeof(Lock),
-    ];
-
-    private static readonly ObjectGraph Graph = new((type, name) =>
-        Exemptions.UnsavedField(name) || Array.Exists(Services, service => service.IsAssignableFrom(type)),
-        ViewOf);
-
     private readonly Random _random = new(seed);
-    private readonly OracleEngine _twin = new(log, file: null);
+    private readonly OracleEngine _twin = new(log, file: null) { RecordsOutput = original.RecordsOutput };
+    private readonly Dictionary<long, byte[]> _outputs = [];
     private (SnapshotView View, SnapshotSink Sink, int SliceBytes)? _running;
+    private OracleEngine? _lasting;
+
+    /// <summary>The second twin loads the first snapshot that is complete at this index or later.</summary>
+    public long LastingFrom { get; init; } = long.MaxValue;
 
     /// <summary>Call it after each entry of the original.</summary>
-    /// <exception cref="SimulationException">The twin differs.</exception>
+    /// <exception cref="SimulationException">A twin differs.</exception>
     public void OnApplied()
     {
+        if (original.RecordsOutput)
+            _outputs[original.Last.Index] = original.Output;
+
+        if (_lasting is not null)
+            CatchUp(_lasting);
+
         // No node saves a copy that is under way.
         if (_running is null && _random.Next(snapshotEvery) == 0 && !Exemptions.EarlierFormat(original)
             && DataReplacement.Of(original.Context).Copy is null)
@@ -62,33 +59,32 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
 
         // Otherwise the snapshot has to replace a state that is out of date.
         if (_twin.Last.Index > 0 && _random.Next(2) == 0)
-            CatchUpAndCompare();
+            CatchUpAndCompare(_twin);
 
-        _twin.Install(file.ToArray());
-        CatchUpAndCompare();
+        Install(_twin, file.ToArray());
+        if (_twin.Repairs is [string repair, ..])
+            throw Failure(_twin, repair);
+
+        CatchUpAndCompare(_twin);
+        if (_lasting is null && original.Last.Index >= LastingFrom)
+            CreateLastingTwin(file.ToArray());
+    }
+
+    /// <summary>Replaces the second twin by one that has loaded the present state.</summary>
+    public void RebuildLastingTwin() => CreateLastingTwin(original.Save());
+
+    public void CompareLastingTwin()
+    {
+        if (_lasting is not null)
+            CatchUpAndCompare(_lasting);
     }
 
     public void Dispose()
     {
         _running?.View.Dispose();
         _twin.Dispose();
+        _lasting?.Dispose();
     }
-
-    private static object ViewOf(object value) => value switch
-    {
-        Command command => command.FullName,
-        _ when value.GetType() is { IsGenericType: true } type && type.GetGenericTypeDefinition() == typeof(Dict<>) =>
-            Enumerable.Range(0, (int)type.GetProperty("Count")!.GetValue(value)!).ToDictionary(
-                index => type.GetMethod(nameof(Dict<>.KeyArrayAt))!.Invoke(value, [index])!,
-                index => type.GetMethod(nameof(Dict<>.ValueAt))!.Invoke(value, [index])),
-        _ => value,
-    };
-
-    private static object[] StateOf(CommandContext context) =>
-    [
-        context.Version, context.Options, context.Databases.Blocked.Reservations.NewestFirst(),
-        context.State.SnapshotParts,
-    ];
 
     private static IEnumerable<Request> ReadsOf(Keyspace keyspace)
     {
@@ -110,19 +106,56 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
         }
     }
 
-    private void CatchUpAndCompare()
+    private void CreateLastingTwin(byte[] snapshot)
     {
-        long restored = _twin.Last.Index;
-        while (_twin.Last.Index < original.Last.Index)
-            _twin.Apply(log[(int)_twin.Last.Index]);
-
-        if (DataReplacement.Of(original.Context).Copy is null && FindDifference() is { } difference)
-            throw new SimulationException("snapshot", $"restored at {restored}, at {original.Last}: {difference}");
+        _lasting?.Dispose();
+        _lasting = new OracleEngine(log, file: null) { RecordsOutput = original.RecordsOutput };
+        Install(_lasting, snapshot);
     }
 
-    private string? FindDifference()
+    private void Install(OracleEngine twin, byte[] snapshot)
     {
-        StateDigest expected = StateDigest.Of(original.Context), actual = StateDigest.Of(_twin.Context);
+        try
+        {
+            twin.Install(snapshot);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException)
+        {
+            throw Failure(twin, $"a snapshot does not load: {exception.Message}");
+        }
+    }
+
+    private void CatchUp(OracleEngine twin)
+    {
+        while (twin.Last.Index < original.Last.Index)
+        {
+            LogEntry entry = log[(int)twin.Last.Index];
+            twin.Apply(entry);
+            if (_outputs.TryGetValue(entry.Index, out byte[]? wanted) && !wanted.AsSpan().SequenceEqual(twin.Output))
+            {
+                throw Failure(twin, $"{Request.Quote(entry.Payload.ToArray())} gives {Request.Quote(twin.Output)} "
+                    + $"instead of {Request.Quote(wanted)}");
+            }
+        }
+    }
+
+    private void CatchUpAndCompare(OracleEngine twin)
+    {
+        long compared = twin.Last.Index;
+        CatchUp(twin);
+        if (DataReplacement.Of(original.Context).Copy is null && FindDifference(twin) is { } difference)
+            throw Failure(twin, $"caught up from {compared}: {difference}");
+    }
+
+    private SimulationException Failure(OracleEngine twin, string detail) =>
+        new("snapshot", $"the {(twin == _twin ? "" : "lasting ")}twin at {original.Last}: {detail}");
+
+    private string? FindDifference(OracleEngine twin)
+    {
+        if (EngineGraph.FindDifference(original, twin) is { } path)
+            return path;
+
+        StateDigest expected = StateDigest.Of(original.Context), actual = StateDigest.Of(twin.Context);
         if (actual != expected)
             return actual.DescribeDifference(expected);
 
@@ -131,12 +164,12 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
             foreach (Request read in ReadsOf(keyspace))
             {
                 ReadOnlySpan<byte> wanted = original.Ask(keyspace.Number, read);
-                ReadOnlySpan<byte> found = _twin.Ask(keyspace.Number, read);
+                ReadOnlySpan<byte> found = twin.Ask(keyspace.Number, read);
                 if (!found.SequenceEqual(wanted))
                     return $"{read} gives {Request.Quote([.. found])} instead of {Request.Quote([.. wanted])}";
             }
         }
 
-        return Graph.FindDifference(StateOf(original.Context), StateOf(_twin.Context));
+        return null;
     }
 }

@@ -24,6 +24,10 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
 
     public static bool IsValidName(ReadOnlySpan<byte> name) => !name.ContainsAny(Spaces);
 
+    /// <summary>For serialized rules in a log entry, which may name unimplemented commands at any version.</summary>
+    public static AclRules ForSerialized(CommandTable table, int groupVersion) =>
+        new(table, allChannelsByDefault: false, Math.Max(groupVersion, GroupVersion.Redis88Details));
+
     /// <summary>The rights of a newly created user: disabled, with no passwords and no permissions.</summary>
     public AclRights NewUser()
     {

@@ -41,10 +41,10 @@ internal sealed class CallerCache(CommandContext context)
     private const int MaxCached = 1000;
     private const string NamePrefix = "user ";
 
-    private readonly AclRules _rules = new(context.Table, allChannelsByDefault: false);
     private readonly Dictionary<string, Caller> _known = new(StringComparer.Ordinal);
     private byte[] _lastText = [];
     private Caller? _last;
+    private int _version; // at which the known callers were parsed
 
     /// <summary>
     /// Serializes a caller for a log entry: "user NAME RULES", or only the rules at the group version of
@@ -59,6 +59,13 @@ internal sealed class CallerCache(CommandContext context)
 
     public Caller Parse(ReadOnlySpan<byte> text)
     {
+        if (_version != context.Version)
+        {
+            _version = context.Version;
+            _known.Clear();
+            _last = null;
+        }
+
         if (_last is null || !text.SequenceEqual(_lastText))
         {
             string key = AclText.Decode(text);
@@ -80,10 +87,11 @@ internal sealed class CallerCache(CommandContext context)
 
     private Caller Read(string text)
     {
+        AclRules rules = AclRules.ForSerialized(context.Table, _version);
         if (!text.StartsWith(NamePrefix, StringComparison.Ordinal))
-            return new Caller(null, _rules.Parse(text), context);
+            return new Caller(null, rules.Parse(text), context);
 
         int end = text.IndexOf(' ', NamePrefix.Length); // user names contain no spaces
-        return new Caller(text[NamePrefix.Length..end], _rules.Parse(text[(end + 1)..]), context);
+        return new Caller(text[NamePrefix.Length..end], rules.Parse(text[(end + 1)..]), context);
     }
 }

@@ -24,11 +24,13 @@ internal sealed class CommandSet
     /// <summary>Records an applied rule, replacing earlier rules about the same command or category.</summary>
     public void RecordRule(string rule)
     {
-        string normalized = string.Create(rule.Length, rule, static (lower, given) =>
-            System.Text.Ascii.ToLower(given, lower, out _));
+        string normalized = AclText.Decode(ToLower(rule));
         _rules.RemoveAll(earlier => Replaces(normalized, earlier));
         _rules.Add(normalized);
     }
+
+    /// <summary>Records that a command has been removed once, even if the rules no longer show that.</summary>
+    public void MarkNarrowed() => IsAll = false;
 
     /// <summary>Applies allcommands or +@all.</summary>
     public void AllowAll() => Reset(all: true);
@@ -68,9 +70,10 @@ internal sealed class CommandSet
             _firstArguments.Add(command, allowed);
         }
 
-        byte[] bytes = AclText.Bytes(argument);
-        if (!allowed.Exists(known => System.Text.Ascii.EqualsIgnoreCase(known, bytes)))
-            allowed.Add(bytes);
+        // The case and the order are those of the rules, from which a snapshot rebuilds this list.
+        byte[] bytes = ToLower(argument);
+        allowed.RemoveAll(known => known.AsSpan().SequenceEqual(bytes));
+        allowed.Add(bytes);
     }
 
     public bool Has(Command command)
@@ -92,7 +95,7 @@ internal sealed class CommandSet
 
         foreach (byte[] argument in allowed)
         {
-            if (System.Text.Ascii.EqualsIgnoreCase(argument, args[1]))
+            if (EqualsLowered(argument, args[1]))
                 return true;
         }
 
@@ -112,6 +115,25 @@ internal sealed class CommandSet
         IsAll = IsAll,
         IncludesFuture = IncludesFuture,
     };
+
+    /// <summary>As in Redis, only the letters of ASCII have a case.</summary>
+    private static byte ToLower(byte letter) => char.IsAsciiLetterUpper((char)letter) ? (byte)(letter | 0x20) : letter;
+
+    private static byte[] ToLower(string text) => Array.ConvertAll(AclText.Bytes(text), ToLower);
+
+    private static bool EqualsLowered(byte[] lower, ReadOnlySpan<byte> given)
+    {
+        if (lower.Length != given.Length)
+            return false;
+
+        for (int i = 0; i < lower.Length; i++)
+        {
+            if (lower[i] != ToLower(given[i]))
+                return false;
+        }
+
+        return true;
+    }
 
     private static int WordOf(Command command) => command.Ordinal >> 6;
 

@@ -20,6 +20,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     private const string RevisionField = "raft-users-revision";
     private const string LockedAtField = "raft-users-locked-at";
 
+    // The selectors that began with +@all and have lost a command, perhaps only for a while (CommandSet.IsAll). Each
+    // line has a user's name and a selector's index.
+    private const string NarrowedField = "raft-users-narrowed";
+
     // The kinds of users in a snapshot.
     private const string PlainMarker = "+";
     private const string HidesLocalMarker = "=";
@@ -36,6 +40,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     /// <summary>The time of the entry that is being applied.</summary>
     public Func<long> EntryTime { get; set; } = static () => 0;
+
+    /// <summary>The group version.</summary>
+    public Func<int> Version { get; set; } = static () => GroupVersion.Newest;
 
     /// <summary>
     /// The number of changes to users, counted from when all members began to support
@@ -113,7 +120,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         if (rules is null)
             Delete(name, isLocal: true);
         else
-            Set(name, new AclRules(table, allChannelsByDefault: false).Parse(rules), wasLocal: true);
+            Set(name, AclRules.ForSerialized(table, Version()).Parse(rules), wasLocal: true);
     }
 
     /// <summary>
@@ -158,7 +165,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <summary>Writes one line per user: the name, a marker and the rules.</summary>
     public void Save(RdbExtras extras)
     {
-        SaveForDigest(extras);
+        SaveUsers(extras);
+        SaveNarrowed(extras);
         if (Revision > 0)
             extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
 
@@ -167,25 +175,27 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     }
 
     /// <summary>
-    /// Writes only the users. The revision and the lock time are left out of the digest by which members compare their
-    /// states. Snapshots of release 0.2.0 lack these two values, so the values may differ between upgraded members.
+    /// Leaves out what the snapshots of earlier releases lack, because upgraded members may differ in it: the revision
+    /// and the lock time, and the narrowed selectors until <see cref="Reparse"/>.
     /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {
-        StringBuilder text = new();
-        foreach ((string name, ReplicatedUser user) in _users)
-        {
-            text.Append(name).Append(' ').Append(MarkerOf(user)).Append(' ');
-            text.Append(user.Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
-        }
+        SaveUsers(extras);
+        if (Version() >= GroupVersion.WholeSnapshots)
+            SaveNarrowed(extras);
+    }
 
-        if (text.Length > 0)
-            extras.Add(UsersField, AclText.Bytes(text.ToString()));
+    /// <summary>Gives each user exactly the rights that its listed rules describe.</summary>
+    public void Reparse()
+    {
+        RdbExtras extras = [];
+        SaveUsers(extras);
+        ReplaceAllUsers(extras, GroupVersion.Newest, narrowed: []);
     }
 
     public void Restore(RdbExtras extras)
     {
-        ReplaceAllUsers(extras);
+        ReplaceAllUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)]);
         Volatile.Write(ref _lockedAt, Number(LockedAtField));
         Revision = Number(RevisionField);
 
@@ -194,7 +204,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public void RestoreBackup(RdbExtras extras)
     {
-        ReplaceAllUsers(extras);
+        ReplaceAllUsers(extras, Version(), narrowed: []); // earlier releases apply this entry too
         UpdateLockedAtAndRevision();
     }
 
@@ -220,17 +230,57 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         Revision++;
     }
 
-    private void ReplaceAllUsers(RdbExtras extras)
+    private static string[] LinesOf(RdbExtras extras, string field) =>
+        AclText.Decode(extras.Find(field) ?? []).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+
+    private static string NarrowedLine(string user, int selector) => FormattableString.Invariant($"{user} {selector}");
+
+    private static AclRights MarkNarrowed(string user, AclRights rights, HashSet<string> narrowed)
     {
-        AclRules rules = new(table, allChannelsByDefault: false);
+        foreach ((int index, AclSelector selector) in rights.Selectors.Index())
+        {
+            if (narrowed.Contains(NarrowedLine(user, index)))
+                selector.Commands.MarkNarrowed();
+        }
+
+        return rights.Complete();
+    }
+
+    private void SaveUsers(RdbExtras extras)
+    {
+        StringBuilder text = new();
+        foreach ((string name, ReplicatedUser user) in _users)
+        {
+            text.Append(name).Append(' ').Append(MarkerOf(user)).Append(' ');
+            text.Append(user.Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
+        }
+
+        if (text.Length > 0)
+            extras.Add(UsersField, AclText.Bytes(text.ToString()));
+    }
+
+    private void SaveNarrowed(RdbExtras extras)
+    {
+        string text = string.Join('\n',
+            from user in _users
+            from selector in (user.Value.Rights?.Selectors ?? []).Index()
+            where selector.Item.Commands is { IncludesFuture: true, IsAll: false }
+            select NarrowedLine(user.Key, selector.Index));
+        if (text.Length > 0)
+            extras.Add(NarrowedField, AclText.Bytes(text));
+    }
+
+    private void ReplaceAllUsers(RdbExtras extras, int groupVersion, HashSet<string> narrowed)
+    {
+        AclRules rules = AclRules.ForSerialized(table, groupVersion);
         HashSet<string> names = [.. _users.Keys];
         ImmutableSortedDictionary<string, ReplicatedUser>.Builder users = _users.Clear().ToBuilder();
-        foreach (string line in AclText.Decode(extras.Find(UsersField) ?? [])
-            .Split('\n', StringSplitOptions.RemoveEmptyEntries))
+        foreach (string line in LinesOf(extras, UsersField))
         {
             string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)
             string marker = parts[1];
-            AclRights? rights = marker == TombstoneMarker ? null : rules.Parse(parts[2]);
+            AclRights? rights = marker == TombstoneMarker
+                ? null : MarkNarrowed(parts[0], rules.Parse(parts[2]), narrowed);
             users[parts[0]] = new ReplicatedUser(rights, HidesLocal: marker != PlainMarker);
             names.Add(parts[0]);
         }

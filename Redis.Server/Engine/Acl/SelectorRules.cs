@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Text;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 
@@ -15,6 +16,9 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
 {
     /// <summary>Characters that no pattern may contain.</summary>
     public static readonly SearchValues<char> Spaces = SearchValues.Create(" \t\n\v\f\r\0");
+
+    // Earlier, a rule with a byte outside ASCII allowed nothing, and was stored with zeros from that byte on.
+    private bool KeepsAllBytes => groupVersion >= GroupVersion.WholeSnapshots;
 
     public AclRuleError Apply(AclSelector selector, string rule)
     {
@@ -70,13 +74,13 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
             _ => ChangeCommand(selector, rule),
         };
         if (error == AclRuleError.UnknownCommand && groupVersion >= GroupVersion.Redis88Details
-            && UnimplementedCommands.AreNamedBy(rule))
+            && UnimplementedCommands.AreNamedBy(KeepsAllBytes ? rule.TrimEnd('\0') : rule))
         {
             error = AclRuleError.None;
         }
 
         if (error == AclRuleError.None)
-            selector.Commands.RecordRule(rule);
+            selector.Commands.RecordRule(KeepsAllBytes ? rule : WithZerosAfterAscii(rule));
 
         return error;
     }
@@ -190,7 +194,8 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
 
         if (command.Subcommands.Count == 0)
         {
-            selector.Commands.AllowFirstArgument(command, part);
+            if (KeepsAllBytes || Ascii.IsValid(part))
+                selector.Commands.AllowFirstArgument(command, part);
             return AclRuleError.None;
         }
 
@@ -209,6 +214,9 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
             table.FindSubcommand(container, AclText.Bytes(two)),
         _ => null,
     };
+
+    private static string WithZerosAfterAscii(string rule) =>
+        string.Concat(rule.TakeWhile(char.IsAscii)).PadRight(rule.Length, '\0');
 
     private static bool HasSpace(string text) => text.AsSpan().ContainsAny(Spaces);
 }

@@ -101,6 +101,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void OnReleased(ReadOnlySpan<byte> key, StreamGroup group, StreamId id, ReadOnlySpan<byte> consumer,
         long deliveries)
     {
+        // XCLAIM would drop the pending entry of a deleted stream entry.
+        if (_context.Version >= GroupVersion.ReleasedDeletedEntries
+            && !((StreamValue)_context.Keyspace.Peek(key).Object!).Contains(id))
+        {
+            Output.Begin(7, "EVAL"u8).With(StreamStateCommands.ReleaseWithCountScript).With(1).With(key)
+                .With(group.Name).With(id).With(deliveries);
+            return;
+        }
+
         RecordClaim(key, group, id, consumer, deliveryTime: 0, deliveries);
         if (_context.Version < GroupVersion.Redis88Details)
             return;

@@ -12,6 +12,10 @@ internal static class StreamStateCommands
 {
     private const int IdsPerCommand = 500;
 
+    /// <summary>Releases one entry. ARGV holds the group, the entry's id and its delivery count.</summary>
+    public static ReadOnlySpan<byte> ReleaseWithCountScript =>
+        "redis.pcall('XNACK',KEYS[1],ARGV[1],'FAIL','IDS',1,ARGV[2],'RETRYCOUNT',ARGV[3])"u8;
+
     // ARGV holds the two limits, and then triples of producer, idempotency id and entry id. It is safe to run the
     // script several times for one stream, because XCFGSET with unchanged limits keeps the recorded ids.
     private static ReadOnlySpan<byte> ProducersScript =>

@@ -26,12 +26,13 @@ internal static class EngineState
             context.State.Parts.Get(_ => users);
 
         ReplicatedUsers.Of(context).EntryTime = () => context.Now;
+        ReplicatedUsers.Of(context).Version = () => context.Version;
 
         // A snapshot holds this state besides the keys.
         context.State.SnapshotParts =
         [
             new ReservationsPart(context),
-            new BlockedClientsPart(context.Databases.Blocked), Scripts.Of(context).Cache,
+            new BlockedClientsPart(context), Scripts.Of(context).Cache,
             new DataOptionsPart(context), new GroupVersionPart(context), new StoredRepliesPart(context.Databases),
             Scripts.Of(context).Libraries, // after the group version, by whose rules their code may have to run
             context.State.ReplicatedWatches, context.Databases.RecentChanges, SubscriberCounts.Of(context),

@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -12,6 +13,12 @@ internal static class StateAlignment
 {
     public static void Apply(CommandContext context)
     {
+        ReplicatedUsers.Of(context).Reparse();
+
+        BlockedClients waiters = context.Databases.Blocked;
+        foreach (BlockedClient waiter in waiters.InArrivalOrder.Where(static waiter => waiter.HasWakeTimer))
+            waiters.WakeLater(waiter, time: 0);
+
         foreach (Keyspace keyspace in context.Databases.Used)
         {
             for (int index = 0; index < keyspace.Count; index++)

@@ -354,7 +354,8 @@ internal static class GroupVersion
 
     /// <summary>
     /// A node that has loaded a snapshot equals one that has not (<see cref="Execution.StateAlignment"/>). Streams get
-    /// no empty nodes, and those of a restored backup are repaired.
+    /// no empty nodes, those of a restored backup are repaired, and a producer forgets its lowest entry id first. ACL
+    /// rules keep bytes outside ASCII. What SORT is charged does not depend on the encoding of a string.
     /// </summary>
     public const int WholeSnapshots = 10;
 
@@ -372,4 +373,7 @@ internal static class GroupVersion
 
     /// <summary>Scripts and ACL rules know Valkey's subcommands of SENTINEL and CLIENT.</summary>
     public const int ValkeyNames = 10;
+
+    /// <summary>Redis replicas keep a pending entry that XNACK releases after its stream entry was deleted.</summary>
+    public const int ReleasedDeletedEntries = 10;
 }

@@ -50,7 +50,10 @@ internal sealed class SortPattern
         RedisValue value = context.Keyspace.Find(KeyFor(element));
         if (_field != null)
             return value.Object is HashValue hash && hash.TryGet(_field, context.Now, out found);
-        if (value.IsInteger && value.TryGetInteger(out long integer))
+
+        // An integer is charged less than its text, and a snapshot does not keep which of the two a string is.
+        bool mayBeInteger = context.Version >= GroupVersion.WholeSnapshots ? value.IsString : value.IsInteger;
+        if (mayBeInteger && value.TryGetInteger(out long integer))
             found = new PackedElement(integer);
         else if (value.IsString)
             found = PackedElement.FromBytes(value.AsSpan([])); // only an integer needs scratch space

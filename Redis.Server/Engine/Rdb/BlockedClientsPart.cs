@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Store;
@@ -11,7 +12,7 @@ namespace Redis.Server.Engine.Rdb;
 /// main field lists the waiters in order of arrival. Each attribute that a later release added has a separate field, so
 /// that older releases can ignore it. Such a field has one item per waiter, in the same order.
 /// </summary>
-internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
+internal sealed class BlockedClientsPart(CommandContext context) : ISnapshotPart
 {
     private const string MainField = "raft-blocked";
 
@@ -37,10 +38,60 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     // The name of each waiter's user, length-prefixed. Omitted if none is known.
     private const string UsersField = "raft-blocked-users";
 
-    public void Save(RdbExtras extras)
+    // Each waiter's WakeAt. Omitted if all are 0.
+    private const string WakeTimesField = "raft-blocked-wake-times";
+
+    private readonly BlockedClients _clients = context.Databases.Blocked;
+
+    public void Save(RdbExtras extras) => Save(extras, hasWakeTimes: true);
+
+    /// <summary>Snapshots of earlier releases lack the wake times, so upgraded members may differ in them.</summary>
+    public void SaveForDigest(RdbExtras extras) =>
+        Save(extras, hasWakeTimes: context.Version >= GroupVersion.WholeSnapshots);
+
+    public void Restore(RdbExtras extras)
     {
-        ByteBuilder main = new ByteBuilder().Put(clients.Count);
-        foreach (BlockedClient client in clients.InArrivalOrder)
+        _clients.Clear();
+        if (!TryOpen(extras, MainField, out ByteReader main))
+            return;
+        bool hasDatabases = TryOpen(extras, DatabasesField, out ByteReader databases);
+        bool hasErrors = TryOpen(extras, ErrorsField, out ByteReader errors);
+        bool hasIncarnations = TryOpen(extras, IncarnationsField, out ByteReader incarnations);
+        bool hasSuspended = TryOpen(extras, SuspendedField, out ByteReader suspended);
+        bool hasUsers = TryOpen(extras, UsersField, out ByteReader users);
+        bool hasWakeTimes = TryOpen(extras, WakeTimesField, out ByteReader wakeTimes);
+        try
+        {
+            for (int left = main.Int(); left > 0; left--)
+            {
+                EntryPosition id = main.Position();
+                long deadline = main.Long();
+                byte type = main.Byte();
+                List<byte[]> keys = main.Words();
+                byte[] frame = main.Word();
+                _clients.Add(new BlockedClient(id, deadline, (RedisType)type, [.. keys], frame)
+                {
+                    Database = hasDatabases ? databases.Int() : 0,
+                    User = hasUsers ? AclText.Decode(users.Word()) : "",
+                    PendingError = hasErrors ? errors.Word() : [],
+                    IncarnationId = hasIncarnations ? incarnations.Long() : 0,
+                    IsSuspended = hasSuspended && suspended.Byte() != 0,
+                    WakeAt = hasWakeTimes ? wakeTimes.Long() : 0,
+                });
+            }
+
+            RestoreTokens(extras);
+        }
+        catch (Exception exception) when (exception is FormatException or ArgumentException)
+        {
+            throw new FormatException("the waiting commands cannot be read", exception);
+        }
+    }
+
+    private void Save(RdbExtras extras, bool hasWakeTimes)
+    {
+        ByteBuilder main = new ByteBuilder().Put(_clients.Count);
+        foreach (BlockedClient client in _clients.InArrivalOrder)
         {
             main.Put(client.Id.Term).Put(client.Id.Index).Put(client.Deadline).Put((byte)client.Type);
             main.PutWords(client.Keys).PutWord(client.Frame);
@@ -57,48 +108,12 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         Add(SuspendedField, client => client.IsSuspended, (to, client) => to.PutFlag(client.IsSuspended));
         Add(DatabasesField, client => client.Database > 0, (to, client) => to.Put(client.Database));
         Add(UsersField, client => client.User.Length > 0, (to, client) => to.PutWord(AclText.Bytes(client.User)));
+        Add(WakeTimesField, client => hasWakeTimes && client.WakeAt != 0, (to, client) => to.Put(client.WakeAt));
 
         void Add(string name, Func<BlockedClient, bool> needsIt, Func<ByteBuilder, BlockedClient, ByteBuilder> put)
         {
-            if (clients.InArrivalOrder.Any(needsIt))
-                extras.Add(name, clients.InArrivalOrder.Aggregate(new ByteBuilder(), put).ToArray());
-        }
-    }
-
-    public void Restore(RdbExtras extras)
-    {
-        clients.Clear();
-        if (!TryOpen(extras, MainField, out ByteReader main))
-            return;
-        bool hasDatabases = TryOpen(extras, DatabasesField, out ByteReader databases);
-        bool hasErrors = TryOpen(extras, ErrorsField, out ByteReader errors);
-        bool hasIncarnations = TryOpen(extras, IncarnationsField, out ByteReader incarnations);
-        bool hasSuspended = TryOpen(extras, SuspendedField, out ByteReader suspended);
-        bool hasUsers = TryOpen(extras, UsersField, out ByteReader users);
-        try
-        {
-            for (int left = main.Int(); left > 0; left--)
-            {
-                EntryPosition id = main.Position();
-                long deadline = main.Long();
-                byte type = main.Byte();
-                List<byte[]> keys = main.Words();
-                byte[] frame = main.Word();
-                clients.Add(new BlockedClient(id, deadline, (RedisType)type, [.. keys], frame)
-                {
-                    Database = hasDatabases ? databases.Int() : 0,
-                    User = hasUsers ? AclText.Decode(users.Word()) : "",
-                    PendingError = hasErrors ? errors.Word() : [],
-                    IncarnationId = hasIncarnations ? incarnations.Long() : 0,
-                    IsSuspended = hasSuspended && suspended.Byte() != 0,
-                });
-            }
-
-            RestoreTokens(extras);
-        }
-        catch (Exception exception) when (exception is FormatException or ArgumentException)
-        {
-            throw new FormatException("the waiting commands cannot be read", exception);
+            if (_clients.InArrivalOrder.Any(needsIt))
+                extras.Add(name, _clients.InArrivalOrder.Aggregate(new ByteBuilder(), put).ToArray());
         }
     }
 
@@ -106,14 +121,14 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
     {
         if (!TryOpen(extras, TokensField, out ByteReader reader))
             return;
-        foreach (BlockedClient client in clients.InArrivalOrder)
+        foreach (BlockedClient client in _clients.InArrivalOrder)
         {
             byte version = reader.Byte();
             short slot = reader.Short();
             ulong fingerprint = (ulong)reader.Long();
             byte[] token = reader.Word();
             if (version > 0)
-                clients.AttachToken(client.Id, new OnceWaiter(token, fingerprint, slot, version));
+                _clients.AttachToken(client.Id, new OnceWaiter(token, fingerprint, slot, version));
         }
     }
 

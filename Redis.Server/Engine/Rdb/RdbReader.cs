@@ -451,7 +451,7 @@ internal sealed class RdbReader
     private void ApplyFieldsOfKey(in RedisValue value)
     {
         _fieldExpiries.ApplyTo(value);
-        _streamSupplement.ApplyTo(value);
+        _streamSupplement.ApplyTo(value, restoresSequences: RestoresLayout);
         _activeTimes.ApplyTo(value);
         _setEncoding.ApplyTo(value);
         if (_listFill is { } fill && value.Object is QuickList list)

@@ -30,8 +30,8 @@ internal sealed record BlockedClient(
         && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
-    /// The earliest time at which a pending stream entry can be claimed. This is a cache, not replicated state. 0 is
-    /// always safe, because it only causes an early recheck.
+    /// When to look for a claimable stream entry again. It cannot be derived: an entry may have become claimable sooner
+    /// since it was set, and it orders the waiters that are due together.
     /// </summary>
     public long WakeAt { get; set; }
 

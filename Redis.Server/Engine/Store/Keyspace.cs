@@ -754,7 +754,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         Touch(ref found, index, isWrite: true);
         BeforeModify(index);
-        _databases.Blocked.OnKeyDeleting(Number, key, _keys.OutOfLineValueAt(index));
+        RedisValue former = _keys.OutOfLineValueAt(index);
+        _databases.Blocked.OnKeyDeleting(Number, key, former);
+        if (_expiringHashes.Count > 0 && former.Object is HashValue)
+            _expiringHashes.Remove(key);
         if (_databases.Observer is not null)
             NotifyReplaced(key, _keys.ValueAt(index).Type, type);
         if (found.ExpirySlot != NoExpirySlot && !keepExpiry)
@@ -827,7 +830,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         int index = _keys.IndexOf(key);
         if (index < 0 || _keys.OutOfLineValueAt(index).Object is not HashValue { Expiry: not null })
         {
-            _expiringHashes.Remove(key); // stale: overwriting a hash does not remove it from this table
+            _expiringHashes.Remove(key);
             return 0;
         }
 

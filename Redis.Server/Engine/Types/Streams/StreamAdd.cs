@@ -123,7 +123,7 @@ internal static class StreamAdd
 
         stream.Append(id, pairs, context.Options, context.Version);
         if (addition.Producer.IsSpecified)
-            stream.GetOrCreateProducers().Add(addition.Producer.Name, addition.Producer.Id, id);
+            stream.GetOrCreateProducers().Add(addition.Producer.Name, addition.Producer.Id, id, context.Version);
         context.Reply.StreamId(id);
         context.Keyspace.SignalModified(key, EventClass.Stream, "xadd"u8);
         if (addition.Trim is { } rule && StreamDeletion.Trim(context, key, stream, rule) > 0)

@@ -44,7 +44,7 @@ internal static class StreamConfigCommands
 
     private static void RecordId(CommandContext context, StreamProducers producers, CommandArgs args, StreamId entry)
     {
-        producers.Add(args[2], args[3], entry);
+        producers.Add(args[2], args[3], entry, context.Version);
         context.Reply.Ok();
     }
 

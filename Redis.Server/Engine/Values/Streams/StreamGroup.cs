@@ -23,10 +23,6 @@ internal sealed class StreamGroup : INamed
     private readonly List<StreamConsumer?> _consumersByNumber;
     private readonly Stack<int> _freeNumbers;
 
-    // Numbers the releases. A released entry stores its number in place of its delivery time, so released entries sort
-    // in the order of their release, and before all delivered entries.
-    private long _lastReleaseSequence;
-
     // An index of the pending entries by delivery time, built on first use.
     private DeliveryOrder? _deliveryOrder;
 
@@ -53,7 +49,7 @@ internal sealed class StreamGroup : INamed
         LastDeliveredId = other.LastDeliveredId;
         EntriesRead = other.EntriesRead;
         ReleasedCount = other.ReleasedCount;
-        _lastReleaseSequence = other._lastReleaseSequence;
+        LastReleaseSequence = other.LastReleaseSequence;
         AddPendingMemory(_pending.Count);
         memory.AddGroupOrConsumer(MemoryBytes);
     }
@@ -79,6 +75,12 @@ internal sealed class StreamGroup : INamed
 
     /// <summary>The number of pending entries that were released (XNACK) and have no owner.</summary>
     public int ReleasedCount { get; private set; }
+
+    /// <summary>
+    /// Numbers the releases. A released entry stores its number in place of its delivery time. XCLAIM can set so early
+    /// a time too, so the claim order depends on the numbers themselves.
+    /// </summary>
+    public long LastReleaseSequence { get; private set; }
 
     /// <summary>
     /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
@@ -186,8 +188,8 @@ internal sealed class StreamGroup : INamed
     /// <summary>Makes an entry pending without an owner (XNACK).</summary>
     public void ReleaseEntry(StreamId id, long deliveryCount)
     {
-        _lastReleaseSequence++;
-        Store(id, owner: null, _lastReleaseSequence, deliveryCount);
+        LastReleaseSequence++;
+        Store(id, owner: null, LastReleaseSequence, deliveryCount);
     }
 
     /// <summary>Acknowledges an entry. Returns false if it was not pending.</summary>
@@ -223,14 +225,17 @@ internal sealed class StreamGroup : INamed
         if (!_pending.TryFind(id, out IdPosition place) || _pending.ValueAt(place).Consumer != NoOwner)
             return false;
         ref Delivery found = ref _pending.ValueForWrite(place);
-        _lastReleaseSequence++;
-        found = found with { TimeOrSequence = _lastReleaseSequence };
+        LastReleaseSequence++;
+        found = found with { TimeOrSequence = LastReleaseSequence };
         ReleasedCount++;
         return true;
     }
 
     /// <summary>Returns the released entries in the order of their release.</summary>
-    public List<StreamId> GetReleased()
+    public List<StreamId> GetReleased() => GetReleases().ConvertAll(static entry => entry.Id);
+
+    /// <summary>The same, with the number of each release.</summary>
+    public List<(long Sequence, StreamId Id)> GetReleases()
     {
         List<(long Sequence, StreamId Id)> found = [];
         for (IdPosition at = _pending.First; found.Count < ReleasedCount && !_pending.IsNone(at);
@@ -241,7 +246,19 @@ internal sealed class StreamGroup : INamed
         }
 
         found.Sort();
-        return [.. found.Select(static entry => entry.Id)];
+        return found;
+    }
+
+    /// <summary>Gives the released entries new numbers, in the order of their release.</summary>
+    public void RenumberReleases(Func<int, long> sequenceAt, long last)
+    {
+        foreach ((int index, StreamId id) in GetReleased().Index())
+        {
+            TryFindPending(id, out PendingEntry released);
+            Store(id, owner: null, sequenceAt(index), released.DeliveryCount);
+        }
+
+        LastReleaseSequence = last;
     }
 
     /// <summary>Assigns the owner of a loaded entry. Returns false if it is not pending or already has one.</summary>

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Formats;
+
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
@@ -69,6 +71,9 @@ internal sealed class StreamProducers
     /// <summary>Returns an independent copy-on-write copy.</summary>
     public StreamProducers Share(MemoryCounter memory) => new(this, memory);
 
+    /// <summary>Lets the next use order each producer's ids by their entries.</summary>
+    public void DropIndex() => _producers = null;
+
     /// <summary>Sets the limits. As in Redis, changing them discards all ids.</summary>
     public void Configure(long duration, long maxSize)
     {
@@ -98,10 +103,8 @@ internal sealed class StreamProducers
         return place >= 0;
     }
 
-    /// <summary>
-    /// Records the idempotency id of the stream's newest entry, evicting the producer's oldest if needed.
-    /// </summary>
-    public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
+    /// <summary>Records the idempotency id of an entry, evicting the producer's oldest if needed.</summary>
+    public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry, int groupVersion)
     {
         int index = Producers.IndexOf(producer);
         while (index >= 0 && Producers.ValueAt(index).OldestFirst.Count >= MaxSize)
@@ -112,8 +115,13 @@ internal sealed class StreamProducers
         }
 
         byte[] name = index < 0 ? producer.ToArray() : Producers.KeyArrayAt(index);
+        bool isOutOfOrder = index >= 0 && entry < Producers.ValueAt(index).Last;
         TryLoad(entry, new IdempotencyRecord(name, id.ToArray()));
         Added++;
+
+        // Expiry and snapshots know only the order of the entries, not that in which they were recorded.
+        if (isOutOfOrder && groupVersion >= GroupVersion.WholeSnapshots)
+            SortIndexOf(name);
     }
 
     /// <summary>Counts the producers and ids that have not expired at a time.</summary>
@@ -174,9 +182,21 @@ internal sealed class StreamProducers
     {
         ref Producer producer = ref producers.GetOrAdd(item.Producer, out bool existed);
         if (!existed)
-            producer = new Producer(new Dict<StreamId>(), new Queue<StreamId>());
+            producer = new Producer(new Dict<StreamId>(), new Queue<StreamId>(), entry);
         producer.EntriesByIdempotencyId.GetOrAdd(item.Id, out _) = entry;
         producer.OldestFirst.Enqueue(entry);
+        producer.Last = entry;
+    }
+
+    private void SortIndexOf(byte[] name)
+    {
+        Queue<StreamId> entries = Producers.Find(name).OldestFirst;
+        Producers.Remove(name);
+        foreach (StreamId entry in entries.Order())
+        {
+            _records.TryFind(entry, out IdPosition place);
+            AddToIndex(Producers, entry, _records.ValueAt(place));
+        }
     }
 
     private Dict<Producer> BuildIndex()
@@ -220,5 +240,5 @@ internal sealed class StreamProducers
     /// <param name="Id">The idempotency id.</param>
     internal readonly record struct IdempotencyRecord(byte[] Producer, byte[] Id);
 
-    private readonly record struct Producer(Dict<StreamId> EntriesByIdempotencyId, Queue<StreamId> OldestFirst);
+    private record struct Producer(Dict<StreamId> EntriesByIdempotencyId, Queue<StreamId> OldestFirst, StreamId Last);
 }

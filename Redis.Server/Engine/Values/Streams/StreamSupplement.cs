@@ -8,8 +8,9 @@ namespace Redis.Server.Engine.Values;
 /// IDMP producers.
 /// </summary>
 /// <remarks>
-/// The field first lists the consumer groups that have released entries. Each has its name, a flag for a placeholder
-/// consumer, and the released ids in order. Then a flag says whether the producers' state follows.
+/// The field first lists the consumer groups that ever released an entry. Each has its name, a flag for a placeholder
+/// consumer, and the released ids in order. Then a flag says whether the producers' state follows. Last come each
+/// group's latest release number and those of its ids, which releases before 0.10.0 neither write nor read.
 /// </remarks>
 internal sealed class StreamSupplement
 {
@@ -26,23 +27,29 @@ internal sealed class StreamSupplement
     /// <summary>Writes the field if the stream needs one. Call it before writing the key.</summary>
     public static void Write(StreamValue stream, RdbOutput output)
     {
-        StreamGroup[] groups = [.. stream.Groups.Where(static group => group.ReleasedCount > 0)];
+        StreamGroup[] groups = [.. stream.Groups.Where(static group => group.LastReleaseSequence > 0)];
         if (groups.Length == 0 && stream.Producers is null)
             return;
         using RdbOutput field = new(compress: false);
+        using RdbOutput sequences = new(compress: false);
         field.Length((ulong)groups.Length);
         foreach (StreamGroup group in groups)
         {
             field.String(group.Name);
             field.Byte((byte)(NeedsPlaceholderConsumer(group) ? 1 : 0));
             field.Length((ulong)group.ReleasedCount);
-            foreach (StreamId id in group.GetReleased())
+            sequences.Length((ulong)group.LastReleaseSequence);
+            foreach ((long sequence, StreamId id) in group.GetReleases())
+            {
                 StreamRdb.WriteRaw(field, id);
+                sequences.Length((ulong)sequence);
+            }
         }
 
         field.Byte((byte)(stream.Producers is null ? 0 : 1));
         if (stream.Producers is not null)
             StreamRdb.WriteProducers(stream.Producers, field);
+        field.Raw(sequences.Written);
         RdbFile.WriteField(output, RdbFile.StreamSupplementField, field.Written);
     }
 
@@ -52,7 +59,7 @@ internal sealed class StreamSupplement
     /// <summary>
     /// Applies the field from <see cref="Read"/>, if there was one, to the stream that was just loaded.
     /// </summary>
-    public void ApplyTo(in RedisValue value)
+    public void ApplyTo(in RedisValue value, bool restoresSequences)
     {
         if (_unappliedField is null)
             return;
@@ -60,10 +67,12 @@ internal sealed class StreamSupplement
             ?? throw new RdbFormatException("What belongs to a stream stands before another value");
         RdbInput input = new(_unappliedField, _unappliedField.Length);
         _unappliedField = null;
-        for (ulong groups = input.ReadLength(); groups > 0; groups--)
+        List<StreamGroup> groups = [];
+        for (ulong left = input.ReadLength(); left > 0; left--)
         {
             StreamGroup group = stream.FindGroup(input.ReadString())
                 ?? throw input.CorruptionError("Entries were given back to a group that the stream does not have");
+            groups.Add(group);
             bool hasPlaceholder = input.ReadByte() == 1;
             for (ulong ids = input.ReadLength(); ids > 0; ids--)
             {
@@ -79,5 +88,13 @@ internal sealed class StreamSupplement
 
         if (input.ReadByte() == 1)
             StreamRdb.ReadProducers(input, stream.GetOrCreateProducers());
+        if (restoresSequences && !input.IsAtEnd)
+            groups.ForEach(group => ReadSequences(input, group));
+    }
+
+    private static void ReadSequences(RdbInput input, StreamGroup group)
+    {
+        long last = (long)input.ReadLength();
+        group.RenumberReleases(_ => (long)input.ReadLength(), last);
     }
 }

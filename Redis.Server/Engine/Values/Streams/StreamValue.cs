@@ -109,7 +109,8 @@ internal sealed class StreamValue : RedisObject
     public IdTable<StreamNode> Nodes => _nodes;
 
     /// <summary>Whether <see cref="Align"/> may change anything.</summary>
-    public bool NeedsAlignment => HasMisplacedNodes() || _countedNodeBytes != SumCountedNodeBytes();
+    public bool NeedsAlignment => Producers is not null || _groups.Any(static group => group.LastReleaseSequence > 0)
+        || HasMisplacedNodes() || _countedNodeBytes != SumCountedNodeBytes();
 
     private long EstimatedHeapBytes => MemoryBytes + (UnreportedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes;
 
@@ -295,6 +296,9 @@ internal sealed class StreamValue : RedisObject
             RebuildNodes(options);
 
         _countedNodeBytes = SumCountedNodeBytes(); // a node whose id was taken has been counted too
+        Producers?.DropIndex();
+        foreach (StreamGroup group in _groups)
+            group.RenumberReleases(static index => index + 1, last: group.ReleasedCount);
     }
 
     /// <summary>Recomputes <see cref="FirstId"/>.</summary>

@@ -1,0 +1,105 @@
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Frontend.Loading;
+using Redis.Server.Protocol;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// All that an engine can reach and that a snapshot need not preserve. Any other field must be equal after a save and
+/// a load, so a new one is either saved or gets its reason here.
+/// </summary>
+internal static class UnsavedState
+{
+    private static readonly (string Reason, Type[] Types)[] ByType =
+    [
+        ("Code, which the same release has everywhere", [typeof(Delegate), typeof(CommandTable), typeof(AclRules)]),
+        ("Buffers and locks, which carry nothing from one request to the next",
+            [typeof(RequestParser), typeof(RespWriter), typeof(Lock)]),
+        ("No snapshot is taken while a copy arrives", [typeof(IncomingCopy)]),
+        ("A node's clients, which an entry can only write to", [typeof(NodeObservers), typeof(IWaiterReplies)]),
+    ];
+
+    /// <summary>Each line is the name of a type, followed by those of its fields.</summary>
+    private static readonly (string Reason, string[] Lines)[] ByName =
+    [
+        ("Layout in memory. EngineGraph compares the content instead, in the order that commands see",
+        [
+            "ChunkedEntries _chunks _chunkCount _nominalCapacity", "HashTable _buckets _newBuckets _migratedBuckets",
+            "KeyTable _records _slots", "ExpiryHeap _chunks _capacity", "RedisValue _data _bits",
+            "ElementBlocks _blocks _indexCount _current _lastEvacuated _firstEmptied _firstVacant _vacantCount",
+            "ElementBlocks FreedBytes", "ScoreTree _root members", "ExpiryTable _times",
+            "HashValue _pack _table _imitatedTable", "ListPack _array _start _capacity",
+            "IntSet _array _start _capacity", "QuickList _head _tail _isInRecord", "QuickListNode Previous Next",
+            "IdTable _pages _first _end", "StreamValue _blocks", "StreamGroup _consumersByNumber _freeNumbers",
+            "StreamConsumer Number", "Delivery Consumer", "Keyspace Position", "AttachedParts _parts",
+            "StoredReplies _blocks _oldestBlock _newestBlock Count", "ExpiringBytes _queue _latest",
+        ]),
+        ("Indexes that are built on first use. EngineGraph builds and compares them",
+            ["StreamGroup _deliveryOrder", "StreamProducers _producers"]),
+        ("Capacity, which only MEMORY USAGE and INFO show. A script gets the leader's reply to those",
+        [
+            "KeyTable _keepsBuffersTight _countAtLastRepack", "QuickList _totalCapacity",
+            "QuickListNode AccountedCapacity", "StreamValue _nodeBytes _unfreeableExcess", "MemoryCounter Bytes",
+            "IdTable _bytes", "StoredReplies _memoryBytes", "Databases _bytesToDefragment ShrinksValues",
+            "MemoryBudget _allocator",
+        ]),
+        ("Copy-on-write for a snapshot or a digest that is under way",
+        [
+            "Databases FrozenStrings FrozenDigestStrings", "Keyspace _snapshot _digest SnapshotEpoch",
+            "ElementTable _views", "QuickListNode _isShared", "IdTable Generation", "StreamNode _generation",
+        ]),
+        ("Caches, and bounds that only save work",
+        [
+            "AclRights _rules", "SubscriberCounts _saved", "ReplicatedWatches _nextDeadline",
+            "ScriptCache _lookupCache _digestCache", "CachedScript Compiled IsInferredReadOnly",
+            "FunctionLibrary Compiled Parts PartBytes", "Reservations _byKey", "MemberPack _index _position",
+            "StreamGroup LastDeliveredBookmark", "StreamValue _removedNodeCount", "Databases _expiryTree",
+            "StoredReplies _filter _nextFilter _rebuiltBlocks _rebuildSlot", "MemoryBudget _limits",
+            "KeyTable _prefetched", "CommandRunner Prefetcher", "RequestDecoder _callers",
+        ]),
+        ("Lua's state, on which no script's result depends (ScriptHistoryProperties)", ["Scripts _engine _compiled"]),
+        ("Counters of which only the order matters, which is compared",
+            ["ScriptCache _uses", "CachedScript LastUse LruNode", "Reservations _sequence", "Reservation Sequence"]),
+        ("Buffers with unused space. StateDigest has their content",
+            ["RecentChanges _hashes _indexes", "PendingChanges _bytes"]),
+        ("Belongs to the running request, and is set again before the next one reads it",
+        [
+            "CommandContext _request Keyspace", "CommandRunner _runningPayload _runningHasToken IsUndecided",
+            "EngineStep _random _microseconds _isSeeded _seed Entry IsApplying", "BlockingCommands SessionId IsWaiting",
+            "OnceExecutor _bufferLimit _changedKeysAtBegin _hasScriptWritten", "RequestMemoryCheck IsFull",
+            "Databases _modifiedKeyspaces", "Keyspace _isRegisteredForEndEntry", "Scripts Monitor",
+            "MemoryBudget _heapLeft _dataLeft _resultBytes", "PayloadCommands _keys",
+        ]),
+        ("Counters that are only compared with their own earlier value, or seed the random numbers of reads",
+            ["Databases ChangedKeys", "EngineStep EntriesBegun _reads"]),
+        ("Decides only what a leader proposes, and when",
+            ["BlockedClients _lastWakeCheck", "Databases Usage"]),
+        ("An index that is built gradually. An entry completes it, and sorts what it finds there", ["Keyspace Slots"]),
+        ("Statistics of one node",
+        [
+            "Keyspace ExpiredKeys ExpiredFields ActivelyExpired Hits Misses", "Databases EvictedKeys LazilyFreed",
+            "ScriptCache _evicted", "CommandRunner BookkeepingEntries",
+        ]),
+        ("What one node has seen, or keeps for its clients and its Redis replicas",
+        [
+            "Databases Observer", "EngineStep Effects", "EffectStream _subscribers Recorder",
+            "ReplicaFeed _offsets _effects", "Backlog _chunks _readers First", "BackupTimes _beganAt _scheduledAt",
+            "ShardState Changes Refusal", "PublishedMessages _buffer _bytes _firstRetained",
+            "PopReplyStore _sources _index", "PopReplies _commands",
+        ]),
+        ("Its user, error and timer only decide whether a waiter is served. EngineGraph compares the rest",
+            ["Reservation waiter"]),
+    ];
+
+    /// <summary>The fields, in the form <c>Class.Field</c>.</summary>
+    public static IReadOnlySet<string> Names { get; } = (
+        from row in ByName
+        from words in row.Lines.Select(line => line.Split(' '))
+        from field in words[1..]
+        select $"{words[0]}.{field}").ToHashSet();
+
+    public static bool Includes(Type type, string name) =>
+        Names.Contains(name.Replace("`1", "", StringComparison.Ordinal))
+        || ByType.SelectMany(row => row.Types).Any(listed => listed.IsAssignableFrom(type));
+}
