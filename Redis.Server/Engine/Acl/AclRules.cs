@@ -146,7 +146,6 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
         rule[0] == '"' && InlineCommand.TrySplit(AclText.Bytes(rule), out List<byte[]> words)
             ? AclText.Decode(words[0]) : rule;
 
-    /// <summary>Applies one rule.</summary>
     public AclRuleError Apply(AclRights rights, string rule)
     {
         switch (rule.ToLowerInvariant())

@@ -32,10 +32,8 @@ internal sealed class CommandSet
     /// <summary>Records that a command has been removed once, even if the rules no longer show that.</summary>
     public void MarkNarrowed() => IsAll = false;
 
-    /// <summary>Applies allcommands or +@all.</summary>
     public void AllowAll() => Reset(all: true);
 
-    /// <summary>Applies nocommands or -@all.</summary>
     public void DenyAll() => Reset(all: false);
 
     /// <summary>Applies +command or -command, including to the command's subcommands.</summary>
@@ -47,7 +45,6 @@ internal sealed class CommandSet
             Set(subcommand, allow);
     }
 
-    /// <summary>Applies +@category or -@category.</summary>
     public void Change(IEnumerable<Command> commands, AclCategories category, bool allow)
     {
         foreach (Command command in commands)

@@ -38,10 +38,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public bool IsUserData => true;
 
-    /// <summary>The time of the entry that is being applied.</summary>
     public Func<long> EntryTime { get; set; } = static () => 0;
 
-    /// <summary>The group version.</summary>
     public Func<int> Version { get; set; } = static () => GroupVersion.Newest;
 
     /// <summary>

@@ -41,7 +41,6 @@ internal sealed record BlockedClient(
     /// </summary>
     public long IncarnationId { get; init; }
 
-    /// <summary>The id of the node that the client is connected to.</summary>
     public int Node => (int)(IncarnationId >> 32);
 
     /// <summary>

@@ -35,7 +35,6 @@ internal sealed class BlockedClients
     private readonly Queue<(int Database, byte[] Key)> _readyKeys = new();
     private long _lastWakeCheck;
 
-    /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
     /// <summary>The elements that were popped for waiters, until the clients' nodes take or release them.</summary>
@@ -53,10 +52,8 @@ internal sealed class BlockedClients
     /// </summary>
     public long NextDueTime => _byWakeTime.Count == 0 ? NextTimeoutCheck : Math.Min(NextTimeoutCheck, NextWakeCheck);
 
-    /// <summary>How many waiters have a deadline.</summary>
     public int CountWithDeadline => _byDeadline.Count;
 
-    /// <summary>How many keys are waited for.</summary>
     public int KeyCount => _byDatabaseAndKey.Values.Sum(static byKey => byKey.Count);
 
     private long NextWakeCheck => Math.Max(_byWakeTime.Min.Time, _lastWakeCheck + MinWakeInterval);
@@ -65,17 +62,13 @@ internal sealed class BlockedClients
     private long NextTimeoutCheck => EarliestDeadline > long.MaxValue - TimeoutResolution
         ? long.MaxValue : (EarliestDeadline + TimeoutResolution - 1) / TimeoutResolution * TimeoutResolution;
 
-    /// <summary>The number of keys that an XREADGROUP is blocked on.</summary>
     public int GroupKeyCount => _byDatabaseAndKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
         .Count(key => byKey.ValueAt(key).Exists(static client => client.IsGroupRead)));
 
-    /// <summary>Whether a key has become ready since its waiters were last served.</summary>
     public bool HasReady => _readyKeys.Count > 0;
 
-    /// <summary>Returns the waiter that this log entry created, or null.</summary>
     public BlockedClient? Find(EntryPosition id) => _byId.GetValueOrDefault(id);
 
-    /// <summary>The waiter whose request has this idempotency token, or null.</summary>
     public BlockedClient? Find(ReadOnlySpan<byte> token)
     {
         if (_byToken.Count == 0 || !_byToken.TryGetValue(SipHash.Hash(token), out BlockedClient? client))
@@ -84,7 +77,6 @@ internal sealed class BlockedClients
         return token.SequenceEqual(client.Once!.Token) ? client : null;
     }
 
-    /// <summary>Associates a waiter with the idempotency token of its request.</summary>
     public void AttachToken(EntryPosition id, OnceWaiter once)
     {
         _byId[id].Once = once;
@@ -124,7 +116,6 @@ internal sealed class BlockedClients
         _readyKeys.Clear();
     }
 
-    /// <summary>Removes a waiter from all its keys and timers.</summary>
     public void Remove(BlockedClient client)
     {
         _byId.Remove(client.Id);
@@ -162,7 +153,6 @@ internal sealed class BlockedClients
     private BlockedClient[] CollectWaitersToWake(long now) =>
         [.. _byWakeTime.TakeWhile(waiter => waiter.Time <= now).Select(waiter => _byId[waiter.Id])];
 
-    /// <summary>Sets a waiter's wake timer.</summary>
     public void WakeLater(BlockedClient client, long time)
     {
         _byWakeTime.Remove((client.WakeAt, client.Id));

@@ -45,7 +45,6 @@ internal sealed class IdTable<T>
     /// </summary>
     public int Generation { get; private set; }
 
-    /// <summary>Returns an independent copy-on-write copy.</summary>
     public IdTable<T> Share(MemoryCounter memory)
     {
         Generation++;
@@ -70,7 +69,6 @@ internal sealed class IdTable<T>
     /// <summary>Returns a value for modification, copying its page first if that is shared.</summary>
     public ref T ValueForWrite(IdPosition place) => ref GetWritablePage(place.Page).ValueAt(place.Index);
 
-    /// <summary>Whether a saved position still holds the given id.</summary>
     public bool IsAt(IdPosition place, StreamId id) =>
         !IsNone(place) && place.Index < _pages[place.Page].Count && _pages[place.Page].IdAt(place.Index) == id;
 
@@ -119,7 +117,6 @@ internal sealed class IdTable<T>
         return !IsNone(place) && IdAt(place) == id;
     }
 
-    /// <summary>Adds a value. Returns false if the id already exists.</summary>
     public bool TryAdd(StreamId id, in T value)
     {
         int page = FindPage(id);
@@ -232,7 +229,6 @@ internal sealed class IdTable<T>
         RemovePage(page + 1);
     }
 
-    /// <summary>Adds bytes to the table's size and to the stream's memory counter.</summary>
     private void AddMemory(long bytes)
     {
         _bytes += bytes;

@@ -2,7 +2,6 @@ using System.Collections;
 
 namespace Redis.Server.Engine.Values;
 
-/// <summary>An item with a unique name.</summary>
 internal interface INamed
 {
     ReadOnlySpan<byte> Name { get; }
@@ -21,14 +20,12 @@ internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList
 
     public T this[int index] => _items[index];
 
-    /// <summary>Returns the item with this name, or null.</summary>
     public T? Find(ReadOnlySpan<byte> name)
     {
         int index = IndexOf(name);
         return index >= 0 ? _items[index] : null;
     }
 
-    /// <summary>Adds an item. Returns false if its name is taken.</summary>
     public bool TryAdd(T item)
     {
         int index = IndexOf(item.Name);
@@ -37,7 +34,6 @@ internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList
         return index < 0;
     }
 
-    /// <summary>Removes and returns the item with this name, or returns null.</summary>
     public T? Remove(ReadOnlySpan<byte> name)
     {
         int index = IndexOf(name);

@@ -1,6 +1,5 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>A consumer in a consumer group.</summary>
 internal sealed class StreamConsumer : INamed
 {
     private const int OverheadBytes = 120;

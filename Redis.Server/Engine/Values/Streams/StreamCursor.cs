@@ -62,19 +62,15 @@ internal ref struct StreamCursor
         _nodePosition = place;
     }
 
-    /// <summary>The entry's id.</summary>
     public StreamId Id { get; private set; }
 
     /// <summary>Number of fields, each with a value.</summary>
     public int FieldCount { get; private set; }
 
-    /// <summary>The field's name.</summary>
     public PackedElement Field { get; private set; }
 
-    /// <summary>The field's value.</summary>
     public PackedElement Value { get; private set; }
 
-    /// <summary>The position of the current entry's node.</summary>
     public readonly IdPosition Node => _nodePosition;
 
     /// <summary>
@@ -117,7 +113,6 @@ internal ref struct StreamCursor
         }
     }
 
-    /// <summary>Advances to the entry's next field. Returns false at the end.</summary>
     public bool MoveNextField()
     {
         if (_remainingFields == 0)

@@ -192,7 +192,6 @@ internal sealed class StreamGroup : INamed
         Store(id, owner: null, LastReleaseSequence, deliveryCount);
     }
 
-    /// <summary>Acknowledges an entry. Returns false if it was not pending.</summary>
     public bool Acknowledge(StreamId id)
     {
         if (!_pending.TryFind(id, out IdPosition place))

@@ -16,7 +16,6 @@ namespace Redis.Server.Engine.Values;
 /// </remarks>
 internal struct StreamNode
 {
-    /// <summary>The flag of a deleted entry.</summary>
     public const long Deleted = 1;
 
     /// <summary>Flag of an entry whose fields are the master's.</summary>
@@ -37,7 +36,6 @@ internal struct StreamNode
         _generation = generation;
     }
 
-    /// <summary>The listpack, for reading.</summary>
     public readonly ListPack Pack => _pack;
 
     /// <summary>The number of entries that are not deleted.</summary>

@@ -53,10 +53,8 @@ internal sealed class StreamProducers
     /// <summary>The number of entries added with an idempotency id.</summary>
     public long Added { get; set; }
 
-    /// <summary>The number of duplicates detected.</summary>
     public long Duplicates { get; set; }
 
-    /// <summary>Whether the settings and counters have their defaults and no id is stored.</summary>
     public bool IsDefault =>
         Duration == DefaultDuration && MaxSize == DefaultMaxSize && Added == 0 && Duplicates == 0
         && _records.Count == 0;
@@ -68,7 +66,6 @@ internal sealed class StreamProducers
 
     private Dict<Producer> Producers => _producers ??= BuildIndex();
 
-    /// <summary>Returns an independent copy-on-write copy.</summary>
     public StreamProducers Share(MemoryCounter memory) => new(this, memory);
 
     /// <summary>Lets the next use order each producer's ids by their entries.</summary>
@@ -152,7 +149,6 @@ internal sealed class StreamProducers
         return [.. Enumerable.Range(0, byName.Count).Select(i => (byName.KeyArrayAt(i), byName.ValueAt(i)))];
     }
 
-    /// <summary>Loads the settings and counters from a file.</summary>
     public void Load(long duration, long maxSize, long added, long duplicates)
     {
         Duration = duration;

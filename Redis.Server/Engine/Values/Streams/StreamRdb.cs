@@ -148,7 +148,6 @@ internal static class StreamRdb
         output.Length((ulong)producers.Duplicates);
     }
 
-    /// <summary>Reads what <see cref="WriteProducers"/> wrote.</summary>
     public static void ReadProducers(RdbInput input, StreamProducers producers)
     {
         long duration = (long)Math.Clamp(input.ReadLength(), 1, StreamProducers.MaxDuration);
@@ -294,7 +293,6 @@ internal static class StreamRdb
         return new StreamId(milliseconds, input.ReadLength());
     }
 
-    /// <summary>Writes an id as 16 big-endian bytes.</summary>
     public static void WriteRaw(RdbOutput output, StreamId id)
     {
         Span<byte> bytes = stackalloc byte[IdLength];

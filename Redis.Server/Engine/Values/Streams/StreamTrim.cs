@@ -8,7 +8,6 @@ internal readonly record struct StreamTrim
 
     public bool IsByLength => MaxLength >= 0;
 
-    /// <summary>The lowest id to keep.</summary>
     public StreamId MinId { get; private init; }
 
     /// <summary>Whether "~" was given: only whole nodes (blocks of entries) are removed.</summary>

@@ -54,7 +54,6 @@ internal sealed class StreamValue : RedisObject
         _groups = new NameTable<StreamGroup>();
     }
 
-    /// <summary>Creates a copy-on-write copy.</summary>
     private StreamValue(StreamValue other)
     {
         _nodes = other._nodes.Share(_memory);
@@ -91,7 +90,6 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The highest id of a deleted entry; trimming does not count.</summary>
     public StreamId MaxDeletedId { get; set; }
 
-    /// <summary>How many entries were ever added.</summary>
     public long EntriesAdded { get; set; }
 
     /// <summary>
@@ -99,13 +97,11 @@ internal sealed class StreamValue : RedisObject
     /// </summary>
     public StreamProducers? Producers { get; private set; }
 
-    /// <summary>Nodes in which the entries are packed.</summary>
     public int NodeCount => _nodes.Count;
 
     /// <summary>The consumer groups, sorted by name.</summary>
     public IReadOnlyList<StreamGroup> Groups => _groups;
 
-    /// <summary>The nodes, for RDB files.</summary>
     public IdTable<StreamNode> Nodes => _nodes;
 
     /// <summary>Whether <see cref="Align"/> may change anything.</summary>
@@ -143,7 +139,6 @@ internal sealed class StreamValue : RedisObject
         EntriesAdded++;
     }
 
-    /// <summary>Returns <see cref="Producers"/>, creating it if needed.</summary>
     public StreamProducers GetOrCreateProducers() => Producers ??= new StreamProducers(_memory);
 
     /// <summary>An empty stream with the configured limits for XADD IDMP.</summary>
@@ -155,14 +150,12 @@ internal sealed class StreamValue : RedisObject
         return stream;
     }
 
-    /// <summary>Discards the producer state if it holds only defaults.</summary>
     public void DropDefaultProducers()
     {
         if (Producers is { IsDefault: true })
             Producers = null;
     }
 
-    /// <summary>Deletes an entry; false when there is none.</summary>
     public bool Delete(StreamId id)
     {
         if (!RemoveEntry(id))
@@ -301,7 +294,6 @@ internal sealed class StreamValue : RedisObject
             group.RenumberReleases(static index => index + 1, last: group.ReleasedCount);
     }
 
-    /// <summary>Recomputes <see cref="FirstId"/>.</summary>
     public void UpdateFirstId()
     {
         StreamCursor first = Range(StreamId.Min, StreamId.Max);
