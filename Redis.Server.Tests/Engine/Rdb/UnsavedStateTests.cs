@@ -157,6 +157,18 @@ internal sealed class UnsavedStateTests
     }
 
     [Test]
+    public void TheEndOfARestore_CanBeRetriedAfterASnapshot()
+    {
+        using EngineGroup group = new(Aligned);
+        string backup = Request.Quote(group.Save());
+        string id = group.Run("RAFT.RESTORE BEGIN").AsString;
+        group.Run($"RAFT.RESTORE PIECE {id} 0 {backup}", $"RAFT.RESTORE END {id}");
+        group.Load(group.Save());
+
+        Assert.That(group.Run($"RAFT.RESTORE END {id}").Kind, Is.EqualTo(':'));
+    }
+
+    [Test]
     public void MembersThatLoadedEarlierSnapshots_HaveOneDigest_AndAreEqualFromTheUpgradeOn()
     {
         using EngineGroup group = new(Before);

@@ -27,7 +27,8 @@ internal sealed class MixedClusterStateTests() : RollingUpgrade("52c898eb")
 
         using TestClient waiter = await last.ConnectAsync();
         await waiter.SendAsync("XREADGROUP GROUP idle c BLOCK 0 CLAIM 3600000 STREAMS jobs >\r\n");
-        await Eventually.TrueAsync("a waiter", async () => (await last.InfoAsync()).Number("blocked_clients") == 1);
+        await Eventually.TrueAsync("a waiter", async () =>
+            (await last.AskAsync("INFO", "clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         await last.AskAsync("SET", "sets", "the timer");
         await CompactAsync(others[1]);
 

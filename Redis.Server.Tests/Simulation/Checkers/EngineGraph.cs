@@ -27,7 +27,7 @@ internal static class EngineGraph
         Command command => command.FullName,
 
         // Even a read creates its database.
-        Keyspace[] used => used.Where(one => one.Count + one.WatchedKeys > 0).ToDictionary(one => one.Number),
+        Keyspace[] used => used.Where(one => one.Count > 0).ToDictionary(one => one.Number),
         _ when Is(value, typeof(Dict<>)) => Call(nameof(PairsOf), value),
         _ => value,
     };
@@ -50,6 +50,8 @@ internal static class EngineGraph
         Reservation one => one.Waiter with { User = "", PendingError = [], WakeAt = 0 },
         Databases databases => StoredRepliesOf(databases),
         ExpiringBytes bytes => BytesByTime(bytes),
+
+        // An EffectStream exists only where something follows the entries' effects.
         AttachedParts<CommandContext> parts => Field<object?[]>(parts, "_parts").OfType<object>()
             .Where(part => part is not EffectStream).ToDictionary(part => part.GetType().Name),
         _ when Is(value, typeof(ElementTable<>)) => Call(nameof(ElementsOf), value),

@@ -52,6 +52,7 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         context.State.SnapshotParts.Add(BackupTimes.Of(context));
         context.State.SnapshotParts.Add(new BackupOrigins(context));
         context.State.SnapshotParts.Add(ArchiveState.Of(context));
+        context.State.SnapshotParts.Add(RestoreState.Of(context));
         context.State.TermBegan += ArchiveState.Of(context).OnTermBegan;
     }
 

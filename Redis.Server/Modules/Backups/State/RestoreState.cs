@@ -23,8 +23,9 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 /// The steps are <see cref="Begin"/>, <see cref="Add"/> for each chunk, <see cref="WaitUntilLoaded"/> and
 /// <see cref="End"/>. A restore's id is the log index of the entry that began it.
 /// </remarks>
-internal sealed class RestoreState(CommandContext context)
+internal sealed class RestoreState(CommandContext context) : ISnapshotPart
 {
+    private const string Field = "raft-restored-id";
     private const string NotInProgress = "ERR this restore is not under way: it was given up, or another one has begun";
 
     // The RDB file that is being received. DataReplacement loads a file and swaps it in as the new dataset.
@@ -141,6 +142,20 @@ internal sealed class RestoreState(CommandContext context)
 
     /// <summary>Cancels the restore, and keeps the current data.</summary>
     public void Abort() => Close(isRestored: false);
+
+    public void Save(RdbExtras extras)
+    {
+        if (_lastRestoredId != 0)
+            extras.Add(Field, new ByteBuilder().Put(_lastRestoredId).ToArray());
+    }
+
+    // Earlier snapshots lack the id, and it decides only a reply.
+    public void SaveForDigest(RdbExtras extras)
+    {
+    }
+
+    public void Restore(RdbExtras extras) =>
+        _lastRestoredId = extras.Find(Field) is { } bytes ? new ByteReader(bytes.AsSpan(), 0).Long() : 0;
 
     private void Close(bool isRestored)
     {
