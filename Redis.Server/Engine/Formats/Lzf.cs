@@ -1,4 +1,13 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics;
+
 namespace Redis.Server.Engine.Formats;
+
+internal interface ILzfCompressor
+{
+    /// <summary>Compresses into <paramref name="output"/>, and returns the length, or 0 if it does not fit.</summary>
+    int Compress(ReadOnlySpan<byte> input, Span<byte> output);
+}
 
 /// <summary>
 /// Marc Lehmann's LZF format, in which RDB stores long strings. A control byte n below 32 is followed by n + 1 literal
@@ -9,15 +18,19 @@ namespace Redis.Server.Engine.Formats;
 /// The compressor is a greedy LZ77 parser with one candidate for each hash. A script can store the result of DUMP, so
 /// the hash, the limits and the margins must never change. With these, the bytes also equal redis-server's.
 /// </remarks>
-internal sealed class Lzf
+internal sealed class Lzf : ILzfCompressor
 {
     /// <summary>The most bytes that a 3-byte match can produce, which bounds the expansion of a valid input.</summary>
     public const int MaxMatch = LongMatch + byte.MaxValue;
 
+    public const int MaxLiterals = 32;
+    public const int MaxDistance = 8192;
+
     private const int MinMatch = 3;
     private const int LongMatch = 9;
-    private const int MaxLiterals = 32;
-    private const int MaxDistance = 8192;
+
+    // Most runs are short, and copying a whole block costs less than copying an exact number of bytes.
+    private const int Block = 32;
 
     // No match begins in the last bytes of the input.
     private const int TailBytes = MinMatch - 1;
@@ -36,10 +49,6 @@ internal sealed class Lzf
     private readonly int[] _lastSeen = new int[ushort.MaxValue + 1];
     private int _consumed;
 
-    /// <summary>
-    /// Compresses into <paramref name="output"/> and returns the length, or 0 if the result does not fit. Callers pass
-    /// a buffer shorter than the input to compress only when it saves space.
-    /// </summary>
     public int Compress(ReadOnlySpan<byte> input, Span<byte> output)
     {
         if (input.Length < MinMatch)
@@ -87,7 +96,9 @@ internal sealed class Lzf
             {
                 length = control + 1;
                 encodedSize = 1 + length;
-                if (encodedSize > input.Length || !input[1..encodedSize].TryCopyTo(output[written..]))
+                if (input.Length > Block && output.Length - written >= Block)
+                    CopyBlock(input[1..], output[written..]);
+                else if (encodedSize > input.Length || !input[1..encodedSize].TryCopyTo(output[written..]))
                     return false;
             }
             else
@@ -118,8 +129,14 @@ internal sealed class Lzf
         if (distance > at || length > output.Length - at)
             return false;
 
-        // A match may overlap its source. Each copy then doubles the part that can be repeated.
         int source = at - distance;
+        if (length <= Math.Min(distance, Block) && output.Length - at >= Block)
+        {
+            CopyBlock(output[source..], output[at..]);
+            return true;
+        }
+
+        // A match may overlap its source. Each copy then doubles the part that can be repeated.
         int end = at + length;
         while (at < end)
         {
@@ -130,6 +147,9 @@ internal sealed class Lzf
 
         return true;
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static void CopyBlock(ReadOnlySpan<byte> from, Span<byte> to) => Vector256.Create(from).CopyTo(to);
 
     /// <summary>Returns the origin of a new input: the position that its first byte has in _lastSeen.</summary>
     private int ReservePositions(int inputLength)
@@ -178,7 +198,9 @@ internal sealed class Lzf
         return rest[..maxLength].CommonPrefixLength(source);
     }
 
-    private static Span<byte> WriteLiterals(Span<byte> free, ReadOnlySpan<byte> literals)
+    /// <summary>Returns the rest of <paramref name="free"/>.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static Span<byte> WriteLiterals(Span<byte> free, ReadOnlySpan<byte> literals)
     {
         while (!literals.IsEmpty)
         {
@@ -192,7 +214,9 @@ internal sealed class Lzf
         return free;
     }
 
-    private static Span<byte> WriteMatch(Span<byte> free, int length, int distance)
+    /// <summary>Returns the rest of <paramref name="free"/>.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static Span<byte> WriteMatch(Span<byte> free, int length, int distance)
     {
         int size = 0;
         free[size++] = (byte)(((Math.Min(length, LongMatch) - LengthBias) << LengthShift) | ((distance - 1) >> 8));

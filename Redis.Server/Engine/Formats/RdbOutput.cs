@@ -20,28 +20,36 @@ internal sealed class RdbOutput : IDisposable
     private const int InitialCapacity = 4096;
     private const int MaxInt32Characters = 11;
     private const int MinLengthToCompress = 21;
+    private const int ScratchSize = 1024;
 
     // Longer strings are not compressed, because the result must be buffered whole before its length can be written.
     private const int MaxLengthToCompress = 16 << 20;
 
     private readonly IRdbChunkSink? _sink;
     private readonly int _chunkSize;
-    private readonly Lzf? _compressor;
+    private readonly ILzfCompressor? _compressor;
     private byte[] _buffer;
+    private byte[]? _scratch; // for short strings, which compress in less time than a pooled buffer costs
     private int _length;
     private long _emittedBytes;
 
-    /// <summary>Keeps everything in memory.</summary>
+    /// <summary>Keeps everything in memory, and compresses to the same bytes in every release.</summary>
     public RdbOutput(bool compress)
+        : this(compress ? new Lzf() : null)
     {
-        _compressor = compress ? new Lzf() : null;
+    }
+
+    /// <summary>Keeps everything in memory.</summary>
+    public RdbOutput(ILzfCompressor? compressor)
+    {
+        _compressor = compressor;
         _buffer = BufferPool.Rent(InitialCapacity);
     }
 
-    /// <summary>Hands every <paramref name="chunkSize"/> bytes to <paramref name="sink"/>.</summary>
+    /// <summary>Hands every <paramref name="chunkSize"/> bytes of a file to <paramref name="sink"/>.</summary>
     public RdbOutput(bool compress, IRdbChunkSink sink, int chunkSize)
     {
-        _compressor = compress ? new Lzf() : null;
+        _compressor = compress ? new SkippingLzf() : null;
         _sink = sink;
         _chunkSize = chunkSize;
         _buffer = BufferPool.Rent(chunkSize);
@@ -235,7 +243,8 @@ internal sealed class RdbOutput : IDisposable
 
     private bool TryWriteCompressed(ReadOnlySpan<byte> value)
     {
-        byte[] scratch = BufferPool.Rent(value.Length);
+        byte[] scratch =
+            value.Length <= ScratchSize ? _scratch ??= new byte[ScratchSize] : BufferPool.Rent(value.Length);
         // Compression must save at least 4 bytes, as in Redis. The result is 0 if the output does not fit.
         int length = _compressor!.Compress(value, scratch.AsSpan(0, value.Length - 4));
         if (length > 0)
@@ -246,7 +255,8 @@ internal sealed class RdbOutput : IDisposable
             Raw(scratch.AsSpan(0, length));
         }
 
-        BufferPool.Return(scratch);
+        if (scratch != _scratch)
+            BufferPool.Return(scratch);
         return length > 0;
     }
 

@@ -73,7 +73,7 @@ internal sealed class SnapshotView : IDisposable
         _storedReplies = databases.StoredReplies.Blocks();
         _sink = sink;
         _output = new RdbOutput(compress, sink, ChunkSize);
-        _earlyBuffer = new RdbOutput(compress);
+        _earlyBuffer = new RdbOutput(compress ? new SkippingLzf() : null);
     }
 
     /// <summary>Whether everything is in the sink.</summary>
