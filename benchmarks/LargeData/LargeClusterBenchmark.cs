@@ -34,6 +34,12 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
         }
     }
 
+    private string LeaderAddress => $"{LocalClusterPlan.Host}:{Leader.Port}";
+
+    private string Store => Directory.CreateDirectory(Path.Combine(layout.Directory, "backups")).FullName;
+
+    private long PeakMegabytes => _nodes.Max(node => ProcessMemory.Peak(node.ProcessId)) >> 20;
+
     /// <summary>Returns the exit code: 1 if a goal is missed.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
@@ -47,14 +53,12 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
         layout.Prepare();
         try
         {
-            Call(Start(1), "RAFT.CLUSTER", "INIT");
-            Join(2);
-            Join(3);
+            Form();
             Fill();
             (string Name, Action Run)[] events =
             [
                 ("failover", KillAndRestartLeader), ("catch-up", CatchUp), ("backup", Backup), ("expiry", Expire),
-                ("join", () => Phase("new member, until it votes", () => Join(4))),
+                ("join", () => Phase("new member, until it votes", () => Join(4))), ("restore", Restore),
             ];
             foreach ((_, Action run) in events.Where(one => one.Name.Contains(plan.Only, StringComparison.Ordinal)))
                 run();
@@ -74,6 +78,13 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
                 }
             }
         }
+    }
+
+    private void Form()
+    {
+        Call(Start(1), "RAFT.CLUSTER", "INIT");
+        Join(2);
+        Join(3);
     }
 
     /// <summary>Counts the bytes written from the start: a short window holds one whole snapshot or none.</summary>
@@ -130,11 +141,29 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
 
     private void Backup()
     {
-        DirectoryInfo store = Directory.CreateDirectory(Path.Combine(layout.Directory, "backups"));
-        string address = $"{LocalClusterPlan.Host}:{Leader.Port}";
-        string[] arguments = ["backup", address, "--to", store.FullName, "--keep", "1"];
         foreach (string name in (string[])["backup", "backup that replaces it"])
-            Phase(name, () => Execute(plan.Server, arguments), longestPause: BackupPauseMilliseconds);
+            Phase(name, TakeBackup, longestPause: BackupPauseMilliseconds);
+    }
+
+    private void TakeBackup() => Execute(plan.Server, "backup", LeaderAddress, "--to", Store, "--keep", "1");
+
+    /// <summary>No client runs meanwhile, because a restore refuses writes.</summary>
+    private void Restore()
+    {
+        TakeBackup();
+        string keys = Call(Leader, "DBSIZE");
+        foreach (LocalNode node in _nodes.ToArray())
+        {
+            Kill(node);
+            Directory.Delete(node.Directory, recursive: true);
+        }
+
+        Stopwatch time = Stopwatch.StartNew();
+        Form();
+        Execute(plan.Server, "restore", LeaderAddress, "--from", Store);
+        bool isWhole = _nodes.All(node => Call(node, "DBSIZE") == keys);
+        Report("restore to three new nodes", time);
+        Check(isWhole, $"each node has the {keys} keys, peak memory {PeakMegabytes} MB");
     }
 
     private void Expire()
@@ -187,12 +216,15 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
         long elections = Info(serving[0]).Term - term;
         double[] latencies = [.. probes.SelectMany(probe => probe.Latencies)];
         string[] failures = [.. probes.SelectMany(probe => probe.Failures)];
-        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{name}: {time.Elapsed.TotalSeconds:0.0} s"));
+        IEnumerable<string> pauses = probes.Select(probe => $"{probe.Latencies.DefaultIfEmpty().Max():0}");
+        Report(name, time);
         Check(failures.Length == 0 && (elections == 0 || mayElect) && latencies.All(pause => pause <= longestPause),
-            $"{elections} elections, {failures.Length} of {latencies.Length} requests failed, longest pause "
-            + $"{latencies.DefaultIfEmpty().Max():0} ms, peak memory "
-            + $"{_nodes.Max(node => ProcessMemory.Peak(node.ProcessId)) >> 20} MB {failures.FirstOrDefault()}");
+            $"{elections} elections, {failures.Length} of {latencies.Length} requests failed, longest pause at each "
+            + $"node {string.Join(", ", pauses)} ms, peak memory {PeakMegabytes} MB {failures.FirstOrDefault()}");
     }
+
+    private static void Report(string name, Stopwatch time) =>
+        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{name}: {time.Elapsed.TotalSeconds:0.0} s"));
 
     private void Check(bool isMet, string figures)
     {
@@ -219,7 +251,7 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
     private void Join(int number)
     {
         LocalNode node = Start(number);
-        Call(node, "RAFT.CLUSTER", "JOIN", $"{LocalClusterPlan.Host}:{Leader.Port}");
+        Call(node, "RAFT.CLUSTER", "JOIN", LeaderAddress);
         WaitFor($"node {number} to vote", () => Info(node) is { IsSettled: true, IsVoting: true });
     }
 
