@@ -31,6 +31,8 @@ try
         return IdleBenchmark.Run(window);
     if (args is ["large-cluster", .. string[] size])
         return LargeClusterBenchmark.Run(size);
+    if (args is ["leader-loss", .. string[] rounds])
+        return LeaderLossBenchmark.Run(rounds);
     if (args is ["limping", .. string[] faults])
         return LimpingBenchmark.Run(faults);
     if (args is ["memory", .. string[] kinds])

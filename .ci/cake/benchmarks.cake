@@ -39,6 +39,9 @@ BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "base
 BenchmarkTask("FirstSeconds", "first-seconds", ["quick", "rounds", "server", "baseline"],
     "Measures the write rate of a new cluster and of a new leader, as a share of the warm rate; --quick, --rounds=N, "
     + "--server=SERVER, --baseline=SERVER.");
+BenchmarkTask("LeaderLoss", "leader-loss", ["quick", "rounds", "server"],
+    "Measures the time until a write succeeds after the leader is killed or stopped; --quick, --rounds=N, "
+    + "--server=SERVER.");
 BenchmarkTask("Idle", "idle", ["quick", "server"],
     "Measures the processor time of idle nodes, and of nodes with waiting workers, against redis-server; --quick, "
     + "--server=SERVER.");
@@ -47,8 +50,9 @@ BenchmarkTask("SocketBenchmark", "sockets", ["only", "quick", "rounds", "baselin
     + "--only=NAME, --baseline=SERVER.");
 BenchmarkTask("Endurance", "endurance", ["minutes", "rate", "output"],
     "Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.");
-BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only"],
-    "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N, --only=NAME.");
+BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only", "server"],
+    "Takes three large nodes through failover, catch-up, backup, expiry, a join and a restore; --gigabytes=N, "
+    + "--only=NAME, --server=SERVER.");
 BenchmarkTask("Bystander", "bystander", ["rounds", "only"],
     "Compares the longest wait of a small request beside large work with redis-server's; --rounds=N, --only=NAME.");
 BenchmarkTask("Density", "density", ["only", "server"],
