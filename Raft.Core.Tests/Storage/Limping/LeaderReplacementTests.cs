@@ -93,6 +93,19 @@ internal sealed class LeaderReplacementTests
     }
 
     [Test]
+    public void AnElectionDuringACooldown_BeginsNoSecondOne()
+    {
+        Pass(2 * TimeToVerdict, CooldownCause.Processor);
+        Pass(Hour - 30, CooldownCause.Processor);
+        Elect(3);
+        Pass(20, CooldownCause.Processor);
+        Assert.That(_attempts, Has.Count.EqualTo(1));
+
+        Pass(20, CooldownCause.Processor);
+        Assert.That(_attempts, Has.Count.EqualTo(2));
+    }
+
+    [Test]
     public void ASlowNodeThatLeadsAgain_IsReplacedAgain()
     {
         Pass(TimeToVerdict, CooldownCause.Processor);

@@ -38,7 +38,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     private readonly CooldownCause _cause = cause;
     private readonly ReplacementDetector _replacements = new(cause);
 
-    // The slow leader that was last replaced; null before the first replacement.
+    // The slow leader that was last replaced; null if none was since the last cooldown began.
     private FormerLeader? _formerLeader;
 
     // Null if no cooldown is running.
@@ -51,17 +51,20 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
         EndCooldownIfDue(now);
+        bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
+        if (_cooldown is { } running)
+        {
+            if (isLeaderSlow)
+                RecordSlowness(running, now);
+
+            return;
+        }
+
         if (_replacements.Update(verdict, leader, now) is { } replacedLeader)
             _formerLeader = new FormerLeader(replacedLeader, ReplacedAt: now);
 
-        bool isLeaderSlow = verdict.Slow.Contains(leader) && verdict.CooldownCause == _cause;
         LoadShift shift = LoadShiftCheck.Assess(_formerLeader, verdict, leader, now);
-        if (isLeaderSlow && _cooldown is { } running)
-        {
-            // The cooldown already protects this leader, so a shift of load no longer matters.
-            RecordSlowness(running, now);
-        }
-        else if (isLeaderSlow && shift == LoadShift.Possible)
+        if (isLeaderSlow && shift == LoadShift.Possible)
         {
             // The slowness has followed the leadership, so the replacement has not helped.
             BeginCooldown(leader, now);
@@ -83,6 +86,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
 
     private void BeginCooldown(int leader, TimeSpan now)
     {
+        _formerLeader = null;
         _cooldown = new Cooldown(SlowSince: now, LastSlowAt: now);
         logger.LogWarning(
             "The change of leader has not helped, because node {NodeId} is slow too. For at least an hour, no leader "
