@@ -4,7 +4,7 @@ namespace Raft.Storage.Limping;
 /// <param name="Id">Its node id.</param>
 /// <param name="ReplacedAt">When it was replaced.</param>
 /// <param name="SlowUntil">When ReplacementCooldown last saw it slow as a follower; null if never.</param>
-internal sealed record FormerLeader(int Id, TimeSpan ReplacedAt, TimeSpan? SlowUntil = null);
+internal readonly record struct FormerLeader(int Id, TimeSpan ReplacedAt, TimeSpan? SlowUntil = null);
 
 /// <summary>Whether the load that slowed a former leader can have moved to its successor.</summary>
 internal enum LoadShift
@@ -49,10 +49,10 @@ internal static class LoadShiftCheck
     // Even without clients, A may need this long to work off its queues, so until then its slowness is ignored.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    public static LoadShift Assess(FormerLeader? former, LimpVerdict verdict, int leader, TimeSpan now)
+    public static LoadShift Assess(FormerLeader former, LimpVerdict verdict, int leader, TimeSpan now)
     {
-        // There is no successor if no leader has been replaced, or if A has been elected again.
-        if (former is null || former.Id == leader)
+        // There is no successor if A has been elected again.
+        if (former.Id == leader)
             return LoadShift.None;
 
         if (now >= DeadlineFor(former))

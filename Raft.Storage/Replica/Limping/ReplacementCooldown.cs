@@ -63,7 +63,10 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         if (_replacements.Update(verdict, leader, now) is { } replacedLeader)
             _formerLeader = new FormerLeader(replacedLeader, ReplacedAt: now);
 
-        LoadShift shift = LoadShiftCheck.Assess(_formerLeader, verdict, leader, now);
+        if (_formerLeader is not { } former)
+            return;
+
+        LoadShift shift = LoadShiftCheck.Assess(former, verdict, leader, now);
         if (isLeaderSlow && shift == LoadShift.Possible)
         {
             // The slowness has followed the leadership, so the replacement has not helped.
@@ -72,7 +75,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
         else if (shift == LoadShift.FormerLeaderStillSlow)
         {
             // It is too early to judge the replacement. Note the time, to learn when the former leader recovers.
-            _formerLeader = _formerLeader! with { SlowUntil = now };
+            _formerLeader = former with { SlowUntil = now };
         }
     }
 
