@@ -33,13 +33,13 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     // Grows whenever the polls begin or cease to ask for a promise. A report counts only for its own round.
     private long _round = 1;
 
-    private bool _hasCommittedInTerm;
-
-    // Every skip that was decided so far is at or before this index. Valid only if _hasCommittedInTerm.
+    // Every skip that was decided so far is at or before this index. It is 0 until the first commit of the term.
     private long _decidedThrough;
 
     // A healthy cluster sends no polls. One is due after a report that wants polls, or the end of an attempt.
     private bool _isPollDue;
+
+    private bool HasCommittedInTerm => _decidedThrough != 0;
 
     private long Now => replica.Time.Milliseconds();
 
@@ -90,7 +90,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     /// </summary>
     public void OnSkipCommitted(long loggedAt)
     {
-        if (!_hasCommittedInTerm)
+        if (!HasCommittedInTerm)
             return;
 
         _decidedThrough = Math.Max(_decidedThrough, loggedAt);
@@ -102,7 +102,6 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     {
         // The round keeps growing, so that it does not repeat within a term.
         _attempt = null;
-        _hasCommittedInTerm = false;
         _decidedThrough = 0;
         _isPollDue = false;
         _round++;
@@ -112,16 +111,13 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     private void RecordFirstCommitInTerm(RaftServer server)
     {
         long committed = server.Cursors.Committed;
-        if (!_hasCommittedInTerm && replica.Files!.Log!.TermAt(committed) == server.Term)
-        {
-            _hasCommittedInTerm = true;
+        if (!HasCommittedInTerm && replica.Files!.Log!.TermAt(committed) == server.Term)
             _decidedThrough = committed;
-        }
     }
 
     /// <summary>Reads ahead in the committed log, and returns whether all decided skips are now known.</summary>
     private bool TryLearnDecidedSkips(RaftServer server) =>
-        _hasCommittedInTerm && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
+        HasCommittedInTerm && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
 
     private void CountPromise(RaftServer server, SkipAttempt attempt, int member, in HoldReport report)
     {
