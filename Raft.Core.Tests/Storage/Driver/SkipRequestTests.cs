@@ -130,7 +130,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         Poll(5, promise: _index);
         if (isRestarted)
         {
-            Gate.Promise(0);
+            Gate.BlockAt(0);
             StartHolds();
         }
 

@@ -22,8 +22,8 @@ namespace Raft.Storage.Holds;
 /// </code>
 /// </para>
 /// <para>
-/// Confirm and Promise race. Confirm writes <c>_lastConfirmed</c> and then reads <c>_slowPathThrough</c>, without a
-/// barrier. Promise writes <c>_slowPathThrough</c>, issues a process-wide barrier, and reads <c>_lastConfirmed</c>. So
+/// Confirm and BlockAt race. Confirm writes <c>_lastConfirmed</c> and then reads <c>_slowPathThrough</c>, without a
+/// barrier. BlockAt writes <c>_slowPathThrough</c>, issues a process-wide barrier, and reads <c>_lastConfirmed</c>. So
 /// either the command counts as confirmed before the promise, or Confirm takes the lock and sees the promise.
 /// </para>
 /// </remarks>
@@ -99,7 +99,7 @@ internal sealed class ApplyGate
     /// Makes Confirm block for the commands of this entry that are not confirmed yet. The index 0 withdraws the
     /// promise.
     /// </summary>
-    public void Promise(long index)
+    public void BlockAt(long index)
     {
         lock (_lock)
         {

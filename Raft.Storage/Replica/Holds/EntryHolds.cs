@@ -247,7 +247,7 @@ public sealed class EntryHolds
         _skips = [.. _file.Skips];
         _automaticRetry.StartDelay();
         _lastPoll = (_file.Promise.Term, _file.Promise.Round);
-        BlockApplyLoopAt(_file.Promise.Index);
+        _gate.BlockAt(_file.Promise.Index);
         UpdateHold(server);
     }
 
@@ -374,7 +374,7 @@ public sealed class EntryHolds
         {
             _file.Promise = promise;
             _file.Save();
-            BlockApplyLoopAt(promise.Index);
+            _gate.BlockAt(promise.Index);
         }
     }
 
@@ -492,7 +492,7 @@ public sealed class EntryHolds
     {
         // The apply loop must not pass the entry while its position is examined. A promise normally ensures that, but
         // a member that was not polled has given none.
-        BlockApplyLoopAt(part.Index);
+        _gate.BlockAt(part.Index);
         if (AppliedPosition >= part.Start)
         {
             OnAppliedCommandSkipped(part);
@@ -510,11 +510,8 @@ public sealed class EntryHolds
         if (_state == HoldState.AwaitingRestart)
             _host.OnRunningCommandSkipped(part);
         else
-            BlockApplyLoopAt(_file.Promise.Index);
+            _gate.BlockAt(_file.Promise.Index);
     }
-
-    /// <summary>Keeps the apply loop from finishing an entry. It replaces the previous block; 0 lifts it.</summary>
-    private void BlockApplyLoopAt(long index) => _gate.Promise(index);
 
     private void OnAppliedCommandSkipped(EntryPart part)
     {
