@@ -80,9 +80,6 @@ internal sealed class KeyMigration(
     /// </summary>
     public string BusyReason => (IsBusy ? _failure : null) ?? BusyError;
 
-    /// <summary>The result of a chunked move that has no final outcome, and must be attempted again.</summary>
-    private static ImportOutcome? StartOver => null;
-
     private MigrationFailure InjectedFailure => options.Sharding.MigrationDebug;
 
     /// <summary>Begins a migration, unless one runs or <see cref="Hold"/> is in effect. Apply thread only.</summary>
@@ -204,8 +201,8 @@ internal sealed class KeyMigration(
 
     /// <summary>
     /// Copies a large value while clients use it, and locks it only for the last changes. Returns the final success or
-    /// failure, or else <see cref="StartOver"/>: for example, if the value cannot be split, if it was replaced in this
-    /// group, or if the target group deleted the partial copy.
+    /// failure, or null to start over: for example, if the value cannot be split, if it was replaced in this group, or
+    /// if the target group deleted the partial copy.
     /// </summary>
     private async Task<ImportOutcome?> TryMoveInChunksAsync(ImportLink link, ShardGroup target, byte[] key)
     {
@@ -219,7 +216,7 @@ internal sealed class KeyMigration(
 
         // OnCopyBegun has run by now. It begins no copy if the value is absent or cannot be split.
         if (copy is null)
-            return StartOver;
+            return null;
 
         try
         {
@@ -229,7 +226,7 @@ internal sealed class KeyMigration(
                 (byte[] chunk, bool isBroken, isCaughtUp) = await applyLoop
                     .RunAsync(() => (copy.Next(), copy.IsBroken, copy.IsCaughtUp)).ConfigureAwait(false);
                 if (isBroken)
-                    return StartOver;
+                    return null;
 
                 byte[] request = ImportRequest.BuildChunk(state, new ImportNumber(entryId, number), key, chunk);
                 ImportOutcome outcome = await link.SendAsync(target, request, options.Raft.ResponseTimeout)
@@ -237,7 +234,7 @@ internal sealed class KeyMigration(
                 if (!outcome.IsImported)
                 {
                     bool isTargetUnresponsive = outcome.HasTimedOut || outcome.IsInDoubt;
-                    return isTargetUnresponsive ? outcome : StartOver;
+                    return isTargetUnresponsive ? outcome : null;
                 }
 
                 _failure = null;
@@ -253,7 +250,7 @@ internal sealed class KeyMigration(
 
             // The copy may have broken before the lock, or the target may have lost the earlier chunks. Any failure
             // here restarts the whole copy, not only the last chunk.
-            return last.IsImported ? last : StartOver;
+            return last.IsImported ? last : null;
 
             // Chunks are numbered within an entry, and this is the only chunk of the Lock entry.
             byte[]? BuildLastChunk(EntryId entry) => copy.IsBroken
