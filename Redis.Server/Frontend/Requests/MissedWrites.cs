@@ -19,7 +19,8 @@ internal sealed class MissedWrites(ApplyLoop<Work> loop, PopReplies pops)
     /// <param name="firstUnapplied">The position in the entry ("ordinal") of the first write to drop.</param>
     public void OnEntryDiscarded(in Work work, RequestQueue queue, int firstUnapplied)
     {
-        for (int ordinal = firstUnapplied; ordinal < work.CountRequests(); ordinal++)
+        int count = work.CountRequests();
+        for (int ordinal = firstUnapplied; ordinal < count; ordinal++)
         {
             long number = work.Number + ordinal;
             if (queue.Find(number) is not { } write)
