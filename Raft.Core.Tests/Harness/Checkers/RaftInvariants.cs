@@ -1,4 +1,4 @@
-namespace Raft.Core;
+namespace Raft.Core.Tests.Harness;
 
 /// <summary>
 /// Checks the invariants of a single server after each input (a message, tick or other call). Some checks compare with
