@@ -39,6 +39,9 @@ public sealed class GuaranteeProperties
     public void NoPushedElementIsLost() => Check("lost job", "lost element");
 
     [Test]
+    public void NoWaiterStaysBlocked_OnAKeyThatCouldServeIt() => Check("missed wake-up");
+
+    [Test]
     public void SubscribersAndCaches_MissNothing() => Check("messages", "subscribers", "stale cache");
 
     [Test]

@@ -1,5 +1,7 @@
 using System.Text;
+using Raft.Core;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 using Redis.Server.Frontend.Requests;
 using static Raft.Core.Tests.Harness.ExemptionCounts;
 
@@ -251,6 +253,10 @@ internal static class Exemptions
     /// <summary>As in Redis, SWAPDB invalidates nothing. An EXEC whose commands are unknown may contain it.</summary>
     public static bool NoInvalidationForSwap(Operation?[] entry) =>
         Use(entry.SelectMany(change => change?.Queued ?? [change!]).Any(one => one?.Name is "swapdb" or "exec"));
+
+    /// <summary>As in Redis, XGROUP SETID wakes no blocked consumer.</summary>
+    public static bool RewoundConsumerGroup(BlockedClient waiter, in LogEntry entry) => Use(waiter.IsGroupRead
+        && Encoding.Latin1.GetString(entry.Payload.Span).Contains("\nsetid\r", StringComparison.OrdinalIgnoreCase));
 
     /// <summary>A restarted node accepts SELECT until it has applied the slot table, and then refuses data.</summary>
     public static bool SelectBeforeSlotTable(Reply reply) => Use(reply.Kind != '-');

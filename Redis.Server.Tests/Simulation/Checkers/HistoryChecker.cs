@@ -36,6 +36,8 @@ internal sealed class HistoryChecker
         history.StateRules.Add(_ => replica.OnApplied());
         ChangeStreamChecker changes = new(history.Log, engine);
         history.StateRules.Add(_ => changes.OnApplied());
+        WaiterChecker waiters = new(history.Log, engine);
+        history.StateRules.Add(_ => waiters.OnApplied());
         history.UsedBytes.Add(engine.Context.Budget.UsedBytes);
         history.StateRules.Add(_ => history.UsedBytes.Add(engine.Context.Budget.UsedBytes));
         SampleSnapshots(history);
