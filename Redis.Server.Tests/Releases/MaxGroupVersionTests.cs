@@ -43,6 +43,18 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     }
 
     [Test]
+    public void ALimitBelowTheGroupsVersion_IsReportedToo()
+    {
+        Form(Previous);
+        Assert.That(Cluster[2].Call($"CONFIG SET {Option} {Previous - 1}"), Is.EqualTo("OK"));
+        Assert.That(Cluster[3].Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
+        AssertVersion(Previous);
+
+        Assert.That(Cluster[2].Call("INFO raft"), Does.Contain("raft_upgrade_warning"));
+        Assert.That(Cluster[3].Call("INFO raft"), Does.Not.Contain("raft_upgrade_warning"));
+    }
+
+    [Test]
     public void ANodeWithoutTheLimit_RaisesTheVersion_OnlyOnceItLeads()
     {
         Form(Previous);

@@ -74,13 +74,19 @@ internal sealed class LoneMember
     /// <summary>As <see cref="Lead"/>, for a replica that runs as a follower.</summary>
     public void WinElection()
     {
+        CollectVotes();
+        Commit();
+        RunApplyLoop();
+    }
+
+    /// <summary>Makes this follower the leader of a term in which nothing is committed yet.</summary>
+    public void CollectVotes()
+    {
         while (Replica.State.Role == RaftRole.Follower)
             Replica.Step(static server => server.Periodic(server.Options.ElectionTimeout));
 
         Replica.Step(static server => server.Receive(2, new VoteReply(server.Term + 1, true, Granted: true, 2)));
         Replica.Step(static server => server.Receive(2, new VoteReply(server.Term, false, Granted: true, 2)));
-        Commit();
-        RunApplyLoop();
     }
 
     /// <summary>Makes the whole log durable on this leader and on node 2.</summary>

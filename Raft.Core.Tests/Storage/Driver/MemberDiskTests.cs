@@ -136,17 +136,63 @@ internal sealed class MemberDiskTests : IDisposable
     [LongInGate]
     public void TheDefaultAdmission_WaitsForALaggingDisk()
     {
-        for (int i = 0; i < 30; i++)
-        {
-            Replica.Step(static server => server.Propose(new byte[50_000], out _));
-            Acknowledge(2);
-            Acknowledge(3);
-            _member.RunApplyLoop();
-        }
-
+        CommitWithoutOwnDisk();
         Assert.That(AppendsForwardedProposal(), Is.False);
         _member.Commit();
         Assert.That(AppendsForwardedProposal());
+    }
+
+    [Test]
+    public void ALargeEntryThatIsWritten_HidesNoLaterBacklog()
+    {
+        Assert.That(Step(static server => server.Propose(new byte[2_000_000], out _)),
+            Is.EqualTo(ProposeResult.Accepted));
+        _member.Commit();
+        _member.RunApplyLoop();
+
+        CommitWithoutOwnDisk();
+
+        Assert.That(Replica.Steps.Backlog.IsFull);
+    }
+
+    [Test]
+    public void TheFullDisksOfAnEarlierTerm_RefuseNoWrite()
+    {
+        Replica.Step(_ => Replica.Disk.Record(2, isFull: true));
+        Replica.Step(_ => Replica.Disk.Record(3, isFull: true));
+        Assert.That(HasSpace(), Is.False);
+
+        FollowSecond();
+        Assert.That(HasSpace());
+        _member.WinElection();
+        Assert.That(HasSpace());
+
+        bool HasSpace()
+        {
+            Replica.Step(server => Replica.Disk.Check(server, Acknowledgers, canSnapshot: true));
+            return Replica.Disk.HasSpaceForData(1);
+        }
+    }
+
+    [Test]
+    public void AFollowerThatIsStillSlowInALaterTerm_IsSentEntriesAheadAgain()
+    {
+        FollowerSyncTimes times = new(_member.Time);
+        Assert.That(AllowanceAfterASlowSync(), Is.Positive);
+
+        FollowSecond();
+        _member.WinElection();
+        Assert.That(AllowanceAfterASlowSync(), Is.Positive);
+
+        long AllowanceAfterASlowSync()
+        {
+            long term = Replica.State.Term;
+            EntryId last = Log.Last;
+            Replica.Step(_ => times.OnSent(3, new AppendRequest(term, 1, last, 0, 0, new LogEntry[1])));
+            _member.Time.Advance(TimeSpan.FromMilliseconds(50));
+            Replica.Step(server => times.OnReply(server, 3, new(term, true, last.Index + 1, default, 0, 3)));
+            return Step(static server => server.State.Leadership!.Find(3)!.MaxUnsyncedBytes);
+        }
     }
 
     private T? Step<T>(Func<RaftServer, T> input)
@@ -161,6 +207,17 @@ internal sealed class MemberDiskTests : IDisposable
 
     private void Acknowledge(int from) => Replica.Step(
         server => server.Receive(from, new AppendReply(server.Term, true, server.Cursors.Last, default, 0, from)));
+
+    private void CommitWithoutOwnDisk()
+    {
+        for (int i = 0; i < 30; i++)
+        {
+            Replica.Step(static server => server.Propose(new byte[50_000], out _));
+            Acknowledge(2);
+            Acknowledge(3);
+            _member.RunApplyLoop();
+        }
+    }
 
     private void FollowSecond() =>
         Replica.Step(server => server.Receive(2, new AppendRequest(server.Term + 1, 2, Log.Last, 0, 0, default)));

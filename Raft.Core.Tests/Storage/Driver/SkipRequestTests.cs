@@ -96,6 +96,25 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     }
 
     [Test]
+    public void ALeaderInItsSecondTerm_PollsOnlyAfterACommitOfThatTerm()
+    {
+        Assert.That(PollsAfterARequest(), Is.Positive);
+        Depose();
+        _node.CollectVotes();
+        Assert.That(PollsAfterARequest(), Is.Zero);
+
+        _node.Commit();
+        Assert.That(PollsAfterARequest(), Is.Positive);
+
+        int PollsAfterARequest()
+        {
+            _node.Sent.Clear();
+            _ = _holds.SkipAsync(_index, isForced: false);
+            return CountSent(PeerFrame.HoldPoll);
+        }
+    }
+
+    [Test]
     public void APromise_ForbidsARetryUntilALaterPoll_AlsoAfterARestart()
     {
         Poll(5, promise: _index);

@@ -133,6 +133,18 @@ internal sealed class LeaderReplacementTests
         Assert.That(GapsBetweenAttempts(), Is.EqualTo((int[])[11, 21, 41]));
     }
 
+    [Test]
+    public void ANewLeader_InheritsNoAttemptsAgainstItsPredecessor()
+    {
+        _handsOver = false;
+        Pass(100, CooldownCause.Network);
+        Pass(5);
+        Elect(2);
+        Pass(TimeToVerdict, CooldownCause.Processor);
+
+        Assert.That(_attempts[^1], Is.EqualTo(_now));
+    }
+
     [TestCase(5, true)]
     [TestCase(15, false)]
     public void AnElectionLongAfterASuspicion_IsNoChangeThatHasFailed(int seconds, bool isInCooldown)

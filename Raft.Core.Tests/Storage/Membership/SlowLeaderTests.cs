@@ -200,6 +200,26 @@ internal sealed class SlowLeaderTests : IDisposable
         RaftOptions? OptionsOfRaft() => _cluster[1].Node.Member.Inspect<RaftOptions?>(server => server.Options, null);
     }
 
+    /// <summary>A member that has restarted learns of the others' cooldowns only from their echoes.</summary>
+    [Test]
+    public void AMemberInACooldown_DoesNotOfferToReplaceTheLeader()
+    {
+        Start();
+        _load.PerSecond = 2;
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunUntil(() => !_cluster[1].IsLeader);
+        _cluster.EndLimps();
+        SimulatedRaftNode<byte[]> leader = _cluster.Leader;
+        SimulatedRaftNode<byte[]> other = _cluster[leader.Id == 2 ? 3 : 2];
+        _cluster.Limp(leader, "delay 100");
+        _cluster.RunUntil(() => other.Messages[^1].Contains("has not helped", StringComparison.Ordinal));
+        _cluster.RunFor(1000);
+
+        RaftReplica replica = leader.Node.Member.Replica;
+        Assert.That(replica.Read(_ => replica.Limping.IsSuccessor(other.Node.NodeId), true), Is.False);
+        Assert.That(Elections, Is.EqualTo(1));
+    }
+
     [Test]
     public void AStrangerOrAVoterThatAcceptsTheLeader_IsNoSuccessor([Values(2, 9)] int id)
     {

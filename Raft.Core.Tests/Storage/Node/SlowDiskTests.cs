@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Driver;
 
 namespace Raft.Core.Tests.Storage.Node;
 
@@ -97,6 +98,26 @@ internal sealed class SlowDiskTests
         cluster[3].MayFail = true; // as a removed node does
         cluster[2].Call(node => node.RemoveAsync(cluster[3].Node.NodeId));
         Assert.That(cluster[2].Propose(Increment), Is.EqualTo(2));
+    }
+
+    [Test]
+    public void AFollowerWhoseDiskHasRecovered_RemovesAMemberOnceItLeads()
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: false);
+        int[] voters = [.. cluster.Nodes.Select(node => node.Node.NodeId)];
+        cluster[3].SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[1].Propose(Increment);
+        cluster.RunFor(7000);
+        Assert.That(cluster[3].Call(node => new DiskSurvey(node.Member.Replica).RunAsync(voters))[voters[2]],
+            Is.EqualTo(DiskState.Stalled));
+
+        cluster[3].SyncTime = TimeSpan.Zero;
+        cluster.RunFor(3000);
+        cluster[3].Call(node => node.HandOverToAsync(node.NodeId));
+        cluster[2].MayFail = true; // as a removed node does
+        cluster[3].Call(node => node.RemoveAsync(voters[1]));
+
+        Assert.That(cluster[3].Node.Members, Has.Count.EqualTo(2));
     }
 
     /// <summary>A snapshot acknowledges entries too, although they still wait for the log's thread.</summary>

@@ -65,6 +65,22 @@ internal sealed class VersionDeployTests
     }
 
     [Test]
+    public void ALeaderThatHasRestarted_GetsTheUnchangedReportsAgain()
+    {
+        using SimulatedNodes<long> cluster = Start(3);
+        Deploy(cluster[1], offer: 2);
+        Deploy(cluster[2], offer: 2);
+        cluster.RunFor(cluster.Settings.ElectionTimeout * 2);
+        Deploy(cluster[1], offer: 2);
+        cluster[1].Call(node => node.HandOverToAsync(node.NodeId));
+
+        Deploy(cluster[3], offer: 2);
+        cluster.RunFor(cluster.Settings.ElectionTimeout * 2);
+
+        Assert.That((cluster[1].IsLeader, cluster[1].Node.ActiveVersion), Is.EqualTo((true, 2)));
+    }
+
+    [Test]
     public void AfterARestartOfAll_ASlowReplayDefersCallsForOneElectionTimeout()
     {
         using SimulatedNodes<long> cluster = Start(3);
