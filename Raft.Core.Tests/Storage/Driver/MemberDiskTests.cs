@@ -195,6 +195,28 @@ internal sealed class MemberDiskTests : IDisposable
         }
     }
 
+    [Test]
+    public void TheCopiesThatAFormerLeaderReported_CountOnlyForCommittedEntries()
+    {
+        long committed = Log.Last.Index;
+        Replica.Step(static server => server.Propose(new byte[1], out _));
+        FollowSecond();
+        ReceiveReportOnThird(from: 2, states: []);
+        Assert.That(Replica.CountCopies(committed + 1).Others, Is.EqualTo(1));
+
+        LogEntry[] replacement = [new(new EntryId(Replica.State.Term + 1, committed + 1), EntryType.Noop, 0, default)];
+        EntryId previous = new(Log.TermAt(committed), committed);
+        Replica.Step(server => server.Receive(3, new AppendRequest(server.Term + 1, 3, previous, 0, 0, replacement)));
+        Assert.That(Log.Last, Is.EqualTo(replacement[0].Id));
+        Assert.That(Replica.CountCopies(committed + 1).Others, Is.Zero);
+        Assert.That(Replica.CountCopies(committed).Others, Is.EqualTo(1));
+
+        ReceiveReportOnThird(from: 2, states: []);
+        Assert.That(Replica.CountCopies(committed + 1).Others, Is.Zero, "a late report");
+        ReceiveReportOnThird(from: 3, states: []);
+        Assert.That(Replica.CountCopies(committed + 1).Others, Is.EqualTo(1));
+    }
+
     private T? Step<T>(Func<RaftServer, T> input)
     {
         T? result = default;

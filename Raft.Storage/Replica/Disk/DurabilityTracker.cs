@@ -17,6 +17,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
     private const int StateSize = sizeof(byte);
 
     private (int Node, long Match)[] _matchIndexes = [];
+    private (long Term, long Committed) _lastReply;
     private long _requestedAt;
 
     /// <summary>How many replies of a leader have arrived.</summary>
@@ -33,6 +34,11 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
             return server.Status().Peers.Count(peer => peer.Match >= index);
 
         Request(server.Leader);
+
+        // A later leader may have replaced the entries that were not committed at the time of the reply.
+        if (server.Term != _lastReply.Term && index > _lastReply.Committed)
+            return 0;
+
         return _matchIndexes.Count(member => member.Node != server.NodeId && member.Match >= index);
     }
 
@@ -66,10 +72,11 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
         for (int i = 0; i < members.Length; i++)
             members[i] = (reader.Int(), reader.Long());
 
-        _matchIndexes = members;
         if (from != server.Leader)
             return;
 
+        _matchIndexes = members;
+        _lastReply = (server.Term, server.Cursors.Committed);
         ReplyCount++;
         foreach ((int node, long match) in members)
         {
