@@ -20,8 +20,9 @@ internal static class NodeGate
     /// </summary>
     public static NodeAnswer Admit(in Greeting greeting, NodeMember member)
     {
+        // Frames are dropped until Raft runs, and a peer sends some of them only once on each connection.
         (string clusterId, int nodeId) = member.Identity;
-        if (clusterId.Length == 0)
+        if (clusterId.Length == 0 || !member.Replica.IsStarted)
             return new NodeAnswer(NodeReply.Refused, "it belongs to no cluster yet");
 
         if (clusterId != greeting.ClusterId)
