@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Collections.Concurrent;
 using System.Reflection;
 using System.Runtime.CompilerServices;
@@ -17,6 +18,7 @@ internal sealed class Footprint
     private readonly Dictionary<string, long> _bytes = [];
     private readonly HashSet<object> _seen = new(ReferenceEqualityComparer.Instance);
     private readonly Queue<(object Value, string Owner)> _pending = [];
+    private readonly List<(IEnumerable<int> Keys, string Owner)> _tables = [];
 
     public long Total => _bytes.Values.Sum();
 
@@ -39,6 +41,10 @@ internal sealed class Footprint
         Array.ForEach(owners, owner => _bytes.Remove(owner));
         return this;
     }
+
+    /// <summary>Names the fields whose dictionary or set has this number as a key.</summary>
+    public string[] TablesWith(int key) =>
+        [.. _tables.Where(table => table.Keys.Contains(key)).Select(table => table.Owner).Distinct()];
 
     /// <summary>Names the fields that have grown most.</summary>
     public string DescribeGrowthSince(Footprint earlier) => string.Join(", ", _bytes
@@ -85,6 +91,11 @@ internal sealed class Footprint
 
     private void Visit(object value, string owner)
     {
+        if (value is IDictionary { Keys: IEnumerable<int> keys })
+            _tables.Add((keys, owner));
+        else if (value is ISet<int> set)
+            _tables.Add((set, owner));
+
         Type type = value.GetType();
         _bytes[owner] = _bytes.GetValueOrDefault(owner) + (2 * IntPtr.Size) + value switch
         {

@@ -473,6 +473,7 @@ internal sealed class RaftState
     private void ConfigurationTookEffect()
     {
         UpdateOwnMembership();
+        Disconnected.RemoveWhere(id => Configuration.UsedIds.Contains(id) && Configuration.Find(id) is null);
         Leadership?.Reconfigure(this);
         Callbacks.ConfigurationChanged(Configuration);
     }

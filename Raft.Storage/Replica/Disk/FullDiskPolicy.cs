@@ -40,6 +40,8 @@ internal sealed class FullDiskPolicy(TimeProvider time, ILogger logger)
     {
         if (server.Role != RaftRole.Leader)
             _fullMembers.Clear();
+        else if (_fullMembers.Count > 0)
+            _fullMembers.RemoveWhere(server.Configuration.HasRemoved);
 
         HasMajorityWithSpace = _fullMembers.Count == 0
             || server.Configuration.HasMajority(_fullMembers, static (voter, full) => !full.Contains(voter.Id));
