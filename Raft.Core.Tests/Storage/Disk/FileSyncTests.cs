@@ -26,6 +26,22 @@ internal sealed class FileSyncTests
         Assert.That(() => FileSync.SyncData(file.SafeFileHandle, file.Name), Throws.InstanceOf<IOException>());
     }
 
+    /// <summary>The file system of /proc answers EINVAL, as some shared folders of virtual machines do.</summary>
+    [Test]
+    [Platform("Linux")]
+    public void AFileSystemThatCannotSyncDirectories_IsTolerated() =>
+        Assert.That(() => new PosixDisk().SyncDirectory("/proc"), Throws.Nothing);
+
+    [Test]
+    public void ADirectoryWithARelativePath_IsCreated()
+    {
+        string parent = $"relative-{Guid.NewGuid():N}";
+        new PosixDisk().CreateDirectory(Path.Combine(parent, "node"));
+        bool exists = Directory.Exists(Path.Combine(parent, "node"));
+        Directory.Delete(parent, recursive: true);
+        Assert.That(exists);
+    }
+
     [Test]
     [Platform(Exclude = "Win")]
     public void AMissingDirectory_CannotBeSynced()

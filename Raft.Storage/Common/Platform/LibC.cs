@@ -14,6 +14,9 @@ internal static partial class LibC
     /// <summary>POSIX_FADV_DONTNEED for <see cref="Advise"/>: drops clean pages from the page cache.</summary>
     public const int DoNotNeed = 4;
 
+    public const int BadDescriptor = 9; // EBADF
+    public const int InvalidArgument = 22; // EINVAL
+
     private const int LockExclusively = 2; // LOCK_EX
     private const int DoNotWait = 4; // LOCK_NB
     private const int OpenReadOnly = 0; // O_RDONLY
@@ -43,10 +46,11 @@ internal static partial class LibC
     /// </summary>
     public static nint FullSync(SafeFileHandle file)
     {
-        // F_FULLFSYNC, EINVAL, ENOTTY and ENOTSUP on macOS.
-        const int fullSync = 51, invalid = 22, notForDevice = 25, notSupported = 45;
+        // F_FULLFSYNC, ENOTTY and ENOTSUP on macOS.
+        const int fullSync = 51, notForDevice = 25, notSupported = 45;
         nint result = Uninterrupted(static file => Control(file, fullSync, 0), file);
-        bool isUnsupported = result < 0 && Marshal.GetLastPInvokeError() is invalid or notForDevice or notSupported;
+        bool isUnsupported = result < 0
+            && Marshal.GetLastPInvokeError() is InvalidArgument or notForDevice or notSupported;
         return isUnsupported ? Sync(file) : result;
     }
 

@@ -14,7 +14,7 @@ public sealed class PosixDisk : IDisk
         if (Directory.Exists(path))
             return;
 
-        string? parent = Path.GetDirectoryName(path);
+        string? parent = Path.GetDirectoryName(Path.GetFullPath(path));
         if (parent is not null)
             CreateDirectory(parent);
 
@@ -52,7 +52,14 @@ public sealed class PosixDisk : IDisk
             throw LibC.LastError("opening the directory", path);
 
         using SafeFileHandle handle = new(descriptor, ownsHandle: true);
-        FileSync.Sync(handle, path);
+        try
+        {
+            FileSync.Sync(handle, path);
+        }
+        catch (IOException exception) when (exception.HResult is LibC.InvalidArgument or LibC.BadDescriptor)
+        {
+            // This file system cannot sync directories. Redis and PostgreSQL ignore the same two errors.
+        }
     }
 
     /// <inheritdoc/>
