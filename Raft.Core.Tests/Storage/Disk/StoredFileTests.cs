@@ -155,6 +155,7 @@ internal sealed class StoredFileTests
             files => version => VersionState.FileOf(files).Write(version), files => VersionState.FileOf(files).Read()),
         "raft.results" => new([1, 2, 3, 4], ResultWriter, LastResult),
         "raft.witness" => new([1, 0], files => value => files.IsWitness = value == 1, files => files.IsWitness ? 1 : 0),
+        "raft.accepted" => new([1, 0], files => value => SetMarker(files, name, value), files => Count(files, name)),
         "raft.confirmed" => new([1, 0], files => value => SetConfirmed(files, value == 1), files => Count(files, name)),
         "raft.diverged" => new([1, 0], files => value => SetDiverged(files, value == 1), files => Count(files, name)),
         "snapshot" => new([1, 2, 3], files => index => StoreSnapshot(files, index), SnapshotContent),
@@ -216,6 +217,14 @@ internal sealed class StoredFileTests
         using ResultJournal journal = new(files.Directory);
         journal.Load();
         return Enumerable.Range(1, 4).LastOrDefault(index => journal.TryFind(index, out _));
+    }
+
+    private static void SetMarker(ReplicaFiles files, string name, int value)
+    {
+        if (value == 1)
+            files.Directory.CreateMarker(name);
+        else
+            files.Directory.Delete(name);
     }
 
     private static void SetConfirmed(ReplicaFiles files, bool isConfirmed)

@@ -175,7 +175,8 @@ internal sealed class MemberFilesTests
         Assert.That(state.Holds(new EntryId(2, 5)), Is.True);
         Assert.Throws<InvalidOperationException>(() => state.Holds(new EntryId(1, 5)));
         Assert.Throws<InvalidOperationException>(() => state.Holds(new EntryId(3, 4)));
-        Assert.Throws<InvalidOperationException>(() => state.ResultOf(4));
+        LogEntry withToken = new(new EntryId(2, 4), EntryType.Application, 0, TokenEntry.Wrap(Guid.NewGuid(), []));
+        Assert.Throws<InvalidOperationException>(() => state.RestoreResult(withToken, new TokenResults<long>(null)));
     }
 
     [Test]

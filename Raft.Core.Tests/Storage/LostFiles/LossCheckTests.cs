@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Holds;
 using Raft.Storage.Log;
 
 namespace Raft.Core.Tests.Storage.LostFiles;
@@ -46,6 +47,72 @@ internal sealed class LossCheckTests
         disk.Put(First, disk[First].Content()[..end]);
         disk.Put(lost, lost == Meta ? disk[Meta].Content()[..MetadataFile.NoteOffset] : null);
         AssertRefused(disk, $"no valid record at offset {end}");
+    }
+
+    [Test]
+    public void ARefusal_NamesTheFileWithTheEvidence([Values(Meta, Note)] string lost, [Values] bool isCut)
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, isCut ? 2 : 4).Dispose();
+        DeleteSegments(disk, except: First);
+        if (isCut)
+            disk.Put(First, disk[First].Content()[..5000]);
+
+        disk.Put(lost, lost == Meta ? disk[Meta].Content()[..MetadataFile.NoteOffset] : null);
+        AssertRefused(disk, $"according to '{Path.GetFileName(lost == Meta ? Note : Meta)}'");
+    }
+
+    [Test]
+    public void AnEmptiedLastSegment_IsRefused_UntilItsLossIsAccepted()
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, 4).Dispose();
+        disk.Put("/data/log.0000000002", []);
+        Assert.That(() => Start(disk), Throws.TypeOf<LogDamagedException>());
+
+        disk.Restart();
+        Assert.That(Open(disk).AcceptLoss(), Does.Contain("log.0000000002"));
+        disk.Crash(CrashKind.Lost, new Random(1));
+        Assert.That(Start(disk).Log!.Last.Index, Is.EqualTo(3));
+    }
+
+    [Test]
+    public void AcceptingALoss_ForgetsTheSkipsOfLostEntries_AndRequestsOneWhoseRecordIsLost()
+    {
+        FaultyDisk disk = new();
+        using (ReplicaFiles before = StartWithEntries(disk, 6))
+        {
+            HoldFile written = new(before) { Promise = new Promise(6, 1, 1), Requested = new EntryPart(6, 0) };
+            written.Skips.AddRange(
+                [new(new EntryPart(1, 0), 2), new(new EntryPart(3, 0), 4), new(new EntryPart(5, 0), 6)]);
+            written.Save();
+        }
+
+        DeleteSegments(disk, except: First);
+        using ReplicaFiles files = Open(disk);
+        files.AcceptLoss();
+
+        HoldFile holds = new(files);
+        Assert.That(holds.Skips.Select(skip => skip.Part.Index), Is.EqualTo([1]));
+        Assert.That((holds.Promise.Index, holds.Requested?.Index, holds.IsForced), Is.EqualTo((0, 3, true)));
+    }
+
+    [Test]
+    public void AcceptingALoss_ForgetsThatLostEntriesWereAppliedOrSuspected()
+    {
+        using TemporaryDirectory directory = new();
+        using ReplicaFiles files = new(directory.Path, "log", "snapshot");
+        files.SaveIdentity("cluster", 1, isFounding: false);
+        ApplyMark mark = ApplyMark.Open(files, lastIndex: 9);
+        mark.Begin(EntryPart.PositionOf(8, 0));
+        mark.End(isApplied: true);
+        mark.Begin(EntryPart.PositionOf(9, 0));
+        mark.Close();
+
+        files.AcceptLoss();
+
+        mark = ApplyMark.Read(files);
+        Assert.That((EntryPart.IndexOf(mark.Passed), mark.Suspect), Is.EqualTo((0, 0)));
     }
 
     [Test]

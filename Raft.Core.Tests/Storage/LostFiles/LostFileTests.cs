@@ -170,6 +170,7 @@ internal sealed class LostFileTests
         "snapshot" => "raft.snapshot",
         "log segment" => "raft.log.0000000001",
         "snapshot from before a join" => "raft.snapshot.before-join",
+        "damaged file from before a recovery" => "raft.meta.before-recovery",
         "next small file" => "raft.meta.tmp",
         "next or spare segment" => "raft.log.0000000002.tmp",
         "next or former snapshot" => "raft.snapshot.taken.tmp",

@@ -75,7 +75,10 @@ public sealed class ContinuationTests
         ["RaftNode.AcceptLossAsync(options)"] = p => p.Await(RaftNode.AcceptLossAsync(Lone())),
         ["RaftNode.RestoreAsync(options, backup)"] =
             async p => await p.Await(RaftNode.RestoreAsync(Lone(), await BackUpAsync())),
-        ["RaftServiceCollectionExtensions.RestoreRaftNodeAsync(services, backup, name)"] = RestoreHostedAsync,
+        ["RaftServiceCollectionExtensions.RestoreRaftNodeAsync(services, backup, name)"] =
+            p => WithServicesAsync(async services => await p.Await(services.RestoreRaftNodeAsync(await BackUpAsync()))),
+        ["RaftServiceCollectionExtensions.AcceptRaftNodeLossAsync(services, name)"] =
+            p => WithServicesAsync(services => p.Await(services.AcceptRaftNodeLossAsync())),
         ["RaftLeaderService.LeadAsync(term)"] = p => WithNodeAsync(node => LeadAsync(node, p)),
         ["RaftTransport.ConnectAsync(address)"] = ConnectAsync,
         ["RaftTransport.AcceptAsync(connection)"] = AcceptAsync,
@@ -264,7 +267,7 @@ public sealed class ContinuationTests
         return backup;
     }
 
-    private static async Task RestoreHostedAsync(Probe probe)
+    private static async Task WithServicesAsync(Func<IServiceProvider, Task> use)
     {
         ServiceCollection services = new();
         services.AddLogging().AddRaftNode<TestCounters, long>().Configure(options =>
@@ -273,7 +276,7 @@ public sealed class ContinuationTests
             options.Adjust(_ => Lone());
         });
         await using ServiceProvider provider = services.BuildServiceProvider();
-        await probe.Await(provider.RestoreRaftNodeAsync(await BackUpAsync()));
+        await use(provider);
     }
 
     private static async Task LeadAsync(RaftNode<long> node, Probe probe)

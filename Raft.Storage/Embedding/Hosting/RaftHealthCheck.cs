@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Raft.Core;
+using Raft.Storage.Hosting;
 using Raft.Storage.Limping;
 
 namespace Raft.Storage;
@@ -10,6 +11,9 @@ namespace Raft.Storage;
 /// With <see cref="HealthStatus.Degraded"/>, only a stopped node is unhealthy, which makes it a liveness check.
 /// A node that serves is degraded while something needs an operator, such as differing states or a slow or full disk.
 /// </summary>
+/// <remarks>
+/// If a host has only nodes with names, a check that has the name of one checks that node, and any other checks all.
+/// </remarks>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 /// <param name="node">The node to check.</param>
 public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthCheck
@@ -22,11 +26,16 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
 
     private StateDigests? Digests => (node as RaftNode<TResult>)?.Member.Replica.Digests;
 
+    internal NamedNodeChecks<TResult>? NamedNodes { get; init; }
+
     /// <inheritdoc/>
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(context);
+        if (NamedNodes is not null)
+            return await NamedNodes.CheckAsync(context, cancellationToken).ConfigureAwait(false);
+
         if (!node.Completion.IsCompleted)
         {
             bool isServing = IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false);

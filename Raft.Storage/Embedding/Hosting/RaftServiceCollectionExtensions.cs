@@ -53,6 +53,12 @@ public static class RaftServiceCollectionExtensions
             _ = provider.GetRequiredKeyedService<IRaftNode<TResult>>(name); // creates the node
             return provider.GetRequiredKeyedService<HostedNode<TResult>>(name);
         });
+        if (name is not null)
+        {
+            services.AddSingleton(new NamedNodeChecks<TResult>.NodeName(name));
+            services.TryAddTransient(NamedNodeChecks<TResult>.CreateCheck);
+        }
+
         return services.AddOptions<RaftHostOptions>(name);
     }
 
@@ -82,8 +88,26 @@ public static class RaftServiceCollectionExtensions
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(services);
-        RaftHostOptions options = services.GetRequiredService<IOptionsMonitor<RaftHostOptions>>().Get(name);
-        return RaftNode.RestoreAsync(
-            options.ToNodeOptions(services.GetRequiredService<ILoggerFactory>()), backup, cancellationToken);
+        return RaftNode.RestoreAsync(OptionsOf(services, name), backup, cancellationToken);
     }
+
+    /// <summary>
+    /// Calls <see cref="RaftNode.AcceptLossAsync"/> with the settings of a registered node. Call it for one start only,
+    /// before the host starts, and then call the node's <see cref="IRaftNode{TResult}.RecoverAloneAsync"/>.
+    /// </summary>
+    /// <param name="services">The host's services.</param>
+    /// <param name="name">The name with which the node was added, if any.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
+    /// <exception cref="ArgumentException">A setting is missing or wrong, or no node has this name.</exception>
+    /// <inheritdoc cref="RaftNode.AcceptLossAsync" path="/returns|/exception"/>
+    public static Task<string?> AcceptRaftNodeLossAsync(
+        this IServiceProvider services, string? name = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        return RaftNode.AcceptLossAsync(OptionsOf(services, name), cancellationToken);
+    }
+
+    private static RaftNodeOptions OptionsOf(IServiceProvider services, string? name) =>
+        services.GetRequiredService<IOptionsMonitor<RaftHostOptions>>().Get(name)
+            .ToNodeOptions(services.GetRequiredService<ILoggerFactory>());
 }

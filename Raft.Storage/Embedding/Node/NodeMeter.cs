@@ -5,8 +5,8 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Publishes a node's metrics in the meter <c>Raft.Storage</c>; the tag <c>raft.node</c> identifies the node. Calls
-/// (proposals, reads and backups) are also traced, through the <see cref="ActivitySource"/> of the same name.
+/// Publishes a node's metrics in the meter <c>Raft.Storage</c>. Calls (proposals, reads and backups) are also traced,
+/// through the <see cref="ActivitySource"/> of the same name.
 /// </summary>
 internal sealed class NodeMeter : IDisposable
 {
@@ -19,6 +19,7 @@ internal sealed class NodeMeter : IDisposable
     private static readonly ActivitySource Traces = new("Raft.Storage");
 
     private readonly RaftNodeOptions _options;
+    private readonly KeyValuePair<string, object?>[] _tags;
     private readonly Meter _meter;
     private readonly Histogram<double> _calls;
     private readonly Histogram<double> _syncs;
@@ -30,10 +31,13 @@ internal sealed class NodeMeter : IDisposable
     public NodeMeter(RaftNodeOptions options, Func<RaftStatus?> status, Func<long> logSize, DiskScrubber scrubber)
     {
         _options = options;
+        _tags = [new("raft.node", options.Address)];
+        if (options.ClusterName.Length > 0) // groups may share an address
+            _tags = [.. _tags, new("raft.cluster", options.ClusterName)];
 
         // A node that runs only to warm up the JIT compiler uses another meter name, so that collectors ignore it.
         string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage";
-        _meter = new Meter(name, version: null, tags: [new("raft.node", options.Address)]);
+        _meter = new Meter(name, version: null, _tags);
         _calls = _meter.CreateHistogram(
             "raft.call.duration", "s", "How long proposals, reads and backups took, and whether they were answered.",
             tags: null, Seconds);
@@ -60,7 +64,10 @@ internal sealed class NodeMeter : IDisposable
     public Call Begin(string kind)
     {
         Activity? activity = Traces.HasListeners() && !_options.IsWarmUp
-            ? Traces.StartActivity($"raft.{kind}")?.SetTag("raft.node", _options.Address) : null;
+            ? Traces.StartActivity($"raft.{kind}") : null;
+        foreach ((string key, object? value) in _tags)
+            activity?.SetTag(key, value);
+
         return new Call(_calls, kind, activity);
     }
 
@@ -78,14 +85,20 @@ internal sealed class NodeMeter : IDisposable
     {
         private readonly long _began = Platform.Timestamp;
         private bool _succeeded;
+        private bool _isAnswered;
 
-        public void Succeeded() => _succeeded = true;
+        public void Succeeded() => _succeeded = _isAnswered = true;
+
+        /// <summary>A refused command, or a read whose function throws, is an answer and not an outage.</summary>
+        public void Failed(Exception exception) => _isAnswered = exception is not (RaftUnavailableException
+            or RaftOutcomeUnknownException or OperationCanceledException or ObjectDisposedException);
 
         public void Dispose()
         {
             calls.Record(
                 Platform.ElapsedSince(_began).TotalSeconds, new KeyValuePair<string, object?>("raft.call", kind),
-                new("raft.answered", _succeeded));
+                new("raft.answered", _isAnswered));
+            activity?.SetTag("raft.answered", _isAnswered);
             activity?.SetStatus(_succeeded ? ActivityStatusCode.Unset : ActivityStatusCode.Error).Dispose();
         }
     }

@@ -74,14 +74,15 @@ public static class RaftNode
     }
 
     /// <summary>
-    /// Lets a stopped node start although it has lost its log, the end of it, or its latest vote. Use it only for the
-    /// last node of a cluster: start the node afterwards, and call <see cref="RaftNode{TResult}.RecoverAloneAsync"/>.
-    /// If its former peers return, it can destroy acknowledged writes on them too.
+    /// Lets a stopped node start although some of its files are lost or damaged. It keeps the entries up to the first
+    /// gap, and all that the state machine's own database holds. Use it only for the last node of a cluster: start the
+    /// node afterwards, and call <see cref="RaftNode{TResult}.RecoverAloneAsync"/>. If its former peers return, it can
+    /// destroy acknowledged writes on them too.
     /// </summary>
     /// <param name="options">The node's settings.</param>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <returns>A description of what is missing; null if nothing is known to be.</returns>
-    /// <exception cref="StorageException">The directory is in use, or its remaining files are damaged.</exception>
+    /// <exception cref="StorageException">The directory does not exist, is in use, or cannot be repaired.</exception>
     public static async Task<string?> AcceptLossAsync(
         RaftNodeOptions options, CancellationToken cancellationToken = default)
     {
@@ -91,11 +92,7 @@ public static class RaftNode
         await Platform.Run(Accept, cancellationToken).ConfigureAwait(false);
         return loss;
 
-        void Accept()
-        {
-            using ReplicaFiles files = options.OpenFiles();
-            loss = files.AcceptLoss();
-        }
+        void Accept() => loss = SurvivorRepair.AcceptLoss(options);
     }
 }
 
@@ -222,6 +219,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Inspect(_member.ApplicationUpgrades.Retirement!.FindOldest, default).Version;
 
     internal NodeMember Member => _member;
+
+    internal StateMachineLoop<TResult> Loop => _loop;
 
     internal ClusterMembership Membership => _membership.Cluster;
 
@@ -415,7 +414,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// node first. Otherwise its wrong in-memory state becomes the cluster's.
     /// </summary>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
-    /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
+    /// <exception cref="RaftUnavailableException">This node has stopped, belongs to no cluster, has no data, or
+    /// needs <see cref="RaftNode.AcceptLossAsync"/> first. Nothing was done.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
     public Task RecoverAloneAsync(CancellationToken cancellationToken = default) =>
         _membershipCalls.RecoverAloneAsync(cancellationToken);
@@ -593,6 +593,19 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal void Open()
     {
+        try
+        {
+            OpenAndListen();
+        }
+        catch (StorageException refusal) when (HasState && SurvivorRepair.CanRepair(refusal))
+        {
+            refusal.WayOut = SurvivorRepair.WayOut;
+            throw;
+        }
+    }
+
+    private void OpenAndListen()
+    {
         // The .NET generic host may dispose of the node while it is being opened.
         lock (_openLock)
         {
@@ -669,18 +682,34 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation)
     {
         using NodeMeter.Call call = _meter.Begin("proposal");
-        TResult result = await QueueProposalAsync(payload, token, cancellation).ConfigureAwait(false);
-        call.Succeeded();
-        return result;
+        try
+        {
+            TResult result = await QueueProposalAsync(payload, token, cancellation).ConfigureAwait(false);
+            call.Succeeded();
+            return result;
+        }
+        catch (Exception exception)
+        {
+            call.Failed(exception);
+            throw;
+        }
     }
 
     private async ValueTask<T> MeasureReadAsync<TArgument, T>(
         Func<TArgument, T> read, TArgument argument, CancellationToken cancellation)
     {
         using NodeMeter.Call call = _meter.Begin("read");
-        T result = await QueueReadAsync(read, argument, isLocal: false, cancellation).ConfigureAwait(false);
-        call.Succeeded();
-        return result;
+        try
+        {
+            T result = await QueueReadAsync(read, argument, isLocal: false, cancellation).ConfigureAwait(false);
+            call.Succeeded();
+            return result;
+        }
+        catch (Exception exception)
+        {
+            call.Failed(exception);
+            throw;
+        }
     }
 
     private Task<TResult> QueueProposalAsync(ReadOnlyMemory<byte> payload, Guid? token, CancellationToken cancellation)

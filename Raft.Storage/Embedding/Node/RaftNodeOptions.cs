@@ -239,8 +239,12 @@ public sealed record RaftNodeOptions
     internal long MaxLogBytesAfter(long snapshotBytes) =>
         MaxIntervalsInLog * Math.Min(IntervalAfter(snapshotBytes), long.MaxValue / MaxIntervalsInLog);
 
+    internal static string LogName => "raft.log";
+
+    internal static string SnapshotName => "raft.snapshot";
+
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
-    internal ReplicaFiles OpenFiles() => new(Directory, "raft.log", "raft.snapshot", Disk);
+    internal ReplicaFiles OpenFiles() => new(Directory, LogName, SnapshotName, Disk);
 
     internal void Validate()
     {

@@ -23,6 +23,15 @@ public class StorageException : Exception
         : base(message, cause)
     {
     }
+
+    /// <inheritdoc/>
+    public override string Message => WayOut is null ? base.Message : $"{base.Message} {WayOut}";
+
+    /// <summary>What is lost or damaged, without the advice; null for any other fault.</summary>
+    internal string? Finding { get; init; }
+
+    /// <summary>Advice that only the program which hosts the node can give.</summary>
+    internal string? WayOut { get; set; }
 }
 
 /// <summary>Another process uses the data directory.</summary>
@@ -57,6 +66,7 @@ public sealed class LogDamagedException : StorageException
     {
         File = file;
         Offset = offset;
+        Finding = $"'{file}' is damaged at offset {offset}: {what}";
     }
 
     internal LogDamagedException(Loss loss)
@@ -65,6 +75,7 @@ public sealed class LogDamagedException : StorageException
     {
         File = loss.File;
         Offset = loss.Offset;
+        Finding = loss.Text;
     }
 
     /// <summary>The path of the damaged file.</summary>
@@ -81,13 +92,10 @@ public sealed class SnapshotDamagedException : StorageException
 
     /// <summary>Creates the exception for a snapshot whose content cannot be read.</summary>
     public SnapshotDamagedException(string file, Exception cause)
-        : base($"The snapshot '{file}' is damaged: {cause.Message}.{Advice}", cause)
-    {
-    }
+        : base($"The snapshot '{file}' is damaged: {cause.Message}.{Advice}", cause) =>
+        Finding = $"The snapshot '{file}' is damaged: {cause.Message}.";
 
     /// <summary>Creates the exception for a snapshot that does not belong to this node's data.</summary>
     public SnapshotDamagedException(string file, string what)
-        : base($"The snapshot '{file}' {what}.{Advice}")
-    {
-    }
+        : base($"The snapshot '{file}' {what}.{Advice}") => Finding = $"The snapshot '{file}' {what}.";
 }

@@ -22,7 +22,9 @@ internal sealed class LogRecovery
 
     // Segments that an interrupted compaction left behind. They are deleted at the end.
     private readonly List<SegmentFile> _leftovers = [];
+    private readonly List<string> _emptyTail = [];
     private readonly List<string> _warnings = [];
+    private readonly List<(long Index, byte[] Payload)> _configurations = [];
 
     // For each segment with records, the offset at which its valid records end.
     private readonly List<(uint Segment, long Bytes)> _usedBytes = [];
@@ -118,6 +120,13 @@ internal sealed class LogRecovery
         }
     }
 
+    /// <summary>The members as of the log's last entry; null if no entry after the index names them.</summary>
+    public ClusterConfiguration? LatestConfigurationAfter(long index)
+    {
+        (long found, byte[] payload) = _configurations.FindLast(entry => entry.Index <= _entries.Last.Index);
+        return found > index ? ClusterConfiguration.Decode(payload) : null;
+    }
+
     private void Close()
     {
         _segments.ForEach(segment => segment.Dispose());
@@ -128,7 +137,8 @@ internal sealed class LogRecovery
     {
         foreach (string name in _disk.List(_directory))
         {
-            if (IsSegmentWith(SegmentFile.UnfinishedSuffix) || IsSegmentWith(SegmentFile.SpareSuffix))
+            bool isScratch = IsSegmentWith(SegmentFile.UnfinishedSuffix) || IsSegmentWith(SegmentFile.SpareSuffix);
+            if (isScratch || _emptyTail.Contains(name))
                 _disk.Delete(Path.Combine(_directory, name));
 
             bool IsSegmentWith(string suffix) => name.EndsWith(suffix, StringComparison.Ordinal)
@@ -145,6 +155,9 @@ internal sealed class LogRecovery
                 names.Add(sequence, name);
         }
 
+        if (_options is { DropsEmptyTail: true })
+            RemoveEmptyTail(names);
+
         foreach ((uint sequence, string name) in names)
         {
             if (_segments.Count > 0 && _segments[^1].Sequence + 1 != sequence)
@@ -156,6 +169,18 @@ internal sealed class LogRecovery
             }
 
             _segments.Add(SegmentFile.Open(_disk, Path.Combine(_directory, name), sequence, _options, how));
+        }
+    }
+
+    private void RemoveEmptyTail(SortedList<uint, string> names)
+    {
+        foreach ((uint sequence, string name) in names.Reverse())
+        {
+            if (!SegmentFile.IsEmpty(_disk, Path.Combine(_directory, name), sequence))
+                return;
+
+            _emptyTail.Add(name);
+            names.Remove(sequence);
         }
     }
 
@@ -192,6 +217,9 @@ internal sealed class LogRecovery
         {
             ReplayRecord(segment, reader, record);
             NoteIndexIfWanted(reader, record);
+            if (record.IsEntry)
+                TrackConfigurations(reader, record);
+
             offset += record.Size;
             _end = record.End;
             if (record.Kind != RecordKind.Mark)
@@ -262,6 +290,15 @@ internal sealed class LogRecovery
                 segment.File.Path,
                 record.Position.Offset, $"{record.Kind} {record.Id} does not follow entry {_entries.Last}.");
         }
+    }
+
+    private void TrackConfigurations(RecordReader reader, in LogRecord entry)
+    {
+        while (_configurations.Count > 0 && _configurations[^1].Index >= entry.Id.Index)
+            _configurations.RemoveAt(_configurations.Count - 1); // it was truncated
+
+        if (entry.Kind == RecordKind.Configuration)
+            _configurations.Add((entry.Id.Index, reader.Payload(entry).ToArray()));
     }
 
     /// <summary>Lists a small entry in NotedIndexes if its first byte is the one that the options ask for.</summary>

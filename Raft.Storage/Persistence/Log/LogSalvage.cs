@@ -25,6 +25,22 @@ internal sealed class LogSalvage(RaftLog target)
     /// <summary>The highest index that any readable record names.</summary>
     public long HighestIndex { get; private set; }
 
+    /// <summary>The segments in a directory whose headers are readable and name the owner, in their order.</summary>
+    public static IEnumerable<(string Path, SegmentHeader Header)> SegmentsOf(
+        Metadata owner, IDisk disk, string directory, string logName)
+    {
+        foreach (string name in disk.List(directory).Order(StringComparer.Ordinal))
+        {
+            string path = Path.Combine(directory, name);
+            if (SegmentFile.TryParseName(logName, name, out uint sequence)
+                && SegmentFile.TryReadHeader(disk, path, out SegmentHeader header) && header.Sequence == sequence
+                && header.ClusterId == owner.ClusterId && header.NodeId == owner.NodeId)
+            {
+                yield return (path, header);
+            }
+        }
+    }
+
     /// <summary>Copies from one segment. Call it for all segments, in their order.</summary>
     public void Add(IDiskFile file, SegmentHeader header)
     {

@@ -369,6 +369,16 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _syncer.Maintenance.DeleteSpares();
     }
 
+    /// <summary>Writes and syncs the pending records of a log that has no thread.</summary>
+    internal void SyncNow()
+    {
+        Exception? failure = null;
+        Failed = exception => failure = exception;
+        _syncer.Drain();
+        if (failure is not null)
+            throw new StorageException($"The log could not be written: {failure.Message}", failure);
+    }
+
     /// <summary>The length of the durable part of a segment, with its header. Callable from any thread.</summary>
     internal long DurableBytesOf(uint segment)
     {

@@ -54,6 +54,9 @@ public sealed record RaftLogOptions
     /// <summary>False in tests that run the log's writes and syncs step by step, without a background thread.</summary>
     internal bool HasThread { get; init; } = true;
 
+    /// <summary>Whether recovery deletes the last segments if they are empty, even those without a header.</summary>
+    internal bool DropsEmptyTail { get; init; }
+
     /// <summary>Without a thread: takes over background work, so that a simulator can delay it.</summary>
     internal Action<Action> Schedule { get; init; } = static work => work();
 

@@ -91,6 +91,12 @@ internal sealed class SegmentFile : IDisposable
             && sequence > 0;
     }
 
+    public static string[] NamesIn(DataDirectory directory, string logName) =>
+    [
+        .. directory.Disk.List(directory.Path).Where(name => TryParseName(logName, name, out _))
+            .Order(StringComparer.Ordinal),
+    ];
+
     /// <summary>Creates a segment file durably, filled with zeros to its full size.</summary>
     public static SegmentFile Create(DataDirectory directory, RaftLogOptions options, uint sequence)
     {
@@ -158,6 +164,14 @@ internal sealed class SegmentFile : IDisposable
             header = default;
             return false;
         }
+    }
+
+    /// <summary>Whether nothing was written after the header, which may itself be missing.</summary>
+    public static bool IsEmpty(IDisk disk, string path, uint sequence)
+    {
+        uint salt = TryReadHeader(disk, path, out SegmentHeader header) ? header.Salt : 0;
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        return !new RecordReader(file, sequence, salt).HasContent(HeaderSize);
     }
 
     public static SegmentHeader ReadHeader(IDiskFile file)

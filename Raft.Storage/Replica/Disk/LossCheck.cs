@@ -29,10 +29,11 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
 
     private readonly IReadOnlyList<string> _names = disk.List(directory);
 
-    private readonly DurableNote?[] _notes =
+    private readonly (string File, DurableNote? Note)[] _notes =
     [
-        DurableNote.Read(disk, Path.Combine(directory, MetadataFile.FileName), MetadataFile.NoteOffset),
-        DurableNote.Read(disk, Path.Combine(directory, DurableNote.FileName), 0),
+        (MetadataFile.FileName,
+            DurableNote.Read(disk, Path.Combine(directory, MetadataFile.FileName), MetadataFile.NoteOffset)),
+        (DurableNote.FileName, DurableNote.Read(disk, Path.Combine(directory, DurableNote.FileName), 0)),
     ];
 
     /// <summary>Returns null if nothing is known to be lost.</summary>
@@ -41,9 +42,7 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
     /// <param name="hasSnapshot">Whether it has a snapshot file.</param>
     public Loss? Find(Metadata metadata, LogRecovery? log, bool hasSnapshot)
     {
-        // A note with another store id is that of a former member in this directory. Releases that predate the note
-        // leave its file behind when they move a member's files aside.
-        DurableNote[] notes = [.. _notes.OfType<DurableNote>().Where(note => note.StoreId == metadata.StoreId)];
+        DurableNote[] notes = NotesOf(metadata);
         if (log is not null)
             return FindMissingSegment(notes, log) ?? FindMissingTail(notes, log) ?? FindOldVote(notes, metadata, log);
 
@@ -55,6 +54,10 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
             $"The log '{path}.*' is missing, although '{MetadataFile.FileName}' says that this is node "
             + $"{metadata.NodeId} in term {metadata.Term}.");
     }
+
+    /// <summary>Leaves out the note that a former member has left in this directory.</summary>
+    public DurableNote[] NotesOf(Metadata metadata) =>
+        [.. _notes.Select(copy => copy.Note).OfType<DurableNote>().Where(note => note.StoreId == metadata.StoreId)];
 
     /// <summary>
     /// The name of another log of this member in the directory, or null. The log's name is a setting, so an apparent
@@ -118,13 +121,17 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
     private Loss? FindMissingSegment(DurableNote[] notes, LogRecovery log)
     {
         uint newest = log.Segments[^1].Sequence;
-        bool isNoted = notes.Any(note => note.Segment > newest);
-        bool isImplied = MayHaveMadeScratchFiles(log) && _names.Any(name => SegmentProvenBy(name) > newest);
-        if (!isNoted && !isImplied)
+        string? evidence = FilesWith(notes.Where(note => note.Segment > newest));
+        if (evidence is null && MayHaveMadeScratchFiles(log))
+            evidence = _names.Where(name => SegmentProvenBy(name) > newest).Select(Quote).FirstOrDefault();
+
+        if (evidence is null)
             return null;
 
         string path = PathOf(newest + 1);
-        return new Loss(path, 0, $"The log's file '{path}' is missing. The others end with entry {log.Entries.Last}.");
+        return new Loss(path, 0,
+            $"The log's file '{path}' is missing, according to {evidence}. "
+            + $"The others end with entry {log.Entries.Last}.");
     }
 
     /// <summary>
@@ -164,9 +171,11 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
 
         string path = PathOf(synced.Segment);
         uint end = synced.Segment == log.End.Segment ? log.End.Offset : SegmentFile.HeaderSize;
+        string? evidence = FilesWith(notes.Where(note => note.Synced > log.End));
         return new Loss(path, end,
-            $"The end of the log is missing or damaged: '{path}' was synced up to offset {synced.Offset}, but has no "
-            + $"valid record at offset {end}. The last readable entry is {log.Entries.Last}.");
+            $"The end of the log is missing or damaged: '{path}' was synced up to offset {synced.Offset}, according "
+            + $"to {evidence}, but has no valid record at offset {end}. "
+            + $"The last readable entry is {log.Entries.Last}.");
     }
 
     private Loss? FindOldVote(DurableNote[] notes, Metadata metadata, LogRecovery log)
@@ -175,12 +184,26 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         string old = $"'{path}' is older than the node's other files";
         long term = notes.Select(note => note.Term).Append(log.Entries.Last.Term).Max();
         if (term > metadata.Term)
-            return new Loss(path, 0, $"{old}: it has term {metadata.Term}, but the node has been in term {term}.");
+        {
+            string evidence = FilesWith(notes.Where(note => note.Term == term)) ?? Quote($"{logName}.*");
+            return new Loss(path, 0,
+                $"{old}: it has term {metadata.Term}, but the node has been in term {term}, according to {evidence}.");
+        }
 
-        if (metadata.VotedFor == 0 && notes.Any(note => note.Term == metadata.Term && note.VotedFor != 0))
-            return new Loss(path, 0, $"{old}: the node's vote in term {term} is missing.");
+        string? withVote = FilesWith(notes.Where(note => note.Term == metadata.Term && note.VotedFor != 0));
+        if (metadata.VotedFor == 0 && withVote is not null)
+            return new Loss(path, 0, $"{old}: the node's vote in term {term} is missing, according to {withVote}.");
 
         return null;
+    }
+
+    private static string Quote(string name) => $"'{name}'";
+
+    private string? FilesWith(IEnumerable<DurableNote> notes)
+    {
+        string[] files =
+            [.. _notes.Where(copy => notes.Any(note => note == copy.Note)).Select(copy => Quote(copy.File))];
+        return files.Length == 0 ? null : string.Join(" and ", files);
     }
 
     private string PathOf(uint segment) => Path.Combine(directory, SegmentFile.NameOf(logName, segment));

@@ -30,7 +30,7 @@ internal sealed class NumberFile(ReplicaFiles files, string name, string subject
         if (file.Read(bytes, 0) < Size
             || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
         {
-            throw new LogDamagedException(Path, 0, $"the record of {subject} cannot be read");
+            throw new LogDamagedException(Path, 0, $"the record of {subject} cannot be read.");
         }
 
         ByteReader reader = new(bytes.AsSpan(), 0);

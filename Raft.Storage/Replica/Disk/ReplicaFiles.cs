@@ -26,6 +26,7 @@ public sealed class ReplicaFiles : IDisposable
     internal const string RefusalsName = "raft.refusals";
     internal const string VersionName = "raft.version";
     internal const string WitnessName = "raft.witness";
+    internal const string AcceptedName = "raft.accepted";
 
     // The files that are written under a temporary name, which a crash can leave behind.
     private static readonly string[] AtomicallyReplacedNames =
@@ -36,7 +37,7 @@ public sealed class ReplicaFiles : IDisposable
     [
         .. AtomicallyReplacedNames,
         .. AtomicallyReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
-        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
+        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName, AcceptedName,
         ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName,
     ];
 
@@ -197,7 +198,10 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     /// <returns>A description of what is missing; null if nothing is known to be.</returns>
     /// <exception cref="StorageException">The remaining files are damaged, or do not fit together.</exception>
-    public string? AcceptLoss()
+    public string? AcceptLoss() => AcceptShorterLog(snapshot: EntryId.None, verify: null);
+
+    /// <summary>As <see cref="AcceptLoss"/>. <c>verify</c> may refuse by throwing, before any file changes.</summary>
+    internal string? AcceptShorterLog(EntryId snapshot, Action<LogRecovery?>? verify)
     {
         if (Log is not null)
             throw new InvalidOperationException("The log is open already.");
@@ -205,18 +209,15 @@ public sealed class ReplicaFiles : IDisposable
         if (!IsMember)
             return null;
 
-        // Open the log only to recover it. Unlike at a normal start, a loss is recorded instead of thrown.
-        Loss? loss = null;
-        RaftLogOptions options = LogOptions() with { HasThread = false, SegmentBytes = RaftLogOptions.MinSegmentBytes };
-        using RaftLog log = RaftLog.Open(_directory, options, found => loss = FindLoss(found), observer: null);
-        if (log.Last.Term > Identity.Term)
-            SaveTermAndVote(log.Last.Term, votedFor: 0);
-
-        // The note of what was once durable would reveal the loss again at the next start.
-        if (loss is not null)
-            DurableNoteWriter.Reset(_directory, MetadataFile);
-
-        return loss?.Text;
+        try
+        {
+            return AcceptShorterLog(snapshot, verify, OfflineLogOptions());
+        }
+        catch (LogDamagedException damage)
+        {
+            RaftLogOptions tolerant = OfflineLogOptions() with { DropsEmptyTail = true };
+            return AcceptShorterLog(snapshot, verify, tolerant) ?? damage.Finding;
+        }
     }
 
     /// <summary>Recovers the log, or creates it.</summary>
@@ -323,6 +324,41 @@ public sealed class ReplicaFiles : IDisposable
         _directory.Dispose();
     }
 
+    /// <summary>The settings for a log that is opened only to be repaired, before Raft starts.</summary>
+    internal RaftLogOptions OfflineLogOptions() =>
+        LogOptions() with { HasThread = false, FirstSegmentBytes = RaftLogOptions.MinSegmentBytes };
+
+    private string? AcceptShorterLog(EntryId snapshot, Action<LogRecovery?>? verify, RaftLogOptions options)
+    {
+        Loss? loss = null;
+        DurableNote[] notes = new LossCheck(_directory.Disk, Path, LogName).NotesOf(Identity);
+        using RaftLog log = RaftLog.Open(_directory, options, found =>
+        {
+            loss = FindLoss(found);
+            verify?.Invoke(found);
+        }, observer: null);
+
+        long term = notes.Select(note => note.Term).Append(log.Last.Term).Append(snapshot.Term).Max();
+        if (term > Identity.Term)
+            SaveTermAndVote(term, votedFor: 0);
+
+        if (snapshot.Index > log.Last.Index)
+        {
+            log.ResetTo(snapshot);
+            log.SyncNow();
+        }
+
+        // New entries will reuse the lost indexes.
+        ApplyMark.ForgetAfter(this, log.Last.Index);
+        HoldFile.ForgetAfter(this, log.Last.Index, Math.Max(snapshot.Index, log.Base.Index));
+
+        // The note of what was once durable would reveal the loss again at the next start.
+        if (loss is not null)
+            DurableNoteWriter.Reset(_directory, MetadataFile);
+
+        return loss?.Text;
+    }
+
     private RaftLogOptions LogOptions() =>
         new() { ClusterId = MetadataFile.Current.ClusterId, NodeId = MetadataFile.Current.NodeId, FileName = LogName };
 
@@ -332,7 +368,10 @@ public sealed class ReplicaFiles : IDisposable
         {
             throw new FilesRefusedException(
                 $"There is a log in '{Path}' but no '{MetadataFile.FileName}' that says whose it is and how this node "
-                + $"voted. Put the file back, if you have it. {StorageException.Remedy}");
+                + $"voted. Put the file back, if you have it. {StorageException.Remedy}")
+            {
+                Finding = $"'{MetadataFile.FileName}' is missing.",
+            };
         }
     }
 
@@ -354,7 +393,7 @@ public sealed class ReplicaFiles : IDisposable
     /// The node's real log seems to have another name. That is not returned as a loss, because a member with a loss may
     /// archive its files and join again.
     /// </exception>
-    private Loss? FindLoss(LogRecovery? log)
+    internal Loss? FindLoss(LogRecovery? log)
     {
         LossCheck check = new(_directory.Disk, Path, LogName);
         Loss? loss = check.Find(Identity, log, Snapshots.Exists);
@@ -391,21 +430,6 @@ public sealed class ReplicaFiles : IDisposable
         return SegmentFile.TryParseName(LogName, segmentName, out _);
     }
 
-    /// <summary>
-    /// Reads the cluster id and node id from the header of a log segment. Term and vote are 0 in the result. Returns
-    /// null if no header can be read.
-    /// </summary>
-    private Metadata? ReadOwnerOfLog()
-    {
-        foreach (string name in _directory.Disk.List(Path))
-        {
-            if (SegmentFile.TryParseName(LogName, name, out _)
-                && SegmentFile.TryReadHeader(_directory.Disk, _directory.PathOf(name), out SegmentHeader header))
-            {
-                return new Metadata(Term: 0, VotedFor: 0, header.NodeId, header.ClusterId, StoreId: 0);
-            }
-        }
-
-        return null;
-    }
+    private Metadata? ReadOwnerOfLog() =>
+        LogOwner.FindUnlessSaved(_directory.Disk, Path, SegmentFile.NamesIn(_directory, LogName), saved: null);
 }

@@ -123,6 +123,24 @@ internal sealed class ApplyMark
         return mark;
     }
 
+    /// <summary>Removes what a stopped member's mark says about entries that its log has lost.</summary>
+    public static void ForgetAfter(ReplicaFiles files, long lastIndex)
+    {
+        ApplyMark mark = Read(files);
+        long end = EntryPart.PositionOf(lastIndex, EntryPart.Whole);
+        if (mark.Suspect <= end && mark.Passed <= end && mark._page.PossiblyAppliedThrough <= end)
+            return;
+
+        if (mark.Suspect > end)
+            mark.ClearSuspect();
+
+        mark._page.Passed = Math.Min(mark.Passed, end);
+        mark._page.PossiblyAppliedThrough = Math.Min(mark._page.PossiblyAppliedThrough, end);
+        mark._file.Open(files.Directory);
+        mark.Save();
+        mark._file.Close();
+    }
+
     /// <summary>Called before a command is applied. End follows, or NoteFailure if it throws.</summary>
     public void Begin(long position)
     {

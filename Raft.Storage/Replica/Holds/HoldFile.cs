@@ -92,6 +92,42 @@ internal sealed class HoldFile
         return bytes;
     }
 
+    /// <summary>Removes what a stopped member's file says about entries that its log has lost.</summary>
+    public static void ForgetAfter(ReplicaFiles files, long lastIndex, long snapshotIndex)
+    {
+        HoldFile file;
+        try
+        {
+            file = new HoldFile(files);
+        }
+        catch (StorageException)
+        {
+            return; // the start reports it
+        }
+
+        LoggedSkip[] lost = [.. file.Skips.Where(skip => skip.LoggedAt > lastIndex)];
+        if (lost.Length == 0 && Math.Max(file.Promise.Index, file.Requested?.Index ?? 0) <= lastIndex)
+            return;
+
+        file.Skips.RemoveAll(lost.Contains);
+        if (file.Promise.Index > lastIndex)
+            file.Promise = default;
+
+        if (file.Requested?.Index > lastIndex)
+            file.Requested = null;
+
+        // A new member learns of a skip only from the log, so one whose command remains is requested again.
+        EntryPart? remaining = lost.Select(skip => skip.Part)
+            .FirstOrDefault(part => part.Index > snapshotIndex && part.Index <= lastIndex);
+        if (file.Requested is null)
+        {
+            file.Requested = remaining;
+            file.IsForced = remaining is not null;
+        }
+
+        file.Save();
+    }
+
     /// <summary>Makes the present values durable.</summary>
     public void Save()
     {

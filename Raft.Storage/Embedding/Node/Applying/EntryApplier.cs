@@ -36,7 +36,9 @@ internal sealed class EntryApplier<TResult>(
         }
         else if (isInDatabase)
         {
-            RestoreTokenResult(entry);
+            if (entry.Type == EntryType.Application && !loop.IsSkippedByOperator(entry.Index))
+                durable!.RestoreResult(entry, results);
+
             loop.MarkApplied(entry);
         }
         else if (entry.Type != EntryType.Application)
@@ -79,23 +81,6 @@ internal sealed class EntryApplier<TResult>(
         {
             throw new RaftEntryFailedException(entry.Index, exception);
         }
-    }
-
-    /// <summary>
-    /// Handles an entry that the state machine's own database already contains. The entry is not applied again, but its
-    /// idempotency token and result are restored, so that retries are still recognized.
-    /// </summary>
-    private void RestoreTokenResult(in LogEntry entry)
-    {
-        if (entry.Type != EntryType.Application || loop.IsSkippedByOperator(entry.Index))
-            return;
-
-        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out _))
-            return;
-
-        bool isRetry = results.TryFind(token, entry.Time, out _);
-        if (!isRetry && durable!.ResultOf(entry.Index) is { } result)
-            results.AddEncoded(token, entry.Time, result);
     }
 
     /// <summary>

@@ -5,7 +5,7 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// Stores a <see cref="RefusalRecord"/>: a list of the entries that the state machine has refused or skipped, and the
-/// index through which that list is known to be complete. Nothing is synced.
+/// index through which that list is known to be complete.
 /// </summary>
 /// <remarks>
 /// After a restart, the list shows whether the replay of the log refuses the same entries. The file has two parts:
@@ -66,10 +66,10 @@ internal sealed class RefusalFile(ReplicaFiles files, ILogger logger)
     {
         Span<byte> bytes = stackalloc byte[AppendedSize];
         new ByteWriter(bytes).Put(index).Put(CheckValueOf(index)).End();
-        Write(bytes, _fileLength);
+        Write(bytes, _fileLength, syncs: false);
     }
 
-    public void Rewrite(long knownThrough, HashSet<long> listed)
+    public void Rewrite(long knownThrough, HashSet<long> listed, bool syncs)
     {
         Span<byte> bytes = new byte[HeaderSize + (listed.Count * sizeof(long))];
         new ByteWriter(bytes[StoreIdAt..HeaderSize]).Put(files.Identity.StoreId).Put(knownThrough).End();
@@ -77,7 +77,7 @@ internal sealed class RefusalFile(ReplicaFiles files, ILogger logger)
             BinaryPrimitives.WriteInt64LittleEndian(bytes[(HeaderSize + (position * sizeof(long)))..], index);
 
         BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes[StoreIdAt..]));
-        Write(bytes, position: 0);
+        Write(bytes, position: 0, syncs);
     }
 
     /// <summary>Clears CanAppend until the next Rewrite, because the stored list is no longer valid.</summary>
@@ -102,13 +102,19 @@ internal sealed class RefusalFile(ReplicaFiles files, ILogger logger)
     /// <summary>The value that marks an appended index, and ties it to this directory.</summary>
     private long CheckValueOf(long index) => ~(index ^ files.Identity.StoreId) ^ CheckMagic;
 
-    private void Write(ReadOnlySpan<byte> bytes, long position)
+    private void Write(ReadOnlySpan<byte> bytes, long position, bool syncs)
     {
         try
         {
             DiskOpen mode = position == 0 ? DiskOpen.Create : DiskOpen.ReadWrite;
             using IDiskFile file = files.Directory.Disk.Open(Path, mode);
             file.Write(bytes, position);
+            if (syncs)
+            {
+                file.Sync();
+                files.Directory.Disk.SyncDirectory(files.Path);
+            }
+
             _fileLength = position + bytes.Length;
         }
         catch (Exception exception)

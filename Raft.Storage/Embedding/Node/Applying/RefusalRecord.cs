@@ -11,7 +11,7 @@ namespace Raft.Storage.Node;
 /// <remarks>
 /// Only refused entries, and those that the operator has skipped, are listed. For example, _knownThrough = 9 and
 /// _listed = {4, -7} mean that entry 4 was refused, 7 was skipped, and all others up to 9 were applied.
-/// _knownThrough advances only when the node stops, so accepted entries cost no write. Nothing is synced, so after a
+/// _knownThrough advances only when the node stops, so accepted entries cost no write. It is not synced, so after a
 /// crash the file may cover fewer entries, but what it records is still true. Used by the apply loop, and by the node's
 /// disposal once the loop has stopped.
 /// </remarks>
@@ -23,7 +23,7 @@ internal sealed class RefusalRecord
     private readonly ReplicaFiles _files;
     private readonly RefusalFile _file;
     private long _knownThrough; // up to this index, an entry that is not listed was applied
-    private int _pruneAt = MinPruneCount; // at this many indexes, those that a snapshot covers are dropped
+    private int _pruneAt = MinPruneCount; // at this many indexes, those that the log has compacted are dropped
 
     /// <summary>Reads the record. One that is damaged or belongs to other files is ignored.</summary>
     public RefusalRecord(ReplicaFiles files, ILogger logger)
@@ -88,6 +88,18 @@ internal sealed class RefusalRecord
         _listed.Add(AsSkipped(index));
     }
 
+    /// <summary>Forgets the entries that the log lacks, because a recovery gives their indexes to new ones.</summary>
+    public void ForgetAfter(long lastIndex)
+    {
+        int forgotten = _listed.RemoveWhere(index => Math.Abs(index) > lastIndex);
+        if (forgotten == 0 && _knownThrough <= lastIndex)
+            return;
+
+        // Unlike an older file of the same log, this one would be wrong if a power cut brought it back.
+        _knownThrough = Math.Min(_knownThrough, lastIndex);
+        _file.Rewrite(_knownThrough, _listed, syncs: true);
+    }
+
     /// <summary>Called when the node stops. Records that all unlisted entries up to the index were applied.</summary>
     public void Save(long appliedIndex)
     {
@@ -106,13 +118,13 @@ internal sealed class RefusalRecord
 
     private bool WasApplied(long index) => index <= _knownThrough && !WasRefused(index) && !WasSkipped(index);
 
-    /// <summary>Rewrites the file. Drops the indexes that the snapshot covers, which are never replayed.</summary>
+    /// <summary>Rewrites the file. The log's entries stay listed, because a lost snapshot replays them.</summary>
     private void PruneAndRewrite()
     {
-        long compacted = _files.Snapshots.Id.Last.Index;
+        long compacted = _files.Log?.Base.Index ?? 0;
         _listed.RemoveWhere(index => Math.Abs(index) <= compacted);
         _pruneAt = Math.Max(MinPruneCount, 2 * _listed.Count);
 
-        _file.Rewrite(_knownThrough, _listed);
+        _file.Rewrite(_knownThrough, _listed, syncs: false);
     }
 }

@@ -52,6 +52,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     // Null unless the state machine keeps its state in a database of its own.
     private readonly DurableState<TResult>? _durable;
     private readonly EntryApplier<TResult> _applier;
+    private readonly RaftNodeOptions _options;
     private readonly ILogger _logger;
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
@@ -72,6 +73,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Gate.Skip(new EntryPart(index, EntryPart.Whole));
 
         SetStopTimeout(options.Timeout);
+        _options = options;
         _logger = logger;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
         Version = new VersionState(options, version => machine.ActiveVersion = version, logger);
@@ -116,6 +118,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         Version.Open(files);
         _durable?.Open(files);
+        new SurvivorRepair(files, _logger).CompleteAtStart(log => SaveDatabaseIfNeeded(files, log));
         HasKeptState = _durable?.CheckpointIndex > 0;
     }
 
@@ -124,6 +127,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         Version.Open(files); // again, because damaged files may have been replaced since Open
         _applier.Refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
+        _applier.Refusals?.ForgetAfter(files.Log!.Last.Index);
+        RecoveryOf(files)?.EnsureLeaderCanResend(files.Log!);
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
         if (UsedMachines.TryGetValue(_machine, out _) && !files.Snapshots.Exists)
@@ -133,6 +138,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
                 _machine.GetType().Name);
         }
     }
+
+    /// <summary>Null unless the database holds entries that the log lacks. Called within a step.</summary>
+    public string? DescribeLeadOfDatabase(RaftLog log) =>
+        _durable?.CheckpointIndex > AppliedIndex && _durable.IsMissingFrom(log) ? _durable.DescribeLead(log) : null;
 
     /// <summary>Sets how long disposal waits for a state machine that hangs; at least a second.</summary>
     public void SetStopTimeout(TimeSpan limit) =>
@@ -169,6 +178,17 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             else if (wouldRetryFollowNewerProposal)
                 proposal.ForbidRetry();
         }
+    }
+
+    private DatabaseRecovery<TResult>? RecoveryOf(ReplicaFiles files) =>
+        _durable is null ? null : new(files, _durable, _options);
+
+    private EntryId? SaveDatabaseIfNeeded(ReplicaFiles files, RaftLog log)
+    {
+        EntryId? saved = RecoveryOf(files)?.SaveIfNeeded(log, Snapshots, _results, _logger);
+        _results.Restore(written: null); // the start loads them again
+        Watchdog.Enter(StateMachineActivity.Idle);
+        return saved;
     }
 
     /// <summary>Only a token without a stored result shows that a proposal has not taken effect.</summary>

@@ -33,6 +33,8 @@ internal sealed class DurableState<TResult>(
     /// <summary>The last entry that the database holds. Readable from any thread.</summary>
     public long CheckpointIndex => Volatile.Read(ref _checkpointIndex);
 
+    public EntryId Checkpoint => _checkpoint;
+
     /// <summary>Reads the checkpoint and the journal.</summary>
     /// <exception cref="StorageException">
     /// The database belongs to another directory and cannot be restored, or it needs a newer build.
@@ -90,11 +92,41 @@ internal sealed class DurableState<TResult>(
     /// </summary>
     public void AddResult(long index, byte[]? result) => _journal!.Add(index, result);
 
-    /// <summary>
-    /// The recorded result of a replayed entry with an idempotency token; null if the entry was refused.
-    /// </summary>
-    public byte[]? ResultOf(long index) => _journal!.TryFind(index, out byte[]? result)
-        ? result : throw Mismatch($"the result of entry {index} is not in '{ReplicaFiles.ResultsName}'");
+    /// <summary>Restores the token of a command that the database holds, so that retries are recognized.</summary>
+    public void RestoreResult(in LogEntry entry, TokenResults<TResult> results)
+    {
+        if (!TryRestoreResult(entry, results))
+            throw Mismatch($"the result of entry {entry.Index} is not in '{ReplicaFiles.ResultsName}'");
+    }
+
+    public bool TryRestoreResult(in LogEntry entry, TokenResults<TResult> results)
+    {
+        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out _))
+            return true;
+
+        results.Expire(entry.Time);
+        bool isRetry = results.Contains(token);
+        if (isRetry)
+            return true;
+
+        if (!_journal!.TryFind(entry.Index, out byte[]? result))
+            return false;
+
+        if (result is not null) // otherwise the command was refused
+            results.AddEncoded(token, entry.Time, result);
+
+        return true;
+    }
+
+    /// <summary>Whether the database ends with an entry that the log has neither kept nor compacted.</summary>
+    public bool IsMissingFrom(RaftLog log) => _checkpoint.Index > log.Last.Index
+        || (_checkpoint.Index > log.Base.Index && log.TermAt(_checkpoint.Index) != _checkpoint.Term);
+
+    public string DescribeLead(RaftLog log) =>
+        $"The state machine's database ends with entry {_checkpoint}, which the log lacks: that ends with {log.Last}.";
+
+    /// <summary>Lets the start restore the database from the snapshot.</summary>
+    public void ForgetCheckpoint() => SetCheckpoint(EntryId.None);
 
     /// <summary>Commits the database's transaction, if entries were applied since the last checkpoint.</summary>
     public void Commit(EntryId last)
@@ -145,8 +177,9 @@ internal sealed class DurableState<TResult>(
     public void Dispose() => _journal?.Dispose();
 
     private static InvalidOperationException Mismatch(string reason) => new(
-        $"The state machine's database does not match the log: {reason}. Move the database aside, and the node "
-        + "rebuilds it from its snapshot and log. Keep the old one: it may have writes that they lack.");
+        $"The state machine's database does not match the log: {reason}. {SurvivorRepair.WayOut} Otherwise move the "
+        + "database aside, and the node rebuilds it from its snapshot and log. Keep the old one: it may have writes "
+        + "that they lack.");
 
     private void Store(EntryId last)
     {

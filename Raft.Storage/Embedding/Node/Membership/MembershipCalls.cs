@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Membership;
 
@@ -226,20 +227,46 @@ internal sealed class MembershipCalls<TResult>(
     private bool IsOwnRemovalReportedByPeer(MembershipRequest request) =>
         request.Change == MembershipChange.Remove && request.NodeId == node.NodeId && member.WasRemoved;
 
-    /// <summary>Forces a configuration of this node alone. False if Raft is not running, as before a join.</summary>
+    /// <summary>Forces a configuration of this node alone. False before a join, and while a snapshot loads.</summary>
     private bool TryBeginRecovery()
     {
         bool hasBegun = false;
+        string? obstacle = null;
         member.Step(server =>
         {
+            bool awaitsFirstEntry = member.IsBootstrapping && server.Cursors.Last == 0;
+            if (awaitsFirstEntry || member.Replica.Snapshots.Installer.IsInstalling)
+                return;
+
+            obstacle = FindObstacleToRecovery(server); // an exception within a step would stop the node
+            if (obstacle is not null)
+                return;
+
             hasBegun = true;
             member.Replica.Digests.WarnIfDiverged();
+            foreach (long index in options.SkippedEntries.Where(index => index > server.Cursors.Last))
+                node.Logger.LogWarning("Remove {Index} from SkippedEntries: a new command will get that index", index);
 
             // Programs use terms as fencing tokens, so skip all that the lost members may have reached.
             long minTerm = RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required);
             server.RecoverAlone(minTerm);
         });
-        return hasBegun;
+        return obstacle is null ? hasBegun : throw RaftUnavailableException.Permanent($"Nothing was done. {obstacle}");
+    }
+
+    private string? FindObstacleToRecovery(RaftServer server)
+    {
+        if (server.Configuration.UsedIds.Count == 0)
+        {
+            return "This node has neither a log nor a snapshot. Recover another node, restore a backup with "
+                + $"RaftNode.{nameof(RaftNode.RestoreAsync)}, or begin again with an empty directory.";
+        }
+
+        if (server.Configuration.Find(server.NodeId)?.Role == MemberRole.Witness)
+            return "This node is a witness and has no data. Recover another node.";
+
+        return node.Loop.DescribeLeadOfDatabase(member.Replica.Files!.Log!) is { } lead
+            ? $"{lead} {SurvivorRepair.WayOut}" : null;
     }
 
     /// <summary>Whether a request takes away this node's vote, or makes another node the leader.</summary>

@@ -186,7 +186,10 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
                 : $"is not the directory of a witness, or has lost its file '{ReplicaFiles.WitnessName}'";
             throw new StorageException(
                 $"'{Files.Path}' {finding}, but {nameof(RaftNodeOptions.Role)} is {_options.Role}. "
-                + "To change that, join with an empty directory.");
+                + "To change that, join with an empty directory.")
+            {
+                WayOut = Files.IsWitness ? $"If the file was copied from another node: {SurvivorRepair.WayOut}" : null,
+            };
         }
     }
 

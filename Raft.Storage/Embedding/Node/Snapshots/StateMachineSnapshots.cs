@@ -173,9 +173,7 @@ internal sealed class StateMachineSnapshots<TResult>(
 
         HasLoaded = true;
         version.InSnapshot = active;
-        Proposals.Restore(content >= NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
-        results.Restore(content == NodeSnapshotContent.State ? null : state);
-        StreamSlice machineState = new(state, state.Position, state.Length - state.Position);
+        StreamSlice machineState = ReadTables(state, content, Proposals, results);
 
         // A witness votes but stores no data, so its snapshot cannot restore a full member.
         if (machine is not WitnessStateMachine<TResult> && WitnessStateMachine<TResult>.HasSaved(machineState))
@@ -193,6 +191,15 @@ internal sealed class StateMachineSnapshots<TResult>(
             durable.Restore(machineState, snapshot.Id.Last);
 
         return snapshot;
+    }
+
+    /// <summary>Reads the tables that follow the version, and returns the state machine's part.</summary>
+    public static StreamSlice ReadTables(
+        Stream from, NodeSnapshotContent layout, AppliedProposals proposals, TokenResults<TResult> results)
+    {
+        proposals.Restore(layout >= NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(from) : []);
+        results.Restore(layout == NodeSnapshotContent.State ? null : from);
+        return new StreamSlice(from, from.Position, from.Length - from.Position);
     }
 
     public void OnInstallStarted() => watchdog.Enter(StateMachineActivity.Restoring);
