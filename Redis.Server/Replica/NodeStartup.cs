@@ -153,7 +153,7 @@ internal sealed class NodeStartup(
         try
         {
             ReplicaFiles files = Files!;
-            RaftLog log = OpenLog();
+            RaftLog log = OpenLogAtRestart();
             NewerEntries.Check(log); // throws if the log needs a newer release
 
             (DataOrigin origin, RaftSnapshot? snapshot) = LoadData(files, log);
@@ -291,6 +291,21 @@ internal sealed class NodeStartup(
             // The files may hold a part of the new identity, so only a restart can tell whether this is a member.
             fail(exception);
             throw;
+        }
+    }
+
+    private RaftLog OpenLogAtRestart()
+    {
+        try
+        {
+            return OpenLog();
+        }
+        catch (LogDamagedException refusal) when (!nodeStatus.IsOffline && SoleMemberStart.IsConfigured(options))
+        {
+            string loss = SoleMemberStart.AcceptLoss(Files!, refusal);
+            logger.LogWarning("{Loss} Acknowledged writes may be missing. The node starts anyway, because "
+                + "raft.standalone is yes and it is its group's only member", loss);
+            return OpenLog();
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
@@ -252,7 +253,8 @@ internal sealed class Recovery(
             if (hasMetadata)
                 return await OpenCopyAsync([]).ConfigureAwait(false);
         }
-        catch (StorageException exception) when (exception is LogDamagedException or SnapshotDamagedException)
+        catch (StorageException exception)
+            when (exception is LogDamagedException or SnapshotDamagedException or ForeignFileException)
         {
             // Continue with the salvage below, which warns about the damage.
         }
@@ -329,8 +331,14 @@ internal sealed class Recovery(
         disk.CreateDirectory(aside);
         foreach (string file in _files.In(directory))
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
-        if (File.Exists(DivergenceFlagFile)) // otherwise the new cluster's only node would wait for a leader's snapshot
-            File.Move(DivergenceFlagFile, Path.Combine(aside, StateDigests.MarkerFileName));
+
+        // The marker would make the only node wait for a leader's snapshot, and a damaged lease would stop its start.
+        foreach (string name in (string[])[StateDigests.MarkerFileName, LeaseFile.FileName])
+        {
+            if (File.Exists(Path.Combine(directory, name)))
+                File.Move(Path.Combine(directory, name), Path.Combine(aside, name));
+        }
+
         disk.SyncDirectory(aside);
         foreach (string file in _files.In(_scratch))
             File.Move(file, Path.Combine(directory, Path.GetFileName(file)));

@@ -28,11 +28,11 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
         try
         {
             if (File.Exists(path) && LogTool.ReadMetadata(path).Current is { ClusterId.Length: > 0 } saved)
-                return saved;
+                return ReadOwnerOfLog(directory, saved) ?? saved;
 
-            return ReadOwnerOfLog(directory);
+            return ReadOwnerOfLog(directory, saved: null);
         }
-        catch (LogDamagedException) when (ReadOwnerOfLog(directory) is { } owner)
+        catch (LogDamagedException) when (ReadOwnerOfLog(directory, saved: null) is { } owner)
         {
             return owner;
         }
@@ -69,16 +69,8 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
         return Describe(log, highest);
     }
 
-    private static Metadata? ReadOwnerOfLog(string directory)
-    {
-        foreach (string name in LogTool.SegmentsIn(directory))
-        {
-            if (SegmentFile.TryReadHeader(Disk, Path.Combine(directory, name), out SegmentHeader header))
-                return new Metadata(Term: 0, VotedFor: 0, header.NodeId, header.ClusterId, StoreId: 0);
-        }
-
-        return null;
-    }
+    private static Metadata? ReadOwnerOfLog(string directory, Metadata? saved) =>
+        LogOwner.FindUnlessSaved(Disk, directory, LogTool.SegmentsIn(directory), saved);
 
     private static EntryId LastEntryOf(SnapshotStore store)
     {
@@ -122,16 +114,10 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
     private long CopyEntries(RaftLog log)
     {
         LogSalvage salvage = new(log);
-        foreach (string name in LogTool.SegmentsIn(directory))
+        foreach ((string path, SegmentHeader header) in LogSalvage.SegmentsOf(survivor, Disk, directory, names.Log))
         {
-            string path = Path.Combine(directory, name);
-            if (SegmentFile.TryParseName(names.Log, name, out uint sequence)
-                && SegmentFile.TryReadHeader(Disk, path, out SegmentHeader header) && header.Sequence == sequence
-                && header.ClusterId == survivor.ClusterId && header.NodeId == survivor.NodeId)
-            {
-                using IDiskFile file = Disk.Open(path, DiskOpen.Read);
-                salvage.Add(file, header);
-            }
+            using IDiskFile file = Disk.Open(path, DiskOpen.Read);
+            salvage.Add(file, header);
         }
 
         return salvage.HighestIndex;

@@ -28,18 +28,50 @@ internal sealed class FileFaultTests : FreshSimulation
         Dictionary<string, byte[]> files = scene.Disks[scene.VictimId - 1];
         Assert.That(files.Keys.Select(RowOf),
             Is.SupersetOf((string[])["raft.meta", "raft.lease", "snapshot", "log segment"]));
-        foreach (string path in StoredFile.OfNode.SelectMany(row => files.Keys.Where(path => RowOf(path) == row.Name)))
+        foreach ((string cell, string path, byte[]? left) in CellsOf(scene))
+            Play(scene, cell, disk => disk.Put(path, left));
+    }
+
+    [Test]
+    [LongInGate]
+    [Category("Threads")]
+    public void AnyRefusedFault_IsRecoveredUpToTheFirstGap([Values] Victim victim)
+    {
+        Scene scene = Prepare(victim, isKilled: true);
+        HashSet<string> refused = [];
+        foreach ((string cell, string path, byte[]? left) in CellsOf(scene))
         {
-            byte[] intact = files[path];
-            int at = intact.AsSpan().TrimEnd((byte)0).Length * 3 / 4;
-            foreach (FileFault fault in Enum.GetValues<FileFault>())
+            if (Play(scene, cell, disk => disk.Put(path, left)) is null)
+                continue;
+
+            refused.Add(RowOf(path));
+            using TemporaryDirectory directory = new();
+            foreach ((string other, byte[] content) in scene.Disks[scene.VictimId - 1])
             {
-                byte[]? left = fault.Apply(
-                    intact, at, scene.Older.GetValueOrDefault(path), scene.Disks[^1].GetValueOrDefault(path));
-                if (left is null || !left.SequenceEqual(intact))
-                    Play(scene, $"{fault} {Path.GetFileName(path)}", disk => disk.Put(path, left));
+                if ((other == path ? left : content) is { } bytes)
+                    File.WriteAllBytes(directory[Path.GetFileName(other)], bytes);
             }
+
+            using StringWriter output = new();
+            int code = Tool.Run("recover", ["--yes", "--dir", directory.Path, "--raft.addr", "10.0.0.1:6379"], output);
+            if (code != ExitCode.Success && RowOf(path) == "snapshot")
+            {
+                Assert.That($"{output}", Does.Contain("restore a backup"), cell);
+                continue;
+            }
+
+            Assert.That(code, Is.EqualTo(ExitCode.Success), $"{cell}: {output}");
+            StartRecovered(directory.Path, Path.GetDirectoryName(path)!);
+            if (RowOf(path) != "snapshot")
+                Assert.That(Cluster[1].Call("GET early"), Is.EqualTo("1"), cell);
+
+            if (RowOf(path) is not ("snapshot" or "log segment"))
+                Assert.That(Cluster[1].Call("GET order"), Is.EqualTo(Value), cell);
+
+            AssertServesAndGrows(cell);
         }
+
+        Assert.That(refused, Is.SupersetOf((string[])["raft.meta", "raft.lease", "snapshot", "log segment"]));
     }
 
     [Test]
@@ -72,6 +104,42 @@ internal sealed class FileFaultTests : FreshSimulation
 
     private static bool IsScratch(string path) =>
         StoredFile.NamesIn(StoredFile.OfNode, Durability.Scratch).Contains(RowOf(path));
+
+    private static IEnumerable<(string Cell, string Path, byte[]? Left)> CellsOf(Scene scene) =>
+        from row in StoredFile.OfNode
+        from file in scene.Disks[scene.VictimId - 1]
+        where RowOf(file.Key) == row.Name
+        from fault in Enum.GetValues<FileFault>()
+        let at = file.Value.AsSpan().TrimEnd((byte)0).Length * 3 / 4
+        let left = fault.Apply(
+            file.Value, at, scene.Older.GetValueOrDefault(file.Key), scene.Disks[^1].GetValueOrDefault(file.Key))
+        where left is null || !left.SequenceEqual(file.Value)
+        select ($"{fault} {Path.GetFileName(file.Key)}", file.Key, left);
+
+    private void StartRecovered(string from, string to)
+    {
+        Stop();
+        Cluster = new SimulatedCluster(new ClusterSettings());
+        foreach (string file in Directory.GetFiles(from))
+            Cluster[1].Disk.Put(Path.Combine(to, Path.GetFileName(file)), File.ReadAllBytes(file));
+
+        Cluster[1].Start();
+        Cluster.RunUntil(() => Cluster[1].IsLeader);
+    }
+
+    private void AssertServesAndGrows(string cell)
+    {
+        string before = Cluster[1].Call("MGET early order");
+        Assert.That(Cluster[1].Call("RAFT.ONCE token INCR new"), Is.EqualTo("1"), cell);
+        Assert.That(Cluster[1].Call("LPUSH new x"), Does.StartWith("-WRONGTYPE"), cell);
+        Assert.That(Cluster[1].Call("SET timer 1 PX 100"), Is.EqualTo("OK"), cell);
+        Cluster[1].Restart(CrashKind.Lost);
+        Cluster.Form();
+        Cluster.RunFor(200);
+        Assert.That(Cluster[3].Call("RAFT.ONCE token INCR new"), Is.EqualTo("1"), cell);
+        Assert.That(Cluster[2].Call("EXISTS new timer"), Is.EqualTo("1"), cell);
+        Assert.That(Cluster[3].Call("MGET early order"), Is.EqualTo(before), cell);
+    }
 
     private Scene Prepare(Victim victim, bool isKilled)
     {

@@ -177,7 +177,7 @@ internal sealed class DirectoryCheck(string directory, SnapshotCheck loading, Te
         LogRecovery records = LogRecovery.Inspect(Disk, directory, log);
         Metadata metadata = LogTool.ReadMetadata(Path.Combine(directory, MetadataFile.FileName)).Current;
         if (check.Find(metadata, records, hasSnapshot: false) is { } loss) // a snapshot matters only without a log
-            throw new LogDamagedException(loss);
+            throw new LogDamagedException(loss) { WayOut = "A sole member with raft.standalone yes starts anyway." };
     }
 
     private void CheckSnapshot(string path)

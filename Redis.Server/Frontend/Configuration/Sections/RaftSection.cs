@@ -46,8 +46,10 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>Whether clients are told that this node is a Redis without cluster support.</summary>
     public bool IsStandalone => _standalone.Value != "no";
 
+    public bool ReplacesOneRedis => _standalone.Value == "yes";
+
     /// <summary>Whether this node bootstraps a cluster on an empty directory without asking any other node.</summary>
-    public bool FormsAlone => _standalone.Value == "yes" && _bootstrap.Value.Count == 0;
+    public bool FormsAlone => ReplacesOneRedis && _bootstrap.Value.Count == 0;
 
     private readonly TextOption _clusterName = table.Add(new TextOption(
         "raft.cluster-name", "", OptionFlags.NotInRedis,

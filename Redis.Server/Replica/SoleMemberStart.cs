@@ -1,0 +1,59 @@
+using System.Runtime.ExceptionServices;
+using Raft.Core;
+using Raft.Storage;
+using Raft.Storage.Driver;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Replica;
+
+/// <summary>
+/// Lets a node in place of one Redis start from a shortened log, as Redis does from a shortened append-only file. Such
+/// a node has no vote to misuse, and no peer to refill it.
+/// </summary>
+internal static class SoleMemberStart
+{
+    public static bool IsConfigured(ServerOptions options)
+    {
+        bool namesOthers = options.Raft.BootstrapName?.Count > 1
+            || options.Raft.Bootstrap.Any(address => address != options.AdvertisedAddress);
+        return options.Raft.ReplacesOneRedis && !namesOthers;
+    }
+
+    /// <summary>Rethrows the refusal, with no file changed, unless the files show only this member.</summary>
+    public static string AcceptLoss(ReplicaFiles files, LogDamagedException refusal)
+    {
+        SnapshotFields? snapshot = null;
+        if (files.Snapshots.Exists)
+        {
+            using Stream file = files.Snapshots.OpenRead();
+            snapshot = SurvivorFiles.ReadFields(file);
+            if (snapshot?.ClusterId != files.Identity.ClusterId)
+                ExceptionDispatchInfo.Throw(refusal);
+        }
+        else if (FileNameCheck.FindNewerSnapshot(files) is { } wrongName)
+        {
+            throw wrongName;
+        }
+
+        EntryId covered = snapshot?.Last ?? EntryId.None;
+        return files.AcceptShorterLog(covered, log =>
+        {
+            ClusterConfiguration? members = log?.LatestConfigurationAfter(covered.Index) ?? snapshot?.Configuration;
+            bool isAlone = members?.Members is [var only] && only.Id == files.Identity.NodeId;
+            bool hasGap = log?.Entries.Base.Index > covered.Index;
+            if (!isAlone || hasGap || HasMetOtherMember(files))
+                ExceptionDispatchInfo.Throw(refusal);
+        }) ?? refusal.Finding!;
+    }
+
+    /// <summary>The lost end of the log may hold a join, of which these are the remaining traces.</summary>
+    private static bool HasMetOtherMember(ReplicaFiles files)
+    {
+        IDisk disk = files.Directory.Disk;
+        Metadata self = files.Identity;
+        IEnumerable<int> votes = new LossCheck(disk, files.Path, files.LogName).NotesOf(self)
+            .Select(note => note.VotedFor).Append(self.VotedFor);
+        return votes.Any(vote => vote != 0 && vote != self.NodeId)
+            || disk.Exists(files.Directory.PathOf(StateDigests.MarkerFileName));
+    }
+}
