@@ -1,6 +1,5 @@
 using System.Text;
 using Raft.Core;
-using Raft.Core.Tests.Harness;
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;

@@ -109,7 +109,8 @@ internal sealed class UnsavedStateTests
         foreach (OracleEngine engine in group.Engines)
         {
             Assert.That(AclText.List(RightsOf(engine)), Does.Contain($"+get|{Cafe}s"));
-            string[] keys = [$"{Cafe}s", "CAF\u00c3\u00a9s", "caf\u00c3\u00a8s", "caf\u00e3\u00a9s", "caf\0\0\0", "caf"];
+            string[] keys =
+                [$"{Cafe}s", "CAF\u00c3\u00a9s", "caf\u00c3\u00a8s", "caf\u00e3\u00a9s", "caf\0\0\0", "caf"];
             Assert.That(keys.Where(key => MayGet(engine, key)), Is.EqualTo(keys[..3]));
         }
     }
