@@ -77,6 +77,20 @@ public sealed class GeneratedLogProperties
     }
 
     [Test]
+    public void AReplica_KeepsAPendingEntry_ThatIsReleasedAfterItsDeletion()
+    {
+        string[] lines =
+        [
+            "XADD s 1-0 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XDEL s 1-0",
+            "XNACK s g FATAL IDS 1 1-0",
+        ];
+        LogStep[] steps =
+            [.. lines.Select(line => new LogStep(Kind.Plain, LogStep.OrdinaryNumbers[0], Request.Parse(line)))];
+
+        Assert.That(() => Run(steps), Throws.Nothing);
+    }
+
+    [Test]
     public void EveryUnsavedField_Exists()
     {
         const BindingFlags all = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic;
