@@ -6,7 +6,10 @@ using NUnit.Framework;
 
 namespace Raft.Core.Tests.Packages;
 
-/// <summary>The manual's first examples, built from the packages alone and without a network.</summary>
+/// <summary>
+/// The manual's first examples, built from the packages alone and without a network.
+/// Another feed has higher versions of a package with the same name.
+/// </summary>
 [Category("Long")]
 public sealed class LibraryPackageTests
 {
@@ -16,14 +19,18 @@ public sealed class LibraryPackageTests
     public async Task PackAsync()
     {
         _cli = new DotNetCli();
+        CopyDependencies(Directory.CreateDirectory(_cli["other"]).FullName);
+        AddNamesake("Raft.Storage", "0.99.0");
+        AddNamesake("Raft.Storage", "99.0.0");
+        await File.WriteAllTextAsync(_cli["nuget.config"], """
+            <configuration>
+              <packageSources><clear /><add key="R&amp;D feed" value="other" /></packageSources>
+            </configuration>
+            """);
+
         await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", "Raft.Storage", "--no-build",
             "-c", DotNetCli.Configuration, "-o", _cli["packages"], "-p:IsRelease=true",
-            $"-p:NuGetConfig={_cli["nuget.config"]}");
-
-        CopyDependencies(Directory.CreateDirectory(_cli["dependencies"]).FullName);
-        string sources = await File.ReadAllTextAsync(_cli["nuget.config"]);
-        await File.WriteAllTextAsync(_cli["nuget.config"], sources.Replace("<packageSources>",
-            "<packageSources><clear /><add key=\"dependencies\" value=\"dependencies\" />", StringComparison.Ordinal));
+            $"-p:NuGetConfig={_cli["programs", "nuget.config"]}");
     }
 
     [OneTimeTearDown]
@@ -32,30 +39,51 @@ public sealed class LibraryPackageTests
     [Test]
     public async Task TheCounter_LosesNothing_WhenANodeIsKilled()
     {
-        await _cli.RunAsync(".", "dotnet", "new", "console", "-o", "counter", "--no-restore");
-        await _cli.RunAsync("counter", "dotnet", "add", "package", "Raft.Storage");
+        await _cli.RunAsync("programs", "dotnet", "new", "console", "-o", "counter", "--no-restore");
+        await _cli.RunAsync("programs/counter", "dotnet", "add", "package", "Raft.Storage", "--version", "0.*");
         File.Copy(Path.Combine(SourceTree.Root, "docs", "examples", "NetworkCounter", "NetworkCounter.cs"),
-            _cli["counter", "Program.cs"], overwrite: true);
-        await _cli.RunAsync("counter", "dotnet", "build", "--output", "built");
+            _cli["programs/counter", "Program.cs"], overwrite: true);
+        await _cli.RunAsync("programs/counter", "dotnet", "build", "--output", "built");
 
-        string program = _cli["counter", "built", "counter.dll"];
+        string program = _cli["programs/counter", "built", "counter.dll"];
         Assert.That(
-            () => CounterProcesses.Check("dotnet", [program], TestCluster.FreeAddresses(3), _cli["counter"]),
+            () => CounterProcesses.Check("dotnet", [program], TestCluster.FreeAddresses(3), _cli["programs/counter"]),
             Throws.Nothing);
     }
 
     [Test]
     public async Task TheJob_MovesToAnotherReplica_WhenItsOwnIsKilled()
     {
-        await _cli.RunAsync(".", "dotnet", "new", "web", "-o", "job", "--no-restore");
-        await _cli.RunAsync("job", "dotnet", "add", "package", "Raft.Storage");
+        await _cli.RunAsync("programs", "dotnet", "new", "web", "-o", "job", "--no-restore");
+        await _cli.RunAsync("programs/job", "dotnet", "add", "package", "Raft.Storage", "--version", "0.*");
         string readme = await File.ReadAllTextAsync(Path.Combine(SourceTree.Root, "Raft.Storage", "README.md"));
-        await File.WriteAllTextAsync(_cli["job", "Program.cs"], readme.Split("```csharp")[1].Split("```")[0]);
-        await _cli.RunAsync("job", "dotnet", "build", "--output", "built");
+        await File.WriteAllTextAsync(
+            _cli["programs/job", "Program.cs"], readme.Split("```csharp")[1].Split("```")[0]);
+        await _cli.RunAsync("programs/job", "dotnet", "build", "--output", "built");
 
-        string[] command = ["dotnet", _cli["job", "built", "job.dll"]];
+        string[] command = ["dotnet", _cli["programs/job", "built", "job.dll"]];
         Assert.That(
-            () => HostedProcesses.CheckElection(command, TestCluster.FreeAddresses(3), _cli["job"]), Throws.Nothing);
+            () => HostedProcesses.CheckElection(command, TestCluster.FreeAddresses(3), _cli["programs/job"]),
+            Throws.Nothing);
+    }
+
+    /// <summary>A mapping of all names would undo what the user has mapped.</summary>
+    [Test]
+    public async Task AnInheritedMapping_IsOnlyExtended()
+    {
+        Directory.CreateDirectory(_cli["mapped"]);
+        await File.WriteAllTextAsync(_cli["mapped", "nuget.config"], """
+            <configuration><packageSourceMapping>
+              <packageSource key="R&amp;D feed"><package pattern="Microsoft.*" /></packageSource>
+            </packageSourceMapping></configuration>
+            """);
+        string written = _cli["mapped", "program", "nuget.config"];
+
+        await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "msbuild", "Raft.Storage", "-t:WriteNuGetConfig",
+            $"-p:NuGetConfig={written}", $"-p:PackageOutputPath={_cli["packages"]}");
+
+        Assert.That(XDocument.Load(written).Descendants("package").Select(name => name.Attribute("pattern")!.Value),
+            Is.EqualTo((string[])["Raft.Core", "Raft.Storage"]));
     }
 
     /// <summary>NuGet takes a package with an asset for any framework as compatible with all of them.</summary>
@@ -81,6 +109,14 @@ public sealed class LibraryPackageTests
             .Select(element => element.Attribute("version")!.Value);
 
         Assert.That(versions, Is.Not.Empty.And.All.EqualTo("10.0.0"));
+    }
+
+    private void AddNamesake(string name, string version)
+    {
+        using ZipArchive package = ZipFile.Open(_cli["other", $"{name}.{version}.nupkg"], ZipArchiveMode.Create);
+        using StreamWriter manifest = new(package.CreateEntry($"{name}.nuspec").Open());
+        manifest.Write($"<package><metadata><id>{name}</id><version>{version}</version>"
+            + "<authors>other</authors><description>Empty.</description></metadata></package>");
     }
 
     private ZipArchive OpenPackage(string name) =>
