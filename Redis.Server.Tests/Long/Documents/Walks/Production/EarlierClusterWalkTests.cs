@@ -16,11 +16,12 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 internal sealed class EarlierClusterWalkTests
 {
     private const string PreviousRelease = "52c898eb", Edit = "# edited by the operator";
+    private const int PreviousVersion = 9;
 
     [Test]
     public async Task ThePreviousRelease_IsUpgraded_WithARollback()
     {
-        const string section = "Upgrade the server";
+        const string section = "Upgrade the server", keeping = "Keep a rollback possible";
         Page page = Page.ReadAll("upgrades.md");
         using ProductionCluster cluster = await PrepareAsync(await ReleaseBuild.ServerAsync(PreviousRelease));
         await cluster.SetUpNodesAsync(Nodes);
@@ -40,10 +41,15 @@ internal sealed class EarlierClusterWalkTests
         foreach (int node in order)
             await InstallAsync(node, isRollback: false);
 
-        // The previous release does not start with this option, so the rollback must remove it.
-        await cluster.RunOnAsync($"node{leader}", "echo raft.max-group-version 9 >> /etc/redis-raft/redis-raft.conf");
         await InstallAsync(leader, isRollback: true);
         await InstallAsync(leader, isRollback: false);
+        await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", $"raft_group_version:{PreviousVersion}");
+
+        foreach (int node in Nodes)
+        {
+            await cluster.ExpectAsync($"redis-cli -h node{node}.example {page.Inline(keeping, "CONFIG SET")}", "OK");
+            await cluster.ExpectAsync($"redis-cli -h node{node}.example {page.Inline(keeping, "CONFIG REW")}", "OK");
+        }
 
         await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", page.Inline(section, "raft_group_version"));
         await cluster.FollowAsync(page.Steps(section, "mv haproxy"));
@@ -53,6 +59,12 @@ internal sealed class EarlierClusterWalkTests
 
         async Task InstallAsync(int node, bool isRollback)
         {
+            if (!isRollback)
+            {
+                await cluster.RunOnAsync($"node{node}",
+                    $"echo {page.Inline(keeping, "raft.max-group-version")} >> /etc/redis-raft/redis-raft.conf");
+            }
+
             await cluster.FollowAsync(page.Steps(isRollback ? "Roll back" : section, "redis-raft-server status")
                 .Select(step => step.With("node2", $"node{node}")));
             await cluster.SettleAsync();
