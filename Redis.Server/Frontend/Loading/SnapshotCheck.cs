@@ -21,7 +21,8 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
     public LoadVerdict Run(Stream file, CancellationToken stop)
     {
         CheckMemory memory = CreateMemory(stop);
-        SnapshotInspection inspection = new(file, memory);
+        using PausingStream pausing = new(file);
+        SnapshotInspection inspection = new(IsInNode && !Platform.IsSimulated ? pausing : file, memory);
         LoadVerdict verdict = Inspect(inspection, memory, stop) with { Warnings = inspection.Warnings };
         return inspection.IsOfLaterRelease
             ? new LoadVerdict(LoadOutcome.LaterRelease, "a later release has written it") : verdict;
@@ -89,5 +90,27 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
         }
 
         return verdict;
+    }
+
+    /// <summary>
+    /// Leaves the processor to clients after each slice. A lower priority would delay them instead, because the
+    /// decoding thread runs garbage collections, for which all threads wait.
+    /// </summary>
+    private sealed class PausingStream(Stream file) : StreamBase
+    {
+        private static readonly TimeSpan Slice = TimeSpan.FromMilliseconds(1);
+
+        private long _resumedAt = Platform.Timestamp;
+
+        public override int Read(Span<byte> buffer)
+        {
+            if (Platform.ElapsedSince(_resumedAt) >= Slice)
+            {
+                Platform.Sleep(Slice);
+                _resumedAt = Platform.Timestamp;
+            }
+
+            return file.Read(buffer);
+        }
     }
 }

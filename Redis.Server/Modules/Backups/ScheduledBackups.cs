@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
@@ -7,13 +6,11 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// Implements the backup-every option. When a backup is due, each node tries to acquire a lease in the replicated state
-/// (<see cref="BackupTimes"/>). The node that gets it takes the backup on a low-priority thread.
+/// (<see cref="BackupTimes"/>). The node that gets it takes the backup.
 /// </summary>
-internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logger) : IDisposable
+internal sealed class ScheduledBackups(ModuleContext node, ILogger logger) : IDisposable
 {
     public const string ThreadName = "backups";
-
-    private const int Niceness = 10;
 
     private static readonly TimeSpan MaxPollInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RenewInterval = TimeSpan.FromSeconds(4);
@@ -93,9 +90,6 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
 
     private void Run()
     {
-        if (OperatingSystem.IsLinux() && !Platform.IsSimulated)
-            _ = SetPriority(which: 0, who: 0, Niceness); // on Linux this affects only the calling thread
-
         string lastFailure = "";
         while (ShouldContinue())
         {
@@ -195,7 +189,4 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     }
 
     private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
-
-    [LibraryImport("libc", EntryPoint = "setpriority")]
-    private static partial int SetPriority(int which, int who, int niceness);
 }
