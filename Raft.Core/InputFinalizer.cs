@@ -1,9 +1,9 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Runs at the end of every input to the Raft server (a message, a tick, a proposal and so on). It advances the commit
-/// index, passes entries to the state machine, and answers reads. The order of these steps is a guarantee of
-/// <see cref="IRaftCallbacks"/>, and is defined only here.
+/// Runs at the end of most inputs to the Raft server. It advances the commit index, passes entries to the state
+/// machine, and answers reads. The order of these steps is a guarantee of <see cref="IRaftCallbacks"/>, and is defined
+/// only here.
 /// </summary>
 internal sealed class InputFinalizer(
     RaftState state,
@@ -16,8 +16,7 @@ internal sealed class InputFinalizer(
     FollowerReads followerReads,
     StateMachineFeed feed)
 {
-    // What HandleLeaderChange saw last. Leadership is a new object for each term that this server leads, and null
-    // otherwise. A leader id of 0 means that none is known.
+    // What HandleLeaderChange saw last.
     private Leadership? _leadership;
     private (long Term, int Leader) _followed = (state.Term, state.Leader);
 
@@ -53,14 +52,10 @@ internal sealed class InputFinalizer(
         state.BecomeFollower(state.Term, leader: 0, reason);
     }
 
-    /// <summary>
-    /// The leader's part of FinishInput: commits, confirms reads, and continues membership changes and a leadership
-    /// transfer.
-    /// </summary>
     private void Lead(Leadership leadership)
     {
         replication.AdvanceCommit();
-        // Witnesses (voters that store no state) get entries at once only if the commit needs their acknowledgement.
+        // Witnesses get entries at once only if the commit needs their acknowledgement.
         sender.SendToWitnesses();
         // When a majority has confirmed a heartbeat round, begin the next round for the reads that arrived meanwhile.
         while (leadership.ConfirmRounds() && leaderReads.NeedsRound)

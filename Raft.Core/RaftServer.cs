@@ -1,9 +1,9 @@
 namespace Raft.Core;
 
 /// <summary>
-/// One server of a Raft cluster, as a deterministic state machine: the host (the application that embeds it) calls it
-/// with inputs such as messages, ticks and proposals, and it responds through <see cref="IRaftCallbacks"/>. It uses no
-/// clock, thread, file or socket. A host needs seven calls, which come first: <see cref="Periodic"/>,
+/// One server of a Raft cluster, as a deterministic state machine: the host calls it with inputs such as messages,
+/// ticks and proposals, and it responds through <see cref="IRaftCallbacks"/>. It uses no clock, thread, file or socket.
+/// A host needs seven calls, which come first: <see cref="Periodic"/>,
 /// <see cref="Receive(int, in VoteRequest)">Receive</see>, <see cref="Propose"/>, <see cref="RequestRead"/>,
 /// <see cref="Replicate"/>, <see cref="LogSynced"/> and <see cref="EntriesApplied"/>. Those for membership and
 /// snapshots follow, and the rest are optional.
@@ -228,7 +228,7 @@ public sealed class RaftServer
     /// </summary>
     /// <param name="readId">The newest read's number, 1 or more; greater than in the calls before.</param>
     /// <returns>
-    /// False when no leader is known, or this server is a witness (a voter without data): nothing was registered.
+    /// False when no leader is known, or this server is a witness: nothing was registered.
     /// </returns>
     public bool RequestRead(long readId)
     {

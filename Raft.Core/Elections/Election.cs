@@ -14,9 +14,8 @@ namespace Raft.Core;
 /// candidate        a majority grants the vote        leader (Win)
 /// candidate        the election deadline passes      pre-candidate; late votes can still elect it
 /// </code>
-/// To "schedule a campaign" is to move that deadline, at which Periodic starts a pre-vote. An idle leader may announce
-/// a longer heartbeat interval (quiescence), and its followers then extend their election timeout. Any sign that the
-/// leader has failed cancels that extension (ProbeIdleLeader). A leader id or vote of 0 means none.
+/// An idle leader may announce a longer heartbeat interval (quiescence), and its followers then extend their election
+/// timeout. Any sign that the leader has failed cancels that extension (ProbeIdleLeader).
 /// </remarks>
 internal sealed class Election
 {
@@ -304,7 +303,6 @@ internal sealed class Election
         }
     }
 
-    /// <summary>Whether a voter has refused this server's current pre-vote.</summary>
     private bool HasRefused(int voter) => _state.Role == RaftRole.PreCandidate && _current.HasRefused(voter);
 
     private void RequestVotes(in VoteRequest request)
@@ -397,7 +395,6 @@ internal sealed class Election
         ScheduleCampaignAfterOther();
     }
 
-    /// <summary>Schedules the next campaign late enough for another server's election to finish first.</summary>
     private void ScheduleCampaignAfterOther()
     {
         ScheduleCampaignWithin(FirstRetryFraction / 2);

@@ -9,8 +9,7 @@ namespace Raft.Core;
 /// Begin    a "broadcast" round, which every voter is asked to answer; mainly for reads and leases
 /// Mark     a "marked" round, which only numbers the next requests anew; mainly for flow control and quiescence
 /// </code>
-/// A round of either kind is "confirmed" once a majority has echoed its number or a later one. For example, with five
-/// voters, if the leader is at round 9 and its peers have echoed 9, 7, 4 and 4, round 7 is confirmed.
+/// A round of either kind is "confirmed" once a majority has echoed its number or a later one.
 /// </remarks>
 internal sealed class HeartbeatRounds
 {
@@ -64,7 +63,6 @@ internal sealed class HeartbeatRounds
         Confirmed > 0 && Latest - Confirmed < RememberedRounds
             ? _roundBegan[Confirmed % RememberedRounds] : null;
 
-    /// <summary>Begins a round that all voters are about to be asked to confirm.</summary>
     public void Begin(TimeSpan now)
     {
         _lastBroadcastRound = Mark(now);
@@ -82,7 +80,6 @@ internal sealed class HeartbeatRounds
 
     public void CountRead() => _reads++;
 
-    /// <summary>Records that a majority has answered a round, over links with the given pipeline depth.</summary>
     public void Confirm(long round, int pipelineDepth)
     {
         Confirmed = round;

@@ -49,10 +49,8 @@ internal sealed class Leadership
     /// </summary>
     public bool LeaseRevoked { get; set; }
 
-    /// <summary>Whether any non-voter is to be promoted once it has caught up.</summary>
     public bool HasPendingVoters { get; private set; }
 
-    /// <summary>Whether the configuration contains a witness, a member that votes but stores no data.</summary>
     public bool HasWitnesses { get; private set; }
 
     /// <summary>Members that an operator demoted. They are not promoted automatically.</summary>
@@ -61,7 +59,6 @@ internal sealed class Leadership
     /// <summary>Whether this server is the only voter, and so is a majority by itself.</summary>
     public bool IsSoleVoter => _isSelfVoter && _quorumValues.Length == 1;
 
-    /// <summary>Whether this server and the given peer together are a majority.</summary>
     public bool IsMajorityWith(Peer peer) =>
         _isSelfVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_quorumValues.Length) <= 2;
 
@@ -98,7 +95,6 @@ internal sealed class Leadership
         return null;
     }
 
-    /// <summary>Counts an entry among those that wait to be passed to the state machine.</summary>
     public void AddWaiting(in LogEntry entry)
     {
         WaitingBytes += entry.Payload.Length;
@@ -221,7 +217,6 @@ internal sealed class Leadership
     /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
 
-    /// <summary>A peer's depth is the number of requests worth sending to it per round trip.</summary>
     private int MaxDepthOfVotersThatAnswered(long round)
     {
         int depth = 0;

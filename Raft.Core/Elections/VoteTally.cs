@@ -1,6 +1,5 @@
 namespace Raft.Core;
 
-/// <summary>Counts the replies to one pre-vote or election.</summary>
 internal sealed class VoteTally
 {
     private readonly Dictionary<int, bool> _isGranted = []; // by voter

@@ -8,7 +8,6 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
 {
     private readonly List<(long Index, ClusterConfiguration Configuration)> _entries = [(baseIndex, configuration)];
 
-    /// <summary>The configuration in effect.</summary>
     public ClusterConfiguration Latest => _entries[^1].Configuration;
 
     /// <summary>
@@ -16,7 +15,6 @@ internal sealed class ConfigurationHistory(long baseIndex, ClusterConfiguration 
     /// </summary>
     public ClusterConfiguration Previous => _entries[^Math.Min(2, _entries.Count)].Configuration;
 
-    /// <summary>Index of the entry that holds <see cref="Latest"/>.</summary>
     public long LatestIndex => _entries[^1].Index;
 
     /// <summary>The lowest index that <see cref="At"/> accepts.</summary>

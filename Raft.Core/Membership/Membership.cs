@@ -5,13 +5,11 @@ namespace Raft.Core;
 /// sections 4.1 and 4.2), or several through joint consensus (section 4.3). A change takes effect when it is appended,
 /// and the next change may begin once the previous one is committed. A member is added as a non-voter. On promotion,
 /// the configuration records its store id, a random id of its data directory that later reveals a wiped disk. A
-/// non-voter's store id is 0. A witness is a member that votes but stores no data.
+/// non-voter's store id is 0.
 /// </summary>
 /// <remarks>
-/// A member's IsVoter says whether it votes now, and its Role whether it is meant to. A non-voter catches up in rounds:
-/// each ends when the member has reached the index that was the leader's last when the round began (CatchUpTarget). In
-/// a joint configuration, Vote says in which majority a voter counts: the old (Outgoing), the new (Incoming) or both
-/// (Always). A "full" voter is one that is not a witness. The node id 0 stands for no vote, or no leader.
+/// A non-voter catches up in rounds: each ends when the member has reached the index that was the leader's last when
+/// the round began (CatchUpTarget).
 /// </remarks>
 internal sealed class Membership(RaftState state)
 {
@@ -149,7 +147,6 @@ internal sealed class Membership(RaftState state)
             return ProposeResult.InvalidChange;
         }
 
-        // Prevents PromoteCaughtUp from promoting the member again.
         state.Leadership!.Demoted.Add(nodeId);
         id = Append(state.Configuration.With(voter with { IsVoter = false, StoreId = 0 }));
         return ProposeResult.Accepted;

@@ -3,7 +3,6 @@ namespace Raft.Core;
 /// <summary>Majority arithmetic. The functions are pure, so that tests can compare them with a naive version.</summary>
 internal static class Quorum
 {
-    /// <summary>The size of the smallest majority of <paramref name="voters"/>.</summary>
     public static int MajorityOf(int voters) => (voters / 2) + 1;
 
     /// <summary>
@@ -40,13 +39,11 @@ internal static class Quorum
     }
 }
 
-/// <summary>The state of an election's tally.</summary>
 internal enum VoteOutcome
 {
     /// <summary>The outcome depends on replies that have not arrived.</summary>
     Open,
 
-    /// <summary>A majority granted the vote.</summary>
     Won,
 
     /// <summary>So many voters refused that a majority is no longer possible.</summary>

@@ -8,12 +8,7 @@ namespace Raft.Core;
 /// </summary>
 /// <remarks>
 /// A voter's request also confirms the leader's term, so the leader may count it toward the majority that the read
-/// needs. There are three special cases:
-/// <list type="bullet">
-/// <item>If this follower's disk was wiped, its confirmation is invalid, and its reads fail (_mustFail).</item>
-/// <item>A follower probes an idle leader by repeating its latest request (IsReplyOverdue).</item>
-/// <item>The leader may reply to a request a second time, with a lower read index (LowerIndexes).</item>
-/// </list>
+/// needs.
 /// </remarks>
 internal sealed class FollowerReads(RaftState state)
 {
@@ -36,12 +31,10 @@ internal sealed class FollowerReads(RaftState state)
     private long _lastSentRead;
     private long _lastConfirmedRead;
     private TimeSpan _sentAt;
-    // Set when this follower learns that it is "wiped": its disk was replaced, so it has lost entries that it had
-    // acknowledged. Either the leader reports that (Receive), or the follower finds another disk's id for itself in the
-    // configuration (Release). The next tick then fails the reads.
+    // Set when this follower learns that its disk was wiped, so that it has lost entries that it had acknowledged. The
+    // next tick then fails the reads.
     private bool _mustFail;
 
-    /// <summary>Whether a request is outstanding.</summary>
     public bool IsRequestPending => _lastSentRead > _lastConfirmedRead;
 
     /// <summary>
@@ -93,7 +86,6 @@ internal sealed class FollowerReads(RaftState state)
         }
     }
 
-    /// <summary>Called on every tick. Resends the read-index request where necessary.</summary>
     public void Periodic()
     {
         // Fail the reads here rather than in Receive. Otherwise an application that retries at once would busy-loop.
@@ -108,8 +100,7 @@ internal sealed class FollowerReads(RaftState state)
     }
 
     /// <summary>
-    /// Handles three kinds of reply. An index of 0 or more is a read index. Wiped (-2) makes the reads fail. A refusal
-    /// (-1) is ignored, so Periodic resends the request. Despite its name, the reply's ReadId is a request id.
+    /// A refusal is ignored, so Periodic resends the request. Despite its name, the reply's ReadId is a request id.
     /// </summary>
     public void Receive(int from, in ReadIndexReply reply)
     {

@@ -6,15 +6,10 @@ namespace Raft.Core;
 /// Second, the state machine must be given every entry that was committed before the read arrived.
 /// </summary>
 /// <remarks>
-/// A follower may commit entries before the leader does, if the leader has "announced" that it has synced them (see
+/// A follower may commit entries before the leader does, if the leader has announced that it has synced them (see
 /// FollowerCommit). Suppose that the commit index is 5, and 7 was announced. A follower's client may have seen 7, so a
-/// new read gets the read index 7. If replies to a later round show that no follower was beyond 5, the index is
-/// "lowered" to 5, and the read need not wait for 6 and 7.
-/// <para>
-/// A batch of reads arrives through Register or Receive, and normally gets its round in JoinRound. Once a majority has
-/// answered that round, AnswerFollowers sends a follower its read index. Release lets local reads run
-/// when the last entry given to the state machine (Delivered) has also reached their index.
-/// </para>
+/// new read gets the read index 7. If replies to a later round show that no follower was beyond 5, the index is lowered
+/// to 5, and the read need not wait for 6 and 7.
 /// </remarks>
 internal sealed class LeaderReads(RaftState state)
 {
@@ -34,7 +29,6 @@ internal sealed class LeaderReads(RaftState state)
     public bool NeedsRound => (LacksRound(_local) || LacksRound(_remote) || LacksRound(_provisional))
         && state.Leadership is { Rounds.MayBegin: true };
 
-    /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
     public void Register(long readId)
     {
         Leadership leadership = state.Leadership!;
@@ -58,7 +52,6 @@ internal sealed class LeaderReads(RaftState state)
         _local.Add(batch);
     }
 
-    /// <summary>Handles a follower's request for a read index.</summary>
     public void Receive(int from, in ReadIndexRequest request)
     {
         // Refuse unless this server leads in the request's term and knows the sender.
@@ -100,7 +93,6 @@ internal sealed class LeaderReads(RaftState state)
         Join(_provisional, round);
     }
 
-    /// <summary>Answers the followers whose reads are confirmed.</summary>
     public void AnswerFollowers()
     {
         while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.Rounds.Confirmed)

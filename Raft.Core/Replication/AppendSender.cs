@@ -1,11 +1,6 @@
 namespace Raft.Core;
 
 /// <summary>Builds the leader's AppendEntries requests, and decides when a peer can take another one.</summary>
-/// <remarks>
-/// A peer in the state Probe gets one request at a time, until the leader has found where their logs match. In
-/// Replicate it gets a stream of batches, and in Snapshot it gets chunks instead. A witness is a voter that stores no
-/// payloads. It is sent entries only up to a limit, which is what the up-to-date voters have synced.
-/// </remarks>
 internal sealed class AppendSender(
     RaftState state, SnapshotSender snapshots, WitnessReplication witnesses, LeaderQuiescence quiescence)
 {
@@ -16,7 +11,6 @@ internal sealed class AppendSender(
     /// </summary>
     public bool SendTo(Peer peer)
     {
-        // Send nothing to a peer that has lost its disk, and with it the entries that it had acknowledged.
         if (peer.IsWiped)
             return false;
 

@@ -4,15 +4,7 @@ namespace Raft.Core;
 /// Sends the leader's commit index ahead of the next heartbeat to the followers whose reads or forwarded proposals wait
 /// for it. If a follower cannot be sent it yet, AwaitsCommitIndex is set, and SendToWaitingPeers tries again.
 /// </summary>
-/// <remarks>
-/// A request can commit only entries that the peer has been sent. Suppose that the commit index is 9:
-/// <code>
-/// the peer is being probed or sent a snapshot    AwaitsCommitIndex is set
-/// it was sent the entries through 9              a heartbeat commits 9
-/// it was sent those through 7                    a heartbeat commits 7; normal replication sends and commits 8 and 9
-/// the same, but it has a slow disk               it gets 8 and 9 early; until then, AwaitsCommitIndex is set
-/// </code>
-/// </remarks>
+/// <remarks>A request can commit only entries that the peer has been sent.</remarks>
 internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
 {
     private Leadership Leadership => state.Leadership!;
@@ -44,7 +36,6 @@ internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
         peer.AwaitsCommitIndex = false;
 
         // Further entries normally wait for the peer to acknowledge earlier ones, which a slow disk delays.
-        // A wiped peer is a voter that has lost its disk.
         if (peer is { HasSlowDisk: true, IsWitness: false, IsWiped: false })
         {
             SendAheadOfSync(peer);

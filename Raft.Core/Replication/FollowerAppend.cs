@@ -20,7 +20,7 @@ internal sealed class FollowerAppend(RaftState state, long runId)
     // with this server, which may then commit up to there after its own sync (FollowerCommit.Advance).
     private long _announced;
 
-    // The leader numbers its heartbeats in rounds. Replies echo the round, which confirms its leadership for reads.
+    // Replies echo the leader's round, which confirms its leadership for reads.
     private long _round;
 
     // Whether an acknowledgement waits for the log to be synced.

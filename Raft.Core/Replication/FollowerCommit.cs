@@ -2,9 +2,8 @@ namespace Raft.Core;
 
 /// <summary>
 /// Saves a follower's clients a round trip, by letting the follower commit before its leader if the two form a
-/// majority. An "announcement" is an index in AppendEntries up to which the leader has synced its own log. For example,
-/// with three voters, a follower that has synced entry 7 and receives the announcement 7 knows that a majority stores
-/// the entry, and commits it. This is the leader's own commit rule, evaluated one message earlier.
+/// majority. An "announcement" is an index in AppendEntries up to which the leader has synced its own log. This is the
+/// leader's own commit rule, evaluated one message earlier.
 /// </summary>
 /// <remarks>
 /// A client may thus see an entry beyond the leader's commit index. Every read index therefore covers

@@ -7,14 +7,7 @@ namespace Raft.Core;
 /// <remarks>
 /// Every idle heartbeat asks anew, because a quiescent peer's silence does not count as lost contact. A peer that has
 /// failed thus stops being quiescent, and a lost heartbeat is repeated at the normal interval. Rounds.Mark gives the
-/// request a new round number, so a reply that echoes it cannot belong to an earlier request:
-/// <code>
-/// event                                                    peer is      next heartbeat after
-/// the idle leader sends a heartbeat with a new round, 8    pending      normal interval
-/// the peer echoes round 8                                  quiescent    idle interval
-/// the next heartbeat has round 9                           pending      normal interval
-/// a request is sent after a read or write                  neither      normal interval
-/// </code>
+/// request a new round number, so a reply that echoes it cannot belong to an earlier request.
 /// </remarks>
 internal sealed class LeaderQuiescence(RaftState state)
 {

@@ -4,9 +4,6 @@ namespace Raft.Core;
 /// The leader's side of AppendEntries: replicates the log, commits the entries that are durable on a majority, and
 /// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2).
 /// </summary>
-/// <remarks>
-/// Each request carries the leader's current round number. The reply echoes it, which shows how recent the reply is.
-/// </remarks>
 /// <param name="state">The server's state.</param>
 /// <param name="sender">Builds and paces the requests.</param>
 /// <param name="snapshots">Serves the peers that need compacted entries.</param>
@@ -38,7 +35,6 @@ internal sealed class LeaderReplication(
         SendToAll();
     }
 
-    /// <summary>Sends pending entries to every peer whose limit on messages in flight allows it.</summary>
     public void SendToAll()
     {
         foreach (Peer peer in Leadership.Peers)
@@ -147,7 +143,6 @@ internal sealed class LeaderReplication(
         return true;
     }
 
-    /// <summary>Sends a heartbeat. A witness (a voter without data) gets its pending entries instead.</summary>
     private void SendPeriodicHeartbeat(Peer peer)
     {
         bool hasSentEntries = peer.IsWitness && sender.SendTo(peer);

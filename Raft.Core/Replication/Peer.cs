@@ -1,11 +1,7 @@
 namespace Raft.Core;
 
 /// <summary>The leader's view of another member: its replication progress and liveness.</summary>
-/// <remarks>
-/// Every request carries the leader's current "round" number. The reply echoes it, which shows how recent the reply is.
-/// Catch-up rounds are unrelated to these. A "store id" is the random id of a member's data directory, and changes when
-/// its disk is wiped. A peer is "quiescent" when it has agreed to the longer heartbeat interval of an idle cluster.
-/// </remarks>
+/// <remarks>Catch-up rounds are unrelated to the rounds of heartbeats.</remarks>
 /// <param name="member">The member in the configuration.</param>
 /// <param name="next">The initial next index.</param>
 /// <param name="now">The current monotonic time.</param>
@@ -24,7 +20,6 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Which quorums of a joint configuration the peer counts in.</summary>
     public MemberVote Vote { get; private set; } = member.Vote;
 
-    /// <summary>Whether the peer is a witness: it votes, but is sent entries without their payloads.</summary>
     public bool IsWitness { get; } = member.Role == MemberRole.Witness;
 
     /// <summary>Whether the peer is a non-voter that is to be promoted once it has caught up.</summary>
@@ -74,7 +69,6 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Whether a probe is outstanding. Heartbeats repeat it without entries.</summary>
     public bool IsProbeSent { get; set; }
 
-    /// <summary>Time of the last message sent to the peer.</summary>
     public TimeSpan LastSent { get; set; } = now;
 
     /// <summary>Time of the last reply, rounded up to the end of the tick in which it arrived.</summary>
@@ -124,7 +118,6 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public (long Round, TimeSpan Duration) Lease { get; set; }
 
-    /// <summary>The number of unacknowledged requests that carry entries.</summary>
     public int InFlight => _inFlight.Count;
 
     public long EntriesInFlight => Next - 1 - Match;
@@ -138,8 +131,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public int Depth { get; set; }
 
     /// <summary>
-    /// A peer with a slow disk may be sent committed entries beyond the usual limit on requests in flight ("ahead of
-    /// its syncs"), so that it can apply them. That stops at this many unacknowledged bytes; 0 disables it.
+    /// A peer with a slow disk may be sent committed entries beyond the usual limit on requests in flight, so that it
+    /// can apply them. That stops at this many unacknowledged bytes; 0 disables it.
     /// </summary>
     public long MaxUnsyncedBytes { get; set; }
 
@@ -222,7 +215,6 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         IsQuiescent = false;
     }
 
-    /// <summary>Returns the peer to the normal heartbeat interval.</summary>
     public void EndQuiescence()
     {
         _quiescenceRound = 0;
@@ -239,9 +231,6 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>Whether the peer replied in the current tick or within the given time.</summary>
     public bool RespondedWithin(TimeSpan now, TimeSpan within) => _repliedThisTick || now - LastContact < within;
 
-    /// <summary>Advances <see cref="LastContact"/> at the end of a tick.</summary>
-    /// <param name="time">The current monotonic time.</param>
-    /// <param name="idleInterval">The heartbeat interval of a quiescent peer.</param>
     public void Tick(TimeSpan time, TimeSpan idleInterval)
     {
         if (_repliedThisTick)

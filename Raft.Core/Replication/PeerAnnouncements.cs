@@ -1,10 +1,6 @@
 namespace Raft.Core;
 
-/// <summary>
-/// What the leader has announced to one peer (<see cref="FollowerCommit"/>). The leader may "announce" its own synced
-/// index to a peer with which it forms a majority. Once it has synced too, that peer commits the index, before the
-/// leader does. Requests carry a round number, which replies echo to show how recent they are.
-/// </summary>
+/// <summary>What the leader has announced to one peer (<see cref="FollowerCommit"/>).</summary>
 internal sealed class PeerAnnouncements
 {
     // A run lasts from a start of the peer to its next restart.

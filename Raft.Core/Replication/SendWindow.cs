@@ -6,8 +6,8 @@ namespace Raft.Core;
 /// TCP slow start, RFC 5681, but driven by delay instead of loss).
 /// </summary>
 /// <remarks>
-/// The delay is a round-trip time. The leader's messages carry a sequence number, the "round", which the peer echoes on
-/// receipt without waiting for a disk sync. A slow disk is therefore not mistaken for a slow link.
+/// The delay is a round-trip time. The leader's messages carry a round number, which the peer echoes on receipt without
+/// waiting for a disk sync. A slow disk is therefore not mistaken for a slow link.
 /// </remarks>
 internal sealed class SendWindow
 {
@@ -25,7 +25,6 @@ internal sealed class SendWindow
     /// <summary>The window size in bytes.</summary>
     public long Bytes { get; private set; } = InitialBytes;
 
-    /// <summary>Whether no measurement is in progress.</summary>
     public bool CanMeasure => _round == 0;
 
     /// <summary>Starts a measurement with the first message that carries a new round.</summary>

@@ -33,7 +33,6 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
         followerReads.Release();
     }
 
-    /// <summary>Records that the state machine has applied the entries up to an index.</summary>
     public void Applied(long index)
     {
         Check.That(index <= state.Delivered, "only delivered entries can be applied");

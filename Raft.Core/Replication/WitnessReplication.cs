@@ -1,14 +1,14 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Decides which entries the leader may send to witnesses. A witness votes, but stores only entry ids, without
-/// payloads. Suppose that only the leader and a witness have an entry, and the leader fails. The witness refuses to
-/// vote for any candidate that lacks the entry, yet cannot supply the entry, so it blocks every election.
+/// Decides which entries the leader may send to witnesses. Suppose that only the leader and a witness have an entry,
+/// and the leader fails. The witness refuses to vote for any candidate that lacks the entry, yet cannot supply the
+/// entry, so it blocks every election.
 /// </summary>
 /// <remarks>
-/// An entry is therefore sent to witnesses only once it is durable on the full (non-witness) voters, so that any of
-/// them can win an election. The leader stops waiting for a voter that is disconnected, or has lagged for an election
-/// timeout. Such a voter cannot win until it has caught up.
+/// An entry is therefore sent to witnesses only once it is durable on the voters with data, so that any of them can win
+/// an election. The leader stops waiting for a voter that is disconnected, or has lagged for an election timeout. Such
+/// a voter cannot win until it has caught up.
 /// </remarks>
 internal sealed class WitnessReplication(RaftState state)
 {
@@ -22,7 +22,6 @@ internal sealed class WitnessReplication(RaftState state)
         long onRemainingVoter = state.Committed;
         foreach (Peer peer in state.Leadership!.Peers)
         {
-            // IsWiped means that the peer has lost its disk.
             if (!peer.IsVoter || peer.IsWitness || peer.IsWiped || peer.IsDisconnected)
                 continue;
 

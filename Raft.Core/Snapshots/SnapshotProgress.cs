@@ -2,8 +2,7 @@ namespace Raft.Core;
 
 /// <summary>
 /// The leader's record of a snapshot transfer to one peer. The peer's "offset" is the number of bytes that it has
-/// received. Each request carries a round number, which increases over time. The peer echoes that number, so that the
-/// leader can tell new replies from old ones.
+/// received.
 /// </summary>
 internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
 {
@@ -23,7 +22,6 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     /// </summary>
     public bool IsForced { get; set; }
 
-    /// <summary>The snapshot's configuration, encoded for the requests.</summary>
     public byte[] Configuration { get; } = snapshot.Configuration.Encode();
 
     /// <summary>The offset of the next chunk.</summary>
@@ -40,7 +38,6 @@ internal sealed class SnapshotProgress(RaftSnapshot snapshot, TimeSpan now)
     /// <summary>When the peer last made progress or was last asked for its offset.</summary>
     public TimeSpan LastProgressAt { get; private set; } = now;
 
-    /// <summary>The round of the last chunk sent.</summary>
     public long SentRound { get; private set; }
 
     public void SentChunk(int length, long round)

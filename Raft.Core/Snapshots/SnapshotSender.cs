@@ -2,14 +2,12 @@ namespace Raft.Core;
 
 /// <summary>
 /// The leader's side of InstallSnapshot (Raft paper, section 7). Chunks are pipelined within a window, starting at the
-/// offset that the follower reports. Each request carries the leader's current round number, which the follower echoes
-/// in its reply. <c>Rounds.Mark</c> increases that number, so that replies to later requests can be recognized.
+/// offset that the follower reports.
 /// </summary>
 internal sealed class SnapshotSender(RaftState state)
 {
     /// <summary>
-    /// Starts sending the latest snapshot by asking the peer how many bytes of it the peer already has. A witness (a
-    /// voter without data) gets only the snapshot's metadata.
+    /// Starts sending the latest snapshot by asking the peer how many bytes of it the peer already has.
     /// </summary>
     public void Begin(Peer peer)
     {

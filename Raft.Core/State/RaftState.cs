@@ -7,7 +7,6 @@ namespace Raft.Core;
 /// <remarks>
 /// A follower doubts its leader in two degrees. While it probes the leader (IsProbingLeader), it still waits for an
 /// election timeout. Once it suspects the leader (LeaderSuspected), it votes and campaigns without that wait.
-/// The "host" is the program that drives this server, and supplies its log and its state machine.
 /// </remarks>
 internal sealed class RaftState
 {
@@ -125,7 +124,7 @@ internal sealed class RaftState
     /// <summary>Whether the current configuration lists this server as a voter with its present store id.</summary>
     public bool IsVoter { get; private set; }
 
-    /// <summary>Whether this server is a witness, which stores no data and so neither leads nor serves reads.</summary>
+    /// <summary>Whether this server is a witness, which neither leads nor serves reads.</summary>
     public bool IsWitness { get; private set; }
 
     /// <summary>The host's wall clock in milliseconds since the Unix epoch, used only to stamp entries.</summary>

@@ -27,7 +27,6 @@ internal static class StatusReport
             isTransferring,
             peers)
         {
-            // A server has "forgotten" an entry if it acknowledged the entry and then lost it from its disk.
             HasForgotten = state.LostEntry != EntryId.None,
             Forgotten = state.LastLostEntry,
             Warnings = Warnings(state, peers).ToArray(),
