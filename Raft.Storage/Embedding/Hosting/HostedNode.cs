@@ -18,9 +18,6 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
     private RaftNode<TResult>? _node;
     private bool _stopsHostOnFailure;
 
-    /// <summary>
-    /// Creates the node. Not called if a test has registered its own <see cref="IRaftNode{TResult}"/>.
-    /// </summary>
     public RaftNode<TResult> Create(RaftNodeOptions options, IStateMachine<TResult> stateMachine, bool stopsHost)
     {
         _stopsHostOnFailure = stopsHost;

@@ -21,7 +21,7 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
     // Probes usually time out after one second.
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A witness votes but stores no data, so it cannot be checked with a read.</summary>
+    /// <summary>A witness cannot be checked with a read.</summary>
     private bool IsWitness => node.Members.Any(member => member.Id == node.NodeId && member.Role == MemberRole.Witness);
 
     private StateDigests? Digests => (node as RaftNode<TResult>)?.Member.Replica.Digests;

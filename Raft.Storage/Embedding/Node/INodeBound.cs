@@ -7,7 +7,6 @@ namespace Raft.Storage.Node;
 /// These have their own methods for proposing and reading, and so are bound to the node that runs them. They also
 /// serialize the program's objects, and so can tell whether a command or a state can be stored.
 /// </summary>
-/// <remarks>A node calls Reset, Bind and, if it is new, CheckInitialState, before it applies any entry.</remarks>
 internal interface INodeBound<TResult> : IVersionedEntries
 {
     /// <summary>
@@ -16,15 +15,12 @@ internal interface INodeBound<TResult> : IVersionedEntries
     /// </summary>
     string? SnapshotLoss => null;
 
-    /// <summary>
-    /// The type of the state. Nodes of a test cluster compare their digests (hashes of the state) only if it is the
-    /// same.
-    /// </summary>
+    /// <summary>The type of the state. Nodes of a test cluster compare their digests only if it is the same.</summary>
     Type StateType => GetType();
 
     /// <summary>
-    /// The timer (a command that Apply has scheduled for later) that the latest entry has fired; null if it fired none.
-    /// Read on the apply loop, so that watchers get that command.
+    /// The timer that the latest entry has fired; null if it fired none. Read on the apply loop, so that watchers get
+    /// that command.
     /// </summary>
     FiredTimer? Fired => null;
 
@@ -66,8 +62,8 @@ internal interface INodeBound<TResult> : IVersionedEntries
     void Bind(RaftNode<TResult> node);
 
     /// <summary>
-    /// Captures a digest (a hash of the state) with which the test cluster compares its nodes, if the state machine
-    /// provides no regular digest. It need only be comparable within one process. Null if there is none.
+    /// Captures a digest with which the test cluster compares its nodes, if the state machine provides no regular
+    /// digest. It need only be comparable within one process. Null if there is none.
     /// </summary>
     Action<Stream>? CaptureTestDigest() => null;
 

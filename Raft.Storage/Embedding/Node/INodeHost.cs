@@ -3,16 +3,13 @@ namespace Raft.Storage.Node;
 /// <summary>The callbacks through which connections reach their <see cref="RaftNode{TResult}"/>. Thread-safe.</summary>
 internal interface INodeHost : IPeerReceiver
 {
-    /// <summary>This node's cluster id and node id.</summary>
     (string ClusterId, int NodeId) Identity { get; }
 
-    /// <summary>The protocol versions that this node speaks and accepts.</summary>
     ProtocolRange Protocol { get; }
 
     /// <summary>Admits or refuses a peer based on its greeting, the first frame of the handshake.</summary>
     NodeAnswer AdmitPeer(in Greeting greeting);
 
-    /// <summary>Handles a membership request.</summary>
     Task<NodeAnswer> HandleRequestAsync(MembershipFrame request);
 
     /// <summary>Called when an admitted peer has connected.</summary>
@@ -20,7 +17,6 @@ internal interface INodeHost : IPeerReceiver
     /// <param name="back">The queue for sending to the peer over that connection.</param>
     void OnInboundConnected(int from, SendQueue back);
 
-    /// <summary>Called when an admitted peer's connection has ended.</summary>
     void OnInboundDisconnected(int from, SendQueue back);
 
     /// <summary>Called when a peer reports that this node has been removed.</summary>

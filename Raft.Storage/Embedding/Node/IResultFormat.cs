@@ -1,9 +1,9 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// Serializes a state machine's results. If entries carry idempotency tokens (ids by which retries are recognized), the
-/// node keeps their results to answer retries, and stores them in snapshots. The <see cref="IStateMachine{TResult}"/>
-/// must then implement this interface too.
+/// Serializes a state machine's results. If entries carry idempotency tokens, the node keeps their results to answer
+/// retries, and stores them in snapshots. The <see cref="IStateMachine{TResult}"/> must then implement this interface
+/// too.
 /// </summary>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 public interface IResultFormat<TResult>

@@ -89,7 +89,7 @@ internal static class NodeCodec
     /// <summary>
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
     /// <see cref="ClusterProtocol"/> decides which versions are accepted. Each constant below is the first protocol
-    /// version with a feature. The application version is unrelated: it numbers the embedding program's logic.
+    /// version with a feature.
     /// </summary>
     public const int NewestProtocol = ReportsProtocol;
 
@@ -105,9 +105,7 @@ internal static class NodeCodec
     /// </summary>
     public const int EscapesProtocol = 3;
 
-    /// <summary>
-    /// Release 0.3.0: the frames with which members compare hashes of their state (<see cref="StateDigests"/>).
-    /// </summary>
+    /// <summary>Release 0.3.0: the frames with which members compare digests (<see cref="StateDigests"/>).</summary>
     public const int DigestsProtocol = 3;
 
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
@@ -140,7 +138,6 @@ internal static class NodeCodec
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
 
-    // In each frame's length, the numbers are the sizes of its fixed fields, in the order of the calls of Put.
     public static void Write(IFrameQueue queue, in Greeting greeting)
     {
         byte[] cluster = Encoding.UTF8.GetBytes(greeting.ClusterId);

@@ -10,10 +10,7 @@ namespace Raft.Storage.Node;
 /// Hosts the replica of a <see cref="RaftNode{TResult}"/>. It passes committed entries and confirmed reads to the apply
 /// loop, fails refused or lost requests, and handles the frames that are specific to RaftNode.
 /// </summary>
-/// <remarks>
-/// A step is one input to Raft, which runs under the consensus lock. A waiter is the request of a caller on this node.
-/// A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect.
-/// </remarks>
+/// <remarks>A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect.</remarks>
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
@@ -35,12 +32,6 @@ internal sealed class NodeMember
     // The index that must be applied before HasRecovered is true; 0 while a new member does not know it yet.
     private long _recoveryIndex;
 
-    /// <param name="options">The node's settings.</param>
-    /// <param name="loop">Runs its state machine.</param>
-    /// <param name="snapshots">Writes and reads its snapshots.</param>
-    /// <param name="logger">Receives messages for the operator.</param>
-    /// <param name="digests">Computes the hashes of its state that members compare.</param>
-    /// <param name="poolsPayloads">The opposite of <see cref="IStateMachine{TResult}.KeepsPayloads"/>.</param>
     public NodeMember(
         RaftNodeOptions options, ApplyLoop<StateMachineWork> loop, ISnapshotFormat snapshots, ILogger logger,
         IDigestSource digests, bool poolsPayloads)
@@ -100,7 +91,7 @@ internal sealed class NodeMember
     /// <summary>Raises the version of the library's protocol during a rolling upgrade.</summary>
     public ProtocolUpgrades Upgrades { get; }
 
-    /// <summary>Raises the version of the embedding program's logic, and may defer requests meanwhile.</summary>
+    /// <summary>Raises the application version, and may defer requests meanwhile.</summary>
     public ApplicationUpgrades ApplicationUpgrades { get; }
 
     /// <summary>All members speak Protocol.Required, which therefore decides which features may be used.</summary>
@@ -124,7 +115,6 @@ internal sealed class NodeMember
             || IsConnectedToMajority(server),
         otherwise: false);
 
-    /// <summary>Whether another node has reported that this one is no longer a member.</summary>
     public bool WasRemoved { get; private set; }
 
     /// <summary>Signals when this node begins and ceases to lead.</summary>
@@ -162,7 +152,6 @@ internal sealed class NodeMember
     /// <summary>The clock that entries are stamped with, in milliseconds since the Unix epoch.</summary>
     public long Time => Replica.ClusterClock.Now;
 
-    /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
 
     /// <summary>Whether this node started with an empty log.</summary>
@@ -496,7 +485,6 @@ internal sealed class NodeMember
         }
     }
 
-    /// <summary>The admission check for every proposal.</summary>
     private ProposalRefusal CheckAdmission(int length)
     {
         // The backlog consists of the entries that wait in memory for this node's disk; on a leader, only the committed

@@ -157,7 +157,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         ConnectApplicationVersions();
         _member.Replica.Housekeeping += server => _loop.Watchdog.Check(server, _member.Replica.Acknowledgers);
 
-        // An installed snapshot may include ("cover") pending proposals. Retrying them must not change their order.
+        // An installed snapshot may cover pending proposals. Retrying them must not change their order.
         _member.Replica.Driver.Forwarding.OnCovered = _loop.ForbidOutOfOrderRetries;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _drain = new CallDrain(_member, _requests, options.Timeout);
@@ -227,7 +227,6 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>Whether the node has stopped while the state machine was still running.</summary>
     internal bool WasAbandoned => _loop.IsAbandoned;
 
-    /// <summary>False for a witness, a member that votes but stores no data.</summary>
     internal bool HasState => _options.Role != MemberRole.Witness;
 
     internal TimeProvider TimeProvider => _options.TimeProvider;
@@ -523,7 +522,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Compares the digests (hashes) of all nodes' states now, taken at the same log index
+    /// Compares the digests of all nodes' states now, taken at the same log index
     /// (<see cref="IStateMachine{TResult}.CaptureDigest"/>). A node that differs from the majority stops serving until
     /// it has reloaded its state from the leader.
     /// </summary>

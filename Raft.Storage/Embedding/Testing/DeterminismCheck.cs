@@ -12,16 +12,14 @@ internal sealed record TestBuild<TResult>(
 
 /// <summary>
 /// Checks that a state machine is deterministic, after a <see cref="RaftTestCluster{TResult}"/> has stopped. The state
-/// machine must provide a digest (a hash of its state). A new instance replays the recorded entries. When it reaches
-/// the last entry that a node applied, its digest must equal that node's final digest. A second instance restores a
-/// snapshot of the replayed state, and must then have the same digest. Neither check depends on timing or on a
-/// majority.
+/// machine must provide a digest. A new instance replays the recorded entries. When it reaches the last entry that a
+/// node applied, its digest must equal that node's final digest. A second instance restores a snapshot of the replayed
+/// state, and must then have the same digest. Neither check depends on timing or on a majority.
 /// </summary>
 /// <remarks>
-/// This class records the entries and the final states, and ReplayComparison replays them. A difference is a failure,
-/// and throws. What could not be checked is a gap. Gaps cause a warning if there was a deploy, which is the restart of
-/// a node with another build. A deploy adds a third check: the newest build restores snapshots of the nodes' final
-/// states, which are compared with its replay.
+/// A difference is a failure, and throws. What could not be checked is a gap. Gaps cause a warning if there was a
+/// deploy, which is the restart of a node with another build. A deploy adds a third check: the newest build restores
+/// snapshots of the nodes' final states, which are compared with its replay.
 /// </remarks>
 internal sealed class DeterminismCheck<TResult>
 {
@@ -57,7 +55,6 @@ internal sealed class DeterminismCheck<TResult>
         return null;
     }
 
-    /// <summary>Records the state of a node that has stopped.</summary>
     public void OnStopped(
         int number, RaftNode<TResult> node, IStateMachine<TResult> machine, TestBuild<TResult> build,
         RaftNodeOptions options)
@@ -71,7 +68,6 @@ internal sealed class DeterminismCheck<TResult>
             if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
-            // WasAbandoned means that the node stopped while its state machine was still running.
             if (node.Completion.IsFaulted || node.WasAbandoned)
             {
                 AbandonReplay($"node {number} has failed");

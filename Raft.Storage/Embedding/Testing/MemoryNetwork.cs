@@ -35,14 +35,12 @@ internal sealed class MemoryNetwork
         }
     }
 
-    /// <summary>Ends the isolation of a node.</summary>
     public void Rejoin(string address)
     {
         lock (_lock)
             _isolated.Remove(address);
     }
 
-    /// <summary>Whether neither of two nodes is isolated.</summary>
     public bool AreConnected(string one, string other)
     {
         lock (_lock)
@@ -76,7 +74,6 @@ internal sealed class MemoryNetwork
     /// </summary>
     private sealed record Connection(string From, string To, MemoryTransport Near, MemoryTransport Far);
 
-    /// <summary>The transport of the node at one address.</summary>
     private sealed class Port(MemoryNetwork network, string own) : RaftTransport
     {
         public override ValueTask<IDuplexPipe> ConnectAsync(string address, CancellationToken cancellationToken) =>

@@ -9,7 +9,6 @@ internal sealed record MemoryTransport(PipeReader Input, PipeWriter Output) : ID
         pauseWriterThreshold: 1024 * 1024, resumeWriterThreshold: 512 * 1024, minimumSegmentSize: Transport.SegmentSize,
         useSynchronizationContext: false);
 
-    /// <summary>Creates both ends of a connection.</summary>
     public static (MemoryTransport Near, MemoryTransport Far) CreatePair()
     {
         Pipe outgoing = new Pipe(Options);

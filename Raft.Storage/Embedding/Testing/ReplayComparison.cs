@@ -14,8 +14,7 @@ internal sealed record FinalState<TResult>(
 }
 
 /// <summary>
-/// Replays a test cluster's log in a new state machine, and compares its digest (a hash of the state) with that of each
-/// stopped node.
+/// Replays a test cluster's log in a new state machine, and compares its digest with that of each stopped node.
 /// </summary>
 /// <remarks>
 /// A "failure" is returned, and fails the check. A "gap" only records that something could not be verified. A deploy
@@ -27,8 +26,6 @@ internal sealed record FinalState<TResult>(
 /// the same, including private fields      DeployDigest(coversAllFields)   a gap
 /// its own snapshot, restored              Digest                          a failure
 /// </code>
-/// Digest is the machine's own (CaptureDigest). Without one, a typed machine, whose state the library serializes, has
-/// its public members hashed. DeployDigest also leaves out what a restored state keeps in another build's encoding.
 /// </remarks>
 /// <param name="entries">The applied entries by index, each with its application version.</param>
 /// <param name="gaps">Receives the reasons why something could not be compared.</param>
@@ -37,9 +34,9 @@ internal sealed class ReplayComparison<TResult>(
 {
     /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
     /// <remarks>
-    /// A build cannot apply "retired" entries, whose version is below its OldestApplicationVersion. Suppose that
-    /// entries 1-10 have version 1 and entries 11-20 version 2. Build A supports both, and was stopped at entry 12.
-    /// Build B supports only version 2. Then A replays 1-12, and B restores A's snapshot and replays 13-20.
+    /// A build cannot apply entries whose version is below its OldestApplicationVersion. Suppose that entries 1-10 have
+    /// version 1 and entries 11-20 version 2. Build A supports both, and was stopped at entry 12. Build B supports only
+    /// version 2. Then A replays 1-12, and B restores A's snapshot and replays 13-20.
     /// </remarks>
     public string? Replay(List<FinalState<TResult>> states)
     {

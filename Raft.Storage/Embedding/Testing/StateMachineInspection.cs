@@ -2,16 +2,7 @@ using Raft.Storage.Node;
 
 namespace Raft.Storage.Testing;
 
-/// <summary>Takes the digests (hashes of the state) and snapshots by which a test cluster compares states.</summary>
-/// <remarks>
-/// The determinism check uses Digest to compare each node's state with a replay of the log (ReplayComparison). After a
-/// deploy, an earlier build's digest may not be comparable, or may omit private fields. The new build then restores
-/// that build's snapshot, and DeployDigest compares the restored state with the replay.
-/// <para>
-/// A "typed" state machine (INodeBound) is one whose state the library serializes. If it uses JSON and has no
-/// CaptureDigest of its own, its public members are hashed. For an untyped one, DeployDigest equals Digest.
-/// </para>
-/// </remarks>
+/// <summary>Takes the digests and snapshots by which a test cluster compares states.</summary>
 internal static class StateMachineInspection
 {
     /// <summary>Returns a function that writes the bytes that Digest hashes; null if there is no digest.</summary>
@@ -31,8 +22,8 @@ internal static class StateMachineInspection
             ? StateMachineDigests<TResult>.Hash(write) : machine.Digest();
 
     /// <summary>
-    /// Saves and restores a typed state now, and describes the "loss": data that the restored copy lacks or has
-    /// changed. Null if there is none.
+    /// Saves and restores a typed state now, and describes the data that the restored copy lacks or has changed. Null
+    /// if there is none.
     /// </summary>
     public static string? FindLoss<TResult>(this IStateMachine<TResult> machine) =>
         DescribeLoss((machine as INodeBound<TResult>)?.FindSnapshotLoss());

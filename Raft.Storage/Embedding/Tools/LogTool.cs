@@ -19,9 +19,7 @@ public static class LogTool
 
     private static readonly PosixDisk Disk = new();
 
-    /// <summary>
-    /// Prints the header and every record of one segment (a file of the log), and the offset at which the records end.
-    /// </summary>
+    /// <summary>Prints the header and every record of one segment, and the offset at which the records end.</summary>
     /// <returns>Whether the header could be read.</returns>
     public static bool Show(string file, TextWriter output) => Show(file, output, static _ => "", isSearch: false);
 

@@ -6,8 +6,8 @@ namespace Raft.Storage.Typed;
 
 /// <summary>The first byte of an entry of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>.</summary>
 /// <remarks>
-/// An entry is a command, or a tick that fires a timer. A timer holds a command that Apply has scheduled for later.
-/// Each kind has three generations. All stay readable, and each is proposed only if all nodes speak its protocol:
+/// An entry is a command, or a tick that fires a timer. Each kind has three generations. All stay readable, and each is
+/// proposed only if all nodes speak its protocol:
 /// <code>
 /// generation  release  protocol  first byte                a command's JSON
 /// plain       0.3.0    any       PlainCommand, PlainTick   System.Text.Json with the program's options

@@ -86,7 +86,6 @@ internal sealed record DictionaryState(
             : StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, length));
     }
 
-    /// <summary>Where the value of a valid command begins.</summary>
     public static int ValueOffset(ReadOnlySpan<byte> command) =>
         HeaderSize + BinaryPrimitives.ReadInt32LittleEndian(command[KeyLengthAt..]);
 

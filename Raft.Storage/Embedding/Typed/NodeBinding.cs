@@ -14,7 +14,6 @@ internal static class NodeBinding
         }
     }
 
-    /// <summary>Creates the exception for a state machine that is used before it has a node.</summary>
     public static InvalidOperationException Unbound(object stateMachine) => new(
         $"This {stateMachine.GetType().Name} has no node. Pass it to RaftNode.StartAsync, or register it with "
         + "AddRaftNode, before calling it.");

@@ -179,11 +179,10 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         _state = DictionaryState.Empty;
     }
 
-    // KeyOf throws unless the payload is a command of a dictionary.
     void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => DictionaryState.KeyOf(payload.Span, out _);
 
-    // With JSON options, a value is stored as an "image" of its object graph, which releases before 0.5.0 cannot read.
-    // While a cluster may have such members, EncodeLegacy writes their form instead.
+    // With JSON options, a value is stored as an image, which releases before 0.5.0 cannot read. While a cluster may
+    // have such members, EncodeLegacy writes their form instead.
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) =>
         _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesProtocol : 0;
 

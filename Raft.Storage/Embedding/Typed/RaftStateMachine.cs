@@ -21,8 +21,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
     // An entry is either a command or a tick, which the leader proposes to fire the earliest due timer. Its first byte
-    // tells which, and which protocol is needed to read it. The protocol numbers this library's formats, and rises once
-    // all members have a newer release.
+    // tells which, and which protocol is needed to read it.
     private readonly StateCodec<TState> _states;
     private readonly CommandCodec<TCommand> _commands;
     private readonly ResultCodec<TResult> _results;
@@ -114,7 +113,6 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
 
-    // A "loss" describes the part of the state that a snapshot would fail to restore; null if there is none.
     string? INodeBound<TResult>.SnapshotLoss => _states.Loss;
 
     Type INodeBound<TResult>.StateType => typeof(TState);
@@ -249,7 +247,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         return _timers.Cancel(name);
     }
 
-    // INodeBound has the node's hooks into this class. A new node calls Reset and then Bind, before it applies entries.
+    // A new node calls Reset and then Bind, before it applies entries.
     void INodeBound<TResult>.Bind(RaftNode<TResult> node)
     {
         _node = node;
@@ -289,8 +287,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) => TypedEntry.ProtocolOf(payload);
 
-    // Encodes a proposal again if it is too new for the cluster's protocol. EncodeForUpgrade writes the older format
-    // that is needed during a rolling upgrade, while some members still run an earlier release.
+    // Encodes a proposal again if it is too new for the cluster's protocol.
     byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol) =>
         _commands.EncodeForUpgrade(_commands.Decode(payload), protocol);
 
@@ -336,7 +333,6 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
     }
 
-    // A refusal is an exception that fails only the current proposal, instead of stopping the node.
     bool IStateMachine<TResult>.IsRefusal(Exception exception)
     {
         if (exception == _noTimerDueError)
@@ -429,8 +425,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private TCommand Decode(in LogEntry entry, FiredTimer? timer) =>
         timer is { } fired ? _commands.Decode(entry.Payload.Span, fired.Command) : _commands.Decode(entry.Payload);
 
-    // Values are stored as images, which are field-by-field copies. While the cluster is at the first protocol with
-    // images, a member may be unable to read the later additions to their format.
+    // While the cluster is at the first protocol with images, a member may be unable to read the later additions to
+    // their format.
     private bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesProtocol;
 
     private Action<Stream> CaptureSnapshot(bool isBackup = false)

@@ -16,7 +16,7 @@ namespace Raft.Storage.Typed;
 /// <code>
 /// oldest member             a result is stored as
 /// before 0.5.0              the legacy JSON of release 0.4.0 (TypedProtocol)
-/// 0.5.0 (ImagesProtocol)    an "image", the exact JSON of its object graph; hasOlderReaders returns true
+/// 0.5.0 (ImagesProtocol)    an image; hasOlderReaders returns true
 /// later                     an image, with the extensions that 0.5.0 cannot read
 /// </code>
 /// <c>owner</c> is the state machine's class. Its assembly shows for which release the program was compiled.

@@ -6,7 +6,6 @@ namespace Raft.Storage.Typed;
 /// <summary>Applies an <see cref="IRaftSerializer"/> to bytes in memory.</summary>
 internal static class SerializerExtensions
 {
-    /// <summary>Returns the header, followed by the serialized value.</summary>
     public static byte[] ToBytes<T>(this IRaftSerializer serializer, T value, ReadOnlySpan<byte> header = default)
     {
         using MemoryStream stream = new();

@@ -12,9 +12,9 @@ namespace Raft.Storage.Typed;
 /// written and read back in memory.
 /// </summary>
 /// <remarks>
-/// The state is stored in one of three forms. With JSON options, it is an "image": the exact JSON of its object graph.
-/// While a member may run release 0.3.0 or 0.4.0, it is the "legacy JSON" of those releases instead. With a custom
-/// serializer, it is always that serializer's output, and Image, Legacy and LegacyReader are null.
+/// The state is stored in one of three forms. With JSON options, it is an image. While a member may run release 0.3.0
+/// or 0.4.0, it is the legacy JSON of those releases instead. With a custom serializer, it is always that serializer's
+/// output, and Image, Legacy and LegacyReader are null.
 /// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
@@ -48,8 +48,8 @@ internal sealed class StateCodec<TState>(
     public string? InitialLoss { get; private set; }
 
     /// <summary>
-    /// The version of the algorithm for digests, the hashes by which members compare their states. It is the protocol
-    /// version of the release that last changed the algorithm for this program, or 0 for a custom serializer.
+    /// The version of the algorithm for digests. It is the protocol version of the release that last changed the
+    /// algorithm for this program, or 0 for a custom serializer.
     /// </summary>
     public int DigestProtocol
     {

@@ -4,7 +4,6 @@ using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>What reflection tells about the types of a program.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Trimmed)]
@@ -39,7 +38,6 @@ internal static class TypeFacts
             yield return level;
     }
 
-    /// <summary>The instance fields of a type and its base types.</summary>
     public static IEnumerable<FieldInfo> AllFields(this Type type) =>
         type.SelfAndBases().SelectMany(OwnFields);
 

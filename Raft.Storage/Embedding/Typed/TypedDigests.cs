@@ -4,16 +4,9 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Captures the digests of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>: hashes of its state, which
-/// nodes compare to detect divergence. A capture is a function that writes the bytes to hash; null means no digest.
+/// Captures the digests of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. A capture is a function that
+/// writes the bytes to hash; null means no digest.
 /// </summary>
-/// <remarks>
-/// <code>
-/// CaptureImmutable, CaptureMutable    for running nodes; the state's JSON, to which WithTimers adds the timers
-/// CaptureForTest                      for a test cluster; the timers and the state's public members
-/// CaptureForDeploy                    for a test cluster whose nodes were restarted with another build
-/// </code>
-/// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="states">Serializes the state.</param>
 /// <param name="commands">Serializes the commands of timers.</param>
@@ -28,7 +21,6 @@ internal sealed class TypedDigests<TState, TCommand>(
 
     private string? _loggedReason;
 
-    /// <summary>Whether the serializer is the JSON one, and has no ReferenceHandler.</summary>
     public bool SupportsJson => serializer is JsonRaftSerializer { HasNoReferences: true };
 
     /// <summary>
@@ -58,7 +50,6 @@ internal sealed class TypedDigests<TState, TCommand>(
         return writeState;
     }
 
-    /// <summary>Returns a combined delegate, which writes the timers and then the state.</summary>
     public Action<Stream> WithTimers(Action<Stream> writeState) => timers.Capture(commands.DigestOf) + writeState;
 
     /// <summary>

@@ -5,7 +5,7 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// Passes a committed entry to the state machine, unless it is no command, is skipped, or has been applied already.
-/// Then answers the waiter, which is the entry's proposal if that was made on this node. Runs on the apply loop.
+/// Then answers the waiter. Runs on the apply loop.
 /// </summary>
 /// <param name="loop">Keeps the applied index, and the application version by whose rules entries are applied.</param>
 /// <param name="machine">The program's state machine.</param>

@@ -5,8 +5,7 @@ namespace Raft.Storage.Node;
 /// <summary>
 /// Stops a node whose new build, while it replays the log after a restart, accepts or refuses other entries than the
 /// earlier run did. A stricter parser would otherwise drop acknowledged commands, and a higher limit would apply
-/// refused ones. An entry is "refused" if Apply throws an exception that fails only that command. The replay must still
-/// run such an entry, because Apply may have changed the state before it threw.
+/// refused ones. The replay must still run a refused entry, because Apply may have changed the state before it threw.
 /// </summary>
 /// <remarks>
 /// Only refused entries, and those that the operator has skipped, are listed. For example, _knownThrough = 9 and

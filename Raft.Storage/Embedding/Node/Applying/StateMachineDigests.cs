@@ -5,9 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Computes the digest (a hash) of a node's state, which the members compare to detect a diverged replica.
-/// <see cref="IStateMachine{TResult}.CaptureDigest"/> captures the state and returns a callback that writes it. A
-/// separate thread hashes that output.
+/// Computes the digest of a node's state. A separate thread hashes the output of the callback from
+/// <see cref="IStateMachine{TResult}.CaptureDigest"/>.
 /// </summary>
 /// <param name="machine">The program's state machine.</param>
 /// <param name="getBlockedReason">

@@ -25,21 +25,10 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// that a slow entry delays no heartbeat.
 /// </summary>
 /// <remarks>
-/// The base class owns the queue, and calls Execute for each item. A read normally takes two thread switches: to the
-/// loop's thread, and then to the pool, where the code that awaits it continues. If the loop is idle and gets only
-/// reads, a pool thread runs them itself ("inline") and then continues the last read's caller, which saves one switch.
-/// If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a starved pool delays no
-/// entry. Inline reads take these steps:
-/// <code>
-/// 1. TryDeferSignal     queues this object to the thread pool, which then runs RunReadsInline.
-/// 2. ExecuteRead        runs a read, and leaves it in _undeliveredRead.
-/// 3. DeliverReadOnPool  passes that read to the pool, if another inline read follows.
-/// 4. DeliverReadHere    continues the last read's caller, after this thread has left the loop.
-/// </code>
-/// <para>
-/// A "durable" state machine keeps its state in a database of its own, and replays only what that lacks. A "typed" one
-/// is a RaftStateMachine or RaftDictionary, whose commands and state the library serializes.
-/// </para>
+/// A read normally takes two thread switches: to the loop's thread, and then to the pool, where the code that awaits it
+/// continues. If the loop is idle and gets only reads, a pool thread runs them itself ("inline") and then continues the
+/// last read's caller, which saves one switch. If an entry arrives before that thread begins, the loop's own thread
+/// runs the reads too, so a starved pool delays no entry.
 /// </remarks>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
 {
@@ -97,15 +86,13 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <summary>Tracks what the state machine is doing, so that a call that hangs can be reported.</summary>
     public StateMachineWatchdog Watchdog { get; }
 
-    /// <summary>The cluster's application version, which selects the rules by which entries are applied.</summary>
     public VersionState Version { get; }
 
     public StateMachineSnapshots<TResult> Snapshots { get; }
 
     /// <summary>
-    /// Whether refusals may be written to disk. A refusal is an exception from Apply that fails only its command, and
-    /// RefusalRecord checks after a restart that the replay refuses the same entries. False once the node has stopped,
-    /// or its state has been found to differ from the majority's.
+    /// Whether refusals may be written to disk. False once the node has stopped, or its state has been found to differ
+    /// from the majority's.
     /// </summary>
     public bool MaySaveRefusals => !_isStopped && !IsDiverged;
 

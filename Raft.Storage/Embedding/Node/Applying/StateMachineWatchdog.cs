@@ -20,9 +20,9 @@ internal enum StateMachineActivity
 /// would otherwise remain the leader, and log nothing, while it answers no request.
 /// </summary>
 /// <remarks>
-/// To avoid reading the clock for each entry, the state machine thread only counts its steps (calls). A periodic check
-/// notices when the count stops changing. Durations are real time: a hang must be detected even if a test does not
-/// advance its fake clock.
+/// To avoid reading the clock for each entry, the state machine thread only counts its calls. A periodic check notices
+/// when the count stops changing. Durations are real time: a hang must be detected even if a test does not advance its
+/// fake clock.
 /// </remarks>
 internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
 {
@@ -52,7 +52,6 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
         _ => null,
     };
 
-    /// <summary>Called by the state machine thread before each step, and when it becomes idle.</summary>
     public void Enter(StateMachineActivity activity, long index = 0)
     {
         Volatile.Write(ref _index, index);

@@ -5,8 +5,8 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// A typed state machine can schedule a command under a name (a timer), and a later entry fires it. That entry's
-/// payload holds neither the name nor the serialized command, so subscribers get them through this record.
+/// The entry that fires a timer holds neither its name nor its serialized command, so subscribers get them through this
+/// record.
 /// </summary>
 internal readonly record struct FiredTimer(string Name, byte[] Command);
 
@@ -30,7 +30,6 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
     // The reason that was passed to Close; null until then.
     private string? _closed;
 
-    /// <summary>The number of subscriptions that get copies of entries.</summary>
     public int Count => _subscriptions.Length;
 
     /// <summary>Subscribes to all entries that are applied from now on.</summary>

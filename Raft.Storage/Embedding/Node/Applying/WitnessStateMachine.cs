@@ -2,10 +2,7 @@ using Raft.Core;
 
 namespace Raft.Storage.Node;
 
-/// <summary>
-/// The no-op state machine of a witness: a member that votes but stores no data, and receives entries without their
-/// payload.
-/// </summary>
+/// <summary>The no-op state machine of a witness, which receives entries without their payload.</summary>
 internal sealed class WitnessStateMachine<TResult> : IStateMachine<TResult>
 {
     /// <summary>Stands for the state in a witness's snapshot, so that no other node loads it as empty.</summary>

@@ -6,7 +6,7 @@ internal sealed class CallDrain(NodeMember member, RequestQueue requests, TimeSp
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
-    // The number of calls in flight, without proposals and reads. The request queue counts those.
+    // The number of calls in flight, without proposals and reads.
     private int _calls;
 
     /// <summary>Counts a call until the result is disposed of.</summary>
@@ -38,7 +38,6 @@ internal sealed class CallDrain(NodeMember member, RequestQueue requests, TimeSp
         return Platform.ElapsedSince(began);
     }
 
-    /// <summary>One call in flight.</summary>
     internal readonly struct Scope(CallDrain drain) : IDisposable
     {
         public void Dispose() => Interlocked.Decrement(ref drain._calls);

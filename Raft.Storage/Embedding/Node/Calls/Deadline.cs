@@ -10,8 +10,6 @@ internal sealed class Deadline : IDisposable
     private readonly CancellationTokenSource _timeout;
     private readonly CancellationTokenSource _limit;
 
-    /// <param name="options">The timeout and the clock.</param>
-    /// <param name="caller">The caller's cancellation token.</param>
     public Deadline(RaftNodeOptions options, CancellationToken caller)
     {
         caller.ThrowIfCancellationRequested();

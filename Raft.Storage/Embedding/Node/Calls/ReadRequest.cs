@@ -12,16 +12,7 @@ internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
 /// A read: a function that runs against the state machine between two entries. Instead of the inherited Task, the
 /// caller awaits a ValueTask that this object backs, so it is reused only once the caller has taken the result.
 /// </summary>
-/// <remarks>
-/// The base class keeps the first answer, and delivers it later. A successful read goes through these steps:
-/// <code>
-/// Prepare      the caller gets its ValueTask
-/// TryRead      the function runs, and its value is stored as the answer
-/// SetResult    the request leaves its Queue of unanswered calls, and the ValueTask completes
-/// GetResult    the caller takes the value, and the request is recycled
-/// </code>
-/// Only one of TryBegin and TryWithdraw can succeed, so a read that was withdrawn never runs.
-/// </remarks>
+/// <remarks>Only one of TryBegin and TryWithdraw can succeed, so a read that was withdrawn never runs.</remarks>
 internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
 {
     private ManualResetValueTaskSourceCore<T> _completion;
@@ -31,7 +22,6 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
 
     public override bool IsRead => true;
 
-    /// <summary>Sets the function, and returns the caller's task.</summary>
     public ValueTask<T> Prepare(Func<TArgument, T> read, TArgument argument)
     {
         SetFunction(read, argument);

@@ -45,10 +45,6 @@ internal enum Verdict
 ///            Pending to Unknown      AnswerUnknown
 /// </code>
 /// <para>
-/// A proposal is a <see cref="Request{T}"/>. A read is its subclass <see cref="ReadRequest{TArgument, T}"/>, which
-/// overrides IsRead, TryRead and AnswerUnknown, and also SetResult and SetException to complete a ValueTask.
-/// </para>
-/// <para>
 /// Threads: the phase and the verdict change atomically, so any thread may begin, withdraw or answer an attempt. The
 /// <see cref="RequestQueue"/> calls Reset and the public setters under its own lock. MarkInDoubtAndCheckRetry and
 /// ForbidRetry each set a flag without taking that lock.
@@ -93,7 +89,6 @@ internal abstract class Request : IThreadPoolWorkItem
     /// </summary>
     public LinkedListNode<Request> DeadlineNode { get; }
 
-    /// <summary>When the request expires, on the node's monotonic clock.</summary>
     public TimeSpan Deadline { get; set; }
 
     public CancellationToken Cancellation { get; set; }
@@ -140,7 +135,6 @@ internal abstract class Request : IThreadPoolWorkItem
         return IsRetrySafe;
     }
 
-    /// <summary>Called when a retry would break the order of the calls.</summary>
     public void ForbidRetry() => IsRetrySafe = false;
 
     /// <summary>Answers that the attempt had no effect, and never will.</summary>
@@ -153,7 +147,7 @@ internal abstract class Request : IThreadPoolWorkItem
         }
     }
 
-    /// <summary>Answers that the outcome is unknown. ReadRequest ignores this once its function has started.</summary>
+    /// <summary>Answers that the outcome is unknown.</summary>
     public virtual void AnswerUnknown() => AnswerUnknownEvenIfRunning();
 
     /// <summary>Like AnswerUnknown, but also ends the wait for a running read, as a cancellation must.</summary>
@@ -163,7 +157,6 @@ internal abstract class Request : IThreadPoolWorkItem
             Schedule();
     }
 
-    /// <summary>Answers with an exception for the caller.</summary>
     public abstract void Fail(Exception exception);
 
     /// <summary>Prepares an answered request for another attempt, or for another call.</summary>

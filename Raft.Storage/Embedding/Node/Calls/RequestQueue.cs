@@ -9,11 +9,6 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// <para>
-/// Life cycle: a request is queued, submitted to Raft, and answered. To answer is only to set its verdict; Refuse means
-/// "had no effect". Later, on the thread pool, the request calls Remove, RemoveAndRecycle or RetryOrRemove, and
-/// completes the caller's task unless it is retried. Successful requests are pooled for reuse.
-/// </para>
-/// <para>
 /// Batching: a lone caller submits its request to Raft itself. With concurrent callers, submission is queued to the
 /// thread pool instead. The continuations of callers that were just answered are already in the pool's queue, so those
 /// callers add their next requests before the submission runs. All these requests then share one append, or one round
@@ -92,7 +87,6 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         _retryTimer = Platform.Time.CreateTimer(_ => OnRetryTimer(), null, never, never);
     }
 
-    /// <summary>Whether a request still waits for its answer.</summary>
     public bool HasPending
     {
         get
@@ -142,7 +136,6 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         return task;
     }
 
-    /// <summary>Queues a read.</summary>
     public ValueTask<T> ReadAsync<TArgument, T>(
         Func<TArgument, T> read, TArgument argument, bool isLocal, CancellationToken cancellation)
     {
@@ -167,7 +160,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         return task;
     }
 
-    /// <summary>Hands all queued requests to Raft, in one step (one acquisition of the consensus lock).</summary>
+    /// <summary>Hands all queued requests to Raft, in one step.</summary>
     public void Submit()
     {
         _member.Step(_submit);
@@ -204,7 +197,6 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             BufferPool.Return(buffer);
     }
 
-    /// <summary>Keeps a successful read for another call.</summary>
     public void Recycle(Request request)
     {
         lock (_lock)

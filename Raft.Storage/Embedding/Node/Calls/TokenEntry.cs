@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Encodes log entries that carry an idempotency token, a client-chosen id by which retries are recognized. Such an
-/// entry has a header before its payload: a fixed 16-byte magic prefix and the 16-byte token.
+/// Encodes log entries that carry an idempotency token. Such an entry has a header before its payload: a fixed 16-byte
+/// magic prefix and the 16-byte token.
 /// </summary>
 /// <remarks>
 /// An entry without a token normally has no header. But a payload that happens to begin with the magic prefix would be
@@ -36,7 +36,6 @@ internal static class TokenEntry
         return entry;
     }
 
-    /// <summary>Whether the node itself uses a token, so that no caller may.</summary>
     public static bool IsReserved(Guid token) => token == NoToken || token == VersionToken;
 
     /// <summary>The entry that raises the application version.</summary>
@@ -70,7 +69,6 @@ internal static class TokenEntry
     /// <summary>Whether the entry has a header, but no token.</summary>
     public static bool IsEscaped(ReadOnlySpan<byte> entry) => HasHeader(entry) && TokenOf(entry) == NoToken;
 
-    /// <summary>The length of the entry without its header.</summary>
     public static int PayloadLength(ReadOnlySpan<byte> entry) => entry.Length - (HasHeader(entry) ? HeaderSize : 0);
 
     /// <summary>Removes the header, if there is one, and returns whether the entry has a token.</summary>

@@ -4,8 +4,8 @@ using System.Buffers.Binary;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// A file that stores the results of log entries with an idempotency token (a client's id for a request, by which
-/// retries are detected). It covers the entries since the latest snapshot. Used only on the apply loop.
+/// A file that stores the results of log entries with an idempotency token. It covers the entries since the latest
+/// snapshot. Used only on the apply loop.
 /// </summary>
 /// <remarks>
 /// An <see cref="IDurableStateMachine{TResult}"/> persists its own state, so after a restart the node does not apply
@@ -34,7 +34,6 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
 
     public bool HasUnwritten => _unwritten.WrittenCount > 0;
 
-    /// <summary>Reads the file, if there is one.</summary>
     public void Load()
     {
         if (!directory.Disk.Exists(_path))
@@ -46,7 +45,6 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         {
             int length = BinaryPrimitives.ReadInt32LittleEndian(header.AsSpan(LengthAt));
             offset += HeaderSize;
-            // Refused (-1) is the only valid negative length.
             if (length < Refused || length > file.Length - offset)
                 return;
 

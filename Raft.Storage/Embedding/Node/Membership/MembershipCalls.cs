@@ -8,14 +8,6 @@ namespace Raft.Storage.Node;
 /// Implements the public methods of a <see cref="RaftNode{TResult}"/> that concern the members or the leader.
 /// </summary>
 /// <remarks>
-/// <code>
-/// member     this node's Raft replica; its Step runs a callback under the consensus lock
-/// cluster    carries out membership changes and transfers of leadership
-/// requests   the queue of this node's proposals and reads
-/// drain      counts the calls in flight, for which the node's disposal waits
-/// failures   creates exceptions: Unavailable if nothing was done, OutcomeUnknown if something may have been
-/// stopping   cancelled when the node stops
-/// </code>
 /// Before a planned step-down, a leader waits for Leadership.Work, the program's tasks that run only on the leader. If
 /// such a task makes a call that ends the leadership, ExemptCaller keeps it from waiting for itself.
 /// </remarks>

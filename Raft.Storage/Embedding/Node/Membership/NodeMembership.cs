@@ -7,10 +7,6 @@ namespace Raft.Storage.Node;
 /// Adapts a RaftNode to <see cref="ClusterMembership"/>, which bootstraps, joins and changes a cluster. This class
 /// translates the node's options, stores its identity, starts Raft, and proposes configuration changes.
 /// </summary>
-/// <remarks>
-/// The node calls Resume and then RunAsync. If its directory has no identity yet, ClusterMembership then calls back
-/// either BootstrapAsync, to found a cluster, or EnterCluster, to join one.
-/// </remarks>
 internal sealed class NodeMembership : IMembershipHost, IDisposable
 {
     private static readonly TimeSpan CommitPollInterval = TimeSpan.FromMilliseconds(2);
@@ -92,7 +88,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
             _member.Reopen();
         }
 
-        Cluster.Prepare(); // decides whether to bootstrap or join, before the node listens
+        Cluster.Prepare(); // decides whether formation is automatic, before the node listens
     }
 
     /// <summary>

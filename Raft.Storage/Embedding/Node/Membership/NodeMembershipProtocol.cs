@@ -4,10 +4,7 @@ using Raft.Storage.Membership;
 
 namespace Raft.Storage.Node;
 
-/// <summary>
-/// The wire protocol for a RaftNode's membership requests, such as joining and removal. It sends the requests of this
-/// node's <see cref="ClusterMembership"/> as <see cref="NodeCodec"/> frames, and answers other nodes' requests.
-/// </summary>
+/// <summary>The wire protocol for a RaftNode's membership requests, such as joining and removal.</summary>
 /// <remarks>
 /// Release 0.2.0 of this library has no request for a node's state. A request to remove node 0 is used instead, because
 /// no node has that id, so the request changes nothing on any release. The reply of a 0.2.0 node shows whether that
@@ -70,8 +67,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     {
         try
         {
-            // Open a secondary connection (the kind meant for large frames). The peer would take a new main connection
-            // as a replacement for the existing one.
+            // Open a lane. The peer would take a new main connection as a replacement for the existing one.
             (await dialer.ConnectAsync(nodeId, address, PeerLane.Long, cancellationToken).ConfigureAwait(false))
                 .Transport.Close();
             return true;
@@ -117,7 +113,6 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
     }
 
-    /// <summary>Answers another node's request.</summary>
     public async Task<NodeAnswer> AnswerAsync(MembershipFrame question)
     {
         if (question == StateRequest)
@@ -252,8 +247,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (protocol.GetRefusalReason(joinerProtocol) is { } reason)
             return new(NodeReply.Refused, $"the joining node is refused: {reason}");
 
-        // The application version numbers the embedding program's logic, and Offer is the newest that the joining node
-        // can apply. Offer is 0 in its first request, which it repeats with the real value after VersionRequired.
+        // Offer is 0 in a joining node's first request, which it repeats with the real value after VersionRequired.
         int minApplicationVersion =
             member.Inspect(server => member.ApplicationUpgrades.Coordinator?.RequiredToJoin(server) ?? 0, otherwise: 0);
         if (question.Offer < minApplicationVersion && question.Role != MemberRole.Witness)

@@ -11,10 +11,8 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
 
     public Transport Transport => transport;
 
-    /// <summary>The outgoing frames.</summary>
     public SendQueue Queue { get; } = new(transport, _ => transport.Close());
 
-    /// <summary>The time limit for connecting and the handshake.</summary>
     public static TimeSpan HandshakeTimeout(RaftNodeOptions options) => options.Raft.ElectionTimeout * 2;
 
     /// <summary>

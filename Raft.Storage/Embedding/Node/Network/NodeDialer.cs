@@ -7,7 +7,7 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// The outbound side of the <see cref="RaftNode{TResult}"/> handshake: opens links to members, and sends single
-/// membership requests. <see cref="NodeAcceptor"/> is the inbound side.
+/// membership requests.
 /// </summary>
 internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transport, INodeHost host) : IPeerHost
 {
@@ -20,9 +20,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
     public string OwnAddress => options.Address;
 
-    /// <summary>
-    /// Whether a peer with this protocol version accepts a second connection (a lane) for large frames.
-    /// </summary>
+    /// <summary>Whether a peer with this protocol version accepts a lane.</summary>
     public bool HasLanes(int version) => version >= NodeCodec.HeadersProtocol;
 
     public void OnRemoved() => host.OnRemoved();

@@ -21,7 +21,6 @@ internal sealed class NodeNetwork : IPeerLinks, IDisposable
         _acceptor = new NodeAcceptor(transport, NodeConnection.HandshakeTimeout(options), host, logger);
     }
 
-    /// <summary>Sends membership requests to other nodes.</summary>
     public NodeDialer Dialer { get; }
 
     public PeerMesh Mesh => _mesh;

@@ -6,7 +6,6 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Node;
 
-/// <summary>Connects nodes over TCP, optionally with mutual TLS.</summary>
 internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
 {
     private static readonly IPAddress DebianHostAddress = new([127, 0, 1, 1]);

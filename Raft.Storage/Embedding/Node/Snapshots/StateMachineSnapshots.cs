@@ -6,8 +6,7 @@ namespace Raft.Storage.Node;
 /// Writes and reads the content of a <see cref="RaftNode{TResult}"/>'s snapshots and backups: the application version,
 /// the ids of the applied proposals (for deduplication), the results of entries with an idempotency token, and the
 /// state machine's state. <see cref="NodeSnapshot"/> adds the header and the checksum. <c>durable</c> is null unless
-/// the state machine keeps its state in a database of its own. The checkpoint index is the index of the last entry in
-/// that database. The watchdog is told what the state machine is doing, so that it can report a hang.
+/// the state machine keeps its state in a database of its own.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
     IStateMachine<TResult> machine, DurableState<TResult>? durable, VersionState version, TokenResults<TResult> results,
@@ -175,7 +174,7 @@ internal sealed class StateMachineSnapshots<TResult>(
         version.InSnapshot = active;
         StreamSlice machineState = ReadTables(state, content, Proposals, results);
 
-        // A witness votes but stores no data, so its snapshot cannot restore a full member.
+        // A witness's snapshot cannot restore a full member.
         if (machine is not WitnessStateMachine<TResult> && WitnessStateMachine<TResult>.HasSaved(machineState))
             throw new SnapshotDamagedException(store.Path, "is that of a witness, and has no data");
 

@@ -2,20 +2,12 @@ using Raft.Core;
 
 namespace Raft.Storage.Node;
 
-/// <summary>
-/// A node's part in raising the application version, which numbers the embedding program's logic. Methods are called
-/// under the consensus lock.
-/// </summary>
+/// <summary>A node's part in raising the application version. Methods are called under the consensus lock.</summary>
 /// <remarks>
 /// Each node offers the newest version that its build can apply. Once all members with data offer a version and have
 /// replayed their logs, the leader appends an entry that makes it active. A node that starts with a new offer defers
 /// its calls (reads and proposals), so that they see the new version. It releases them early if it turns out that it
 /// will not raise the version soon.
-/// <code>
-/// this node has replayed its log    OnStepCompleted reports its offer to the members
-/// a report arrives, or a tick       on the leader, RaiseVersion appends the version if all are ready
-/// another node turns out to lead    OnStepCompleted releases the calls
-/// </code>
 /// </remarks>
 /// <param name="member">This node.</param>
 /// <param name="protocol">Upgrades the library's own formats, which are numbered separately.</param>
@@ -39,7 +31,6 @@ internal sealed class ApplicationUpgrades(NodeMember member, ProtocolUpgrades pr
         RaiseVersion(server);
     }
 
-    /// <summary>Appends the next version, if this node leads and all members offer it. Each tick tries again.</summary>
     public void RaiseVersion(RaftServer server, bool isNewCluster = false)
     {
         if (Coordinator is not { OffersNewVersion: true } coordinator)

@@ -3,7 +3,7 @@ namespace Raft.Storage.Node;
 /// <summary>
 /// A state machine whose entries may have an encoding that earlier releases of this library cannot read. During a
 /// rolling upgrade, the node checks each proposal with ProtocolOf. If the entry is too new, the node waits for the
-/// upgrade or calls Downgrade. A protocol is a version of the library's formats. Thread-safe.
+/// upgrade or calls Downgrade. Thread-safe.
 /// </summary>
 internal interface IVersionedEntries
 {

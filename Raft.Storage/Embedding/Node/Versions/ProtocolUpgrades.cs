@@ -12,7 +12,6 @@ internal enum EntryFit
     /// <summary>It must be proposed again after the upgrade.</summary>
     AwaitsUpgrade,
 
-    /// <summary>The request now has the entry in an older form.</summary>
     Converted,
 
     /// <summary>It has no older form, and the request has been failed.</summary>
@@ -21,8 +20,7 @@ internal enum EntryFit
 
 /// <summary>
 /// Keeps entries in a new format out of the log until all members can read them, during a rolling upgrade of this
-/// library. The protocol numbers the library's formats, and a constant such as NodeCodec.EscapesProtocol is the first
-/// protocol with a feature. Methods that take a server are called under the consensus lock.
+/// library. Methods that take a server are called under the consensus lock.
 /// </summary>
 internal sealed class ProtocolUpgrades
 {
@@ -46,8 +44,8 @@ internal sealed class ProtocolUpgrades
     public void Start(ReplicaFiles files) => _cluster.Start(files);
 
     /// <summary>
-    /// Returns true if typed commands should be written as images, the library's JSON form of an object graph: either
-    /// the cluster can read them, or proposals now wait for the upgrade. The caller itself does not wait for it.
+    /// Returns true if typed commands should be written as images: either the cluster can read them, or proposals now
+    /// wait for the upgrade. The caller itself does not wait for it.
     /// </summary>
     public bool AllowImagesOrBeginWait() => Protocol.Required >= NodeCodec.ImagesProtocol
         || _member.Inspect(BeginOrContinueWait, otherwise: Protocol.Announced >= NodeCodec.ImagesProtocol);
@@ -60,7 +58,6 @@ internal sealed class ProtocolUpgrades
     /// <summary>Like UpdateProtocol, for a caller that knows that all initial members have joined.</summary>
     public void UpdateAfterBootstrap(RaftServer server) => _cluster.Update(server, isBootstrapping: false);
 
-    /// <summary>Adopts an upgrade that a peer has reported.</summary>
     public void OnProtocolRequired(int protocol) => _cluster.Require(protocol);
 
     /// <summary>Whether this node or a connected member is known to keep the cluster below a protocol.</summary>
@@ -91,12 +88,10 @@ internal sealed class ProtocolUpgrades
         if (Protocol.Required >= NodeCodec.NewestProtocol)
             return EntryFit.Allowed;
 
-        // An entry is an optional header and the state machine's payload. The header is a magic prefix and an
-        // idempotency token, the id by which a retry is recognized.
         int headerLength = entry.Length - TokenEntry.PayloadLength(entry.Span);
 
-        // A payload that has no token but begins with the magic prefix is "escaped": it gets a header that means "no
-        // token". Older protocols cannot express that, so the entry cannot be converted.
+        // A payload that has no token but begins with the magic prefix gets a header that means "no token". Older
+        // protocols cannot express that, so the entry cannot be converted.
         if (!_cluster.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
             return EntryFit.AwaitsUpgrade;
 

@@ -7,7 +7,7 @@ namespace Raft.Storage.Node;
 /// that all members can read. They wait only while the upgrade seems imminent. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// A protocol is a version of the library's formats. The first case that applies decides:
+/// The first case that applies decides:
 /// <code>
 /// this node or a peer is known to lack the awaited protocol    do not wait
 /// there is no leader, or the cluster is still forming          wait

@@ -4,11 +4,10 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Decides when the leader raises the application version (<see cref="VersionState"/>), which numbers the embedding
-/// program's logic. No member may get entries that its build cannot apply, so the leader appends only a version that
-/// all members with data offer. A member's offer is the newest version that its build can apply: with offers of 3, 3
-/// and 2, version 1 rises to 2. This class also decides whether reads and proposals wait for the new version
-/// (<see cref="DefersCalls"/>). Used under the consensus lock.
+/// Decides when the leader raises the application version (<see cref="VersionState"/>). No member may get entries that
+/// its build cannot apply, so the leader appends only a version that all members with data offer. This class also
+/// decides whether reads and proposals wait for the new version (<see cref="DefersCalls"/>). Used under the consensus
+/// lock.
 /// </summary>
 /// <remarks>
 /// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
@@ -48,8 +47,7 @@ internal sealed class VersionCoordinator(
     /// <summary>
     /// Whether calls (reads and proposals) wait, because this node has just started with a new offer, and may be
     /// elected and raise the version. When all nodes are restarted at once, the leader's first call thus sees the new
-    /// version. The wait ends once the offer is committed, or at ReleaseCalls. On a node that stays a follower,
-    /// ApplicationUpgrades.OnStepCompleted calls that as soon as the leader is known.
+    /// version. The wait ends once the offer is committed, or at ReleaseCalls.
     /// </summary>
     public bool DefersCalls => !_hasReleasedCalls && OwnOffer > CommittedVersion;
 
@@ -204,7 +202,6 @@ internal sealed class VersionCoordinator(
         ReportOnce(blocker);
     }
 
-    /// <summary>Logs a new blocker, and stores it as the reason that <see cref="Obstacle"/> gives.</summary>
     private void ReportOnce(Blocker blocker)
     {
         if (_loggedBlocker is { } logged && logged.NodeId == blocker.NodeId && logged.Version == blocker.Version)

@@ -3,13 +3,11 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Node;
 
-/// <summary>
-/// What a member with data tells the others about application versions, which number the embedding program's logic.
-/// </summary>
+/// <summary>What a member with data tells the others about application versions.</summary>
 /// <param name="ReadyVersion">The member's ApplicationVersion, once it has replayed its log; until then 0.</param>
 /// <param name="Oldest">The oldest version under which it may still apply an entry, or send one to a new node.</param>
-/// <param name="RetiresBefore">Asks all members to "retire" the versions below this one: to compact their entries out
-/// of the log, so that a later build may drop their code.</param>
+/// <param name="RetiresBefore">Asks all members to retire the versions below this one: to compact their entries out of
+/// the log, so that a later build may drop their code.</param>
 internal readonly record struct VersionReport(int ReadyVersion, int Oldest, int RetiresBefore)
 {
     internal bool HasReplayed => ReadyVersion != 0;
@@ -19,14 +17,10 @@ internal readonly record struct VersionReport(int ReadyVersion, int Oldest, int 
 /// Exchanges each member's <see cref="VersionReport"/>. A report is sent when it changes, and on each new connection.
 /// A program without versions sends none. Used under the consensus lock.
 /// </summary>
-/// <remarks>
-/// The reports feed two decisions. <see cref="VersionCoordinator"/> waits for the members' ReadyVersion before it
-/// raises the cluster's version. <see cref="VersionRetirement"/> learns from Oldest which versions are still needed.
-/// </remarks>
 /// <param name="options">The node's settings.</param>
 /// <param name="links">The connections to the other members.</param>
-/// <param name="protocolOf">Maps a member's id to the version of the library's wire protocol that it speaks, which is
-/// unrelated to application versions; 0 while there is no connection to it.</param>
+/// <param name="protocolOf">Maps a member's id to the protocol that it speaks; 0 while there is no connection to
+/// it.</param>
 internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, Func<int, int> protocolOf)
 {
     private readonly Dictionary<int, VersionReport> _received = [];

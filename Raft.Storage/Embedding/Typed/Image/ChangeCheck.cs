@@ -5,9 +5,9 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Keeps an image (a serialized value) from silently losing data or changing its meaning, when a build with other types
-/// reads it. The <see cref="ImageReader"/> reports each suspicious value to an Add method, and calls Verify at the end.
-/// Only then does it have the <see cref="ImageNotes"/>, the writer's hints about its own types.
+/// Keeps an image from silently losing data or changing its meaning, when a build with other types reads it. The
+/// <see cref="ImageReader"/> reports each suspicious value to an Add method, and calls Verify at the end. Only then
+/// does it have the <see cref="ImageNotes"/>, the writer's hints about its own types.
 /// </summary>
 /// <remarks>
 /// <code>
@@ -16,8 +16,6 @@ namespace Raft.Storage.Typed;
 ///                if the writing program had assigned such a set itself, and not if the initializer has changed.
 /// AddAliased     An enum has an alias, such as Latest = V3. That is harmless unless it stood for V2 when stored.
 /// </code>
-/// If Verify throws, the ImageAdapter rewrites the image for this build's types, and it is read once more. A shape
-/// describes how a type is stored, a slot is a stored field, and a holder is the class that has the field.
 /// </remarks>
 internal sealed class ChangeCheck(ImageFormat format)
 {
@@ -29,17 +27,14 @@ internal sealed class ChangeCheck(ImageFormat format)
     public static SerializationException Lacks(ObjectShape shape, string name) => new(
         $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. " + RemedyFor(shape, name));
 
-    /// <summary>Records a stored member that this build's class lacks.</summary>
     public void AddUnknown(ObjectShape holder, string name, bool hasData) => HasDataFlag(holder, name) |= hasData;
 
-    // The entry of an unknown member, which is added as false if it is new.
     private ref bool HasDataFlag(ObjectShape holder, string name) =>
         ref CollectionsMarshal.GetValueRefOrAddDefault(_unknown ??= [], (holder, name), out _);
 
     /// <summary>Records a collection that, unlike its member's initializer, has no comparer or cannot grow.</summary>
     public void AddOtherKind(Slot slot, Shape shape) => (_otherKinds ??= []).Add((slot, shape));
 
-    /// <summary>Records an enum in which several names have the same value.</summary>
     public void AddAliased(ScalarShape shape) => (_aliased ??= []).Add(shape);
 
     /// <param name="notes">The notes of the image, if it has any.</param>

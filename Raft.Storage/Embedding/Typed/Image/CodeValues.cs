@@ -4,15 +4,13 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Handles values that are code: a comparer made from a lambda, or a <see cref="Lazy{T}"/> that has not run. The name
-/// of such a method may change with each build, so it cannot be stored. An image (a serialized value) instead records
-/// where the program creates equivalent code: in the constructor of the object that holds the value, or in the initial
-/// state. The catalog gives each type's shape, which describes how its values appear in an image.
+/// of such a method may change with each build, so it cannot be stored. An image instead records where the program
+/// creates equivalent code: in the constructor of the object that holds the value, or in the initial state.
 /// </summary>
 /// <remarks>
 /// For example, a field is initialized with a SortedSet whose comparer is a lambda. The image has the set's elements,
 /// and the origin "constructor" in place of the comparer. The reader runs the constructor of the field's class (the
-/// holder) to get that comparer. The writer chooses that origin if IsMadeByConstructor is true. Otherwise it searches
-/// the state machine's initial state for the same code, by comparing the results of KeyOf.
+/// holder) to get that comparer.
 /// </remarks>
 internal static class CodeValues
 {
@@ -56,7 +54,6 @@ internal static class CodeValues
             : catalog.Of(one.GetType()) is ScalarShape ? one.Equals(other)
             : one is not Array && HaveEquivalentFields(one, other, depth);
 
-        // A delegate's Target holds what it has captured.
         bool AreEquivalentDelegates(Delegate first, Delegate second, int depth) =>
             first.Method == second.Method && AreEquivalent(first.Target, second.Target, depth + 1);
 
@@ -70,15 +67,12 @@ internal static class CodeValues
     /// </summary>
     public static List<object?>? KeyOf(object code, ShapeCatalog catalog)
     {
-        // For example, Comparer<int>.Create((a, b) => sign * (a - b)), where the local variable sign is -1, gives
-        // [the comparer's type, the lambda's method, the closure's type, -1].
         List<object?> key = [];
         return catalog.Of(code.GetType()) is CodeShape && Add(code, 0) ? key : null;
 
         // Appends a value and all that it captures to the key. Returns false if any of that is mutable or too deep.
         bool Add(object? value, int depth)
         {
-            // The key gets an immutable value itself, the method of a delegate, and the type of any other object.
             bool isLeaf = value is null || (value is not Delegate && catalog.Of(value.GetType()).IsDeeplyImmutable);
             key.Add(isLeaf ? value : (value as Delegate)?.Method ?? (MemberInfo)value!.GetType());
             return isLeaf || (depth < MaxDepth && AddCaptured(value!, depth));

@@ -9,8 +9,7 @@ using System.Runtime.Serialization;
 namespace Raft.Storage.Typed;
 
 // These classes take collections apart for serialization and rebuild them. Copying a hash table's fields would not
-// work, because hash codes are valid only in one process. A "shape" handles one collection type; CollectionShape.For
-// chooses it.
+// work, because hash codes are valid only in one process.
 //
 // To rebuild a collection, the reader adds its "items" to the list from CreateBuffer, and passes that to Build. A set
 // {a, b} has the items [a, b], and its shape's Value is null. A dictionary {a: 1, b: 2} has the items [a, 1, b, 2]. The
@@ -86,8 +85,6 @@ internal sealed class ArrayShape : CollectionShape
         int[] position = new int[array.Rank];
         for (int i = 0; i < items.Count; i++)
         {
-            // Divide by each length in turn: the remainder is the offset in that dimension, and the quotient is left
-            // for the earlier ones.
             for (int dimension = array.Rank - 1, rest = i; dimension >= 0; rest /= array.GetLength(dimension--))
                 position[dimension] = array.GetLowerBound(dimension) + (rest % array.GetLength(dimension));
 
@@ -179,7 +176,6 @@ internal sealed class MutableCollectionShape : CollectionShape
         Comparer is null ? _create.Invoke() : _create.Invoke(content.Comparer);
 }
 
-/// <summary>A collection of System.Collections.Immutable.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]

@@ -20,10 +20,6 @@ internal readonly record struct CollectionContent(IList Items, object? Comparer,
 /// because its fields hold hash codes that are valid only in one process. All access is by reflection, since Native AOT
 /// cannot instantiate generic code for it.
 /// </summary>
-/// <remarks>
-/// A place describes where a collection holds values of one declared type. So Key, Value and Comparer
-/// belong to the class; Entries and ComparerOf return what an instance holds there.
-/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
@@ -167,7 +163,6 @@ internal abstract class CollectionShape : Shape
         }
     }
 
-    /// <summary>Creates the list in which the items for Build are collected.</summary>
     public virtual IList CreateBuffer() => new List<object?>();
 
     public abstract object Build(CollectionContent content);

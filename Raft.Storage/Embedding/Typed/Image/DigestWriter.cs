@@ -6,20 +6,14 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Writes a typed state's stored values for a digest, the hash by which nodes detect that their states have diverged.
-/// The output is JSON, which <see cref="JsonDigest"/> hashes regardless of order. It leaves out what may differ between
-/// healthy nodes: which equal objects are one instance, the classes and internal layouts of collections, hash codes,
-/// and whether a Lazy has run.
+/// Writes a typed state's stored values for a digest. The output is JSON, which <see cref="JsonDigest"/> hashes
+/// regardless of order. It leaves out what may differ between healthy nodes: which equal objects are one instance, the
+/// classes and internal layouts of collections, hash codes, and whether a Lazy has run.
 /// </summary>
 /// <remarks>
 /// A value is written as a tree if it can be. A graph with many paths or a long chain is written as <i>rows</i>, one
 /// for each object that can change. A row shows another such object only by a summary: its immutable members and the
-/// sizes of its collections. Thus the rows grow with the number of references and not of paths. For a chain A, B, C,
-/// the tree nests C in B in A. The rows are a summary of A, A with a summary of B, B with a summary of C, and C.
-/// <para>
-/// A shape says how a type is stored: as its fields (ObjectShape), by a JsonConverter (ConvertedShape), or as the
-/// arguments that create it again (PartsShape). A place is where a value is declared, and a slot is a stored field.
-/// </para>
+/// sizes of its collections. Thus the rows grow with the number of references and not of paths.
 /// </remarks>
 internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, long limit)
 {

@@ -8,14 +8,13 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// A fast path for reading commands, which every node does for every entry. It handles flat objects, whose fields are
-/// all scalars or byte arrays. The image (the serialized command) is compared with the text that this build would write
-/// around the values. The fast path never refuses an image: on any difference it leaves the image to the
-/// <see cref="ImageReader"/>. Thread-safe.
+/// all scalars or byte arrays. The image is compared with the text that this build would write around the values. The
+/// fast path never refuses an image: on any difference it leaves the image to the <see cref="ImageReader"/>.
+/// Thread-safe.
 /// </summary>
 /// <remarks>
 /// That text is a template, which Learn creates for each type. For <c>[{"$type":"Add","Key":"a","By":2}]</c>, it has
-/// the head <c>[{"$type":"Add",</c> and the labels <c>"Key":</c> and <c>,"By":</c>. An image has no "$type" if its
-/// class is the declared one (root). A shape describes how a type is stored, and its slots are the stored fields.
+/// the head <c>[{"$type":"Add",</c> and the labels <c>"Key":</c> and <c>,"By":</c>.
 /// </remarks>
 internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 {

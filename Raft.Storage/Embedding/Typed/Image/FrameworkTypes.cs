@@ -27,9 +27,7 @@ namespace Raft.Storage.Typed;
 /// </summary>
 /// <remarks>
 /// A listed type is stored in one of three ways: as its fields, as the name of a shared instance (Singletons), or as
-/// its parts, which are the arguments that create it again. For example, the parts of a Regex are its pattern, options
-/// and timeout. A PartsShape has their types and the functions that split and join a value, and its CanChange says that
-/// the value is mutable. "The framework" is .NET, and "a state" is a snapshot, as opposed to a command or a result.
+/// its parts, which are the arguments that create it again.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
@@ -42,7 +40,6 @@ internal static class FrameworkTypes
         | DynamicallyAccessedMemberTypes.PublicMethods | DynamicallyAccessedMemberTypes.PublicProperties
         | DynamicallyAccessedMemberTypes.PublicFields | DynamicallyAccessedMemberTypes.NonPublicFields;
 
-    // "Plain" classes are stored as their fields.
     private static readonly HashSet<Type> PlainClasses =
     [
         typeof(object), typeof(LinkedList<>), typeof(LinkedListNode<>), typeof(Collection<>),
@@ -78,7 +75,6 @@ internal static class FrameworkTypes
 
     private static JsonDocumentOptions AnyDepth => ImageFormat.AnyDepth;
 
-    /// <summary>The assemblies that have the listed types.</summary>
     public static IEnumerable<Assembly> Assemblies => new[]
     {
         typeof(object), typeof(LinkedList<>), typeof(Stack), typeof(ObservableCollection<>), typeof(FrozenSet),
@@ -94,7 +90,6 @@ internal static class FrameworkTypes
         : type.SelfAndBases().FirstOrDefault(level => PublicBases.Contains(level.Definition()))
             ?? Lookups.InterfaceOf(type) ?? type;
 
-    /// <summary>Whether the fields that a framework type declares can be stored.</summary>
     public static bool HasPlainFields(Type type) => type.IsValueType
         ? !ValidInOneProcess.Contains(type.Definition())
         : IsPlainClass(type);
@@ -208,9 +203,6 @@ internal static class FrameworkTypes
             return value;
         });
 
-    /// <summary>
-    /// Describes each part as a Place: a holder of one value of a declared type, here without a name.
-    /// </summary>
     public static Place[] Places(ShapeCatalog catalog, params Type[] types) =>
         Array.ConvertAll(types, type => new Place(catalog, type, ""));
 
@@ -285,7 +277,6 @@ internal static class FrameworkTypes
         object Join(object?[] parts)
         {
             // The parts are the items, the capacity (-1 if unbounded), and whether adding is completed.
-            // The constructor gets the capacity only if the collection is bounded.
             object joined = Activator.CreateInstance(type, parts[1] is > 0 ? parts[..2] : parts[..1])!;
             if (parts[2] is true)
                 type.GetMethod(nameof(BlockingCollection<>.CompleteAdding))!.Invoke(joined, null);

@@ -2,7 +2,7 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// A collection that is being deserialized. Its elements (Content) have been read but not added yet, and other objects
-/// may already refer to it. The shape knows how to build a collection of its type.
+/// may already refer to it.
 /// </summary>
 internal sealed class PendingCollection(CollectionShape shape, object shell, CollectionContent content)
 {

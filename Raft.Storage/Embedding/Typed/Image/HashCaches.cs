@@ -12,20 +12,14 @@ namespace Raft.Storage.Typed;
 /// serializer therefore omits such fields, and a restore gives them their initial values.
 /// </summary>
 /// <remarks>
-/// Find guesses the fields from the class's IL; MethodBodies.Trace lists a method's calls and field accesses in order.
 /// Two checks keep a wrong guess from losing data. The fields are omitted only if no other code reads them (IsHidden),
-/// and for each object that is written, Check tests that a restore would compute the same values. A shape describes how
-/// a type is stored, and an image is a serialized object graph.
+/// and for each object that is written, Check tests that a restore would compute the same values.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal static class HashCaches
 {
     /// <summary>The fields that GetHashCode uses, and that are assigned right after a hash code is computed.</summary>
-    /// <remarks>
-    /// For <c>if (!_known) { _hash = Name.GetHashCode(); _known = true; } return _hash;</c> both fields pass stages 1
-    /// and 2. Stage 3 finds _hash, and stage 4 adds _known.
-    /// </remarks>
     public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
     {
         // Stage 1: the candidates are the fields declared outside .NET whose type suits a cache or its flag.
@@ -66,7 +60,6 @@ internal static class HashCaches
         return caches.Count == 0 ? [] : [.. caches.Union(
             MethodBodies.Trace(hashing).Select(step => Assigned(step.Code, step.Operand)).OfType<FieldInfo>())];
 
-        // The candidate that this IL instruction assigns, if any.
         FieldInfo? Assigned(ILOpCode code, MemberInfo operand) =>
             code == ILOpCode.Stfld ? Array.Find(candidates, operand.HasSameMetadataDefinitionAs) : null;
     }
@@ -141,7 +134,6 @@ internal static class HashCaches
                 || Equals(field.GetValue(original), field.GetValue(rebuilt)));
     }
 
-    // A cache is an integer of 32 or 64 bits or a Lazy<int>. A bool may say whether it is filled.
     private static bool HasCacheType(FieldInfo field) => IsFlag(field) || field.FieldType == typeof(Lazy<int>)
         || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
             is >= TypeCode.Int32 and <= TypeCode.UInt64;

@@ -6,28 +6,11 @@ using static Raft.Storage.Typed.StoredGraph;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Rewrites an image (the JSON of an object graph) that another build wrote, so that it fits this build's types. For
-/// example, a member that was a LinkedList may now be an array. It runs after the <see cref="ImageReader"/> has refused
-/// the image, and the reader then gets the new one. Values are kept. A collection's class, comparer and layout (array
-/// bounds or free hash slots), and the sharing of objects, are dropped where they no longer fit. What cannot be adapted
-/// is copied, so that the reader refuses it with the member's name.
+/// Rewrites an image that another build wrote, so that it fits this build's types. It runs after the
+/// <see cref="ImageReader"/> has refused the image, and the reader then gets the new one. Values are kept. A
+/// collection's class, comparer and layout (array bounds or free hash slots), and the sharing of objects, are dropped
+/// where they no longer fit. What cannot be adapted is copied, so that the reader refuses it with the member's name.
 /// </summary>
-/// <remarks>
-/// <code>
-/// shape      how this build stores a type: as its fields (ObjectShape), its elements (CollectionShape), the
-///            arguments that create it (PartsShape), by a JsonConverter (ConvertedShape), or not (RefusedShape)
-/// place      where a value is declared: the root, an element, or a field, which is also called a slot
-/// sequence   any type that can be built from the elements of another collection, which ContentOf describes
-/// Member     gets a value's metadata, such as "$type" for ImageFormat.Type; null if it is absent
-/// Static     "$static" names the static field that holds the value, such as Status.Open
-/// Json       "$json" holds an object of a third-party class, as System.Text.Json writes it
-/// Follow     resolves {"$ref":1} to the object with "$id":1
-/// Bare       strips the metadata: {"$id":1,"$value":[2]} becomes [2]
-/// Unwrap     follows a reference, and steps into wrappers such as a ReadOnlyCollection
-/// </code>
-/// A collection shape's Key is the place of its elements or keys, and its Value is null unless the elements are pairs.
-/// An object shape has a Collection if its class derives from a collection.
-/// </remarks>
 internal sealed class ImageAdapter(
     ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
 {
@@ -242,7 +225,6 @@ internal sealed class ImageAdapter(
         return true;
     }
 
-    // The entry of _written for a stored id, which is added if it is new.
     private List<(Shape Shape, int Id)> WrittenFormsOf(JsonElement stored) =>
         CollectionsMarshal.GetValueRefOrAddDefault(_written, stored.GetInt32(), out _) ??= [];
 
@@ -280,7 +262,7 @@ internal sealed class ImageAdapter(
         if (Sequences.ContentOf(shape, catalog) is null)
             return Member(value, ImageFormat.Value) is null;
 
-        // The shape is a sequence too. A subclass of a collection needs both fields and items.
+        // A subclass of a collection needs both fields and items.
         JsonProperty[] fields = FieldsOf(value);
         return shape.Collection is not null ? fields.Length > 0 && Member(value, ImageFormat.Value) is not null
             : FitsOtherSequence(value, shape, fields);

@@ -31,9 +31,7 @@ namespace Raft.Storage.Typed;
 /// For example, a root whose fields A and B refer to one object is [{"A":{"$id":1,"X":7},"B":{"$ref":1}}].
 /// </para>
 /// <para>
-/// A "shape" describes how one runtime type is stored. A "place" is a field, an element or the root. "Code" is a value
-/// that cannot be stored as data, such as a comparer made from a lambda. "The program" is the application, whose types
-/// may change between builds. If an image does not fit this build's types, it is adapted to them and read again.
+/// If an image does not fit this build's types, it is adapted to them and read again.
 /// </para>
 /// <para>
 /// The format is frozen: it gains no further shapes, and infers nothing more about a program. A case that it does not
@@ -67,9 +65,6 @@ internal sealed class ImageFormat
     private readonly Dictionary<string, object> _initialCode = [];
     private readonly ConcurrentBag<BufferedWriter> _idleWriters = [];
 
-    /// <param name="catalog">The shapes.</param>
-    /// <param name="root">The declared type of the values.</param>
-    /// <param name="logger">Gets each warning once.</param>
     public ImageFormat(ShapeCatalog catalog, Type root, Func<ILogger> logger)
     {
         (Catalog, _logger) = (catalog, logger);

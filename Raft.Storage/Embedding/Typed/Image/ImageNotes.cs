@@ -5,9 +5,8 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Lets one build of an application read data that a build with other classes has written. The writer appends hints,
-/// the "notes", to each image (the JSON of an object graph). An instance collects them (Add..., then Write, then
-/// Clear), and the static methods look them up for a reader.
+/// Lets one build of an application read data that a build with other classes has written. The writer appends notes to
+/// each image.
 /// </summary>
 /// <remarks>
 /// A reader may drop a member that it lacks only if the member is unset, that is, still has its initial value. Without
@@ -22,7 +21,6 @@ namespace Raft.Storage.Typed;
 /// For example, a new build adds "int Priority = 3" to Order. While all orders have 3, it notes "Order.Priority":
 /// false, and the old build drops the member. Once an order has 5, there is no note, and the old build refuses the
 /// image.
-/// <para>A "shape" says how a type is stored, a "slot" is a stored field, and a "holder" is its class.</para>
 /// </remarks>
 internal sealed class ImageNotes(ShapeCatalog catalog)
 {
@@ -105,7 +103,6 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     /// <summary>Lists a member in "$kinds", because the program has assigned its own kind of collection.</summary>
     public void AddOwnKind(Slot slot) => _membersWithOwnKind.Add(slot.StoredName);
 
-    /// <summary>Records that the image contains an object of this class.</summary>
     public void AddHolder(ObjectShape shape)
     {
         foreach (ObjectShape known in _writtenClasses)
@@ -224,7 +221,6 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
     private static bool WasSet(Seen seen) => seen >= Seen.SetToZero;
 
-    /// <summary>Whether the highest flag is UnsetButNotZero or SetToZero.</summary>
     private static bool NeedsNote(Seen seen) => seen is > Seen.Unset and < Seen.Data;
 
     /// <summary>Whether the highest flag is UnsetButNotZero, so that the note is false.</summary>

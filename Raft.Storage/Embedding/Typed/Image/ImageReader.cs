@@ -9,21 +9,14 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Deserializes one "image", the exact JSON of an object graph, with its shared objects and cycles. The JSON is
-/// described in <see cref="ImageFormat"/>.
+/// Deserializes one image, with its shared objects and cycles. The JSON is described in <see cref="ImageFormat"/>.
 /// </summary>
 /// <remarks>
-/// For example, a root whose fields A and B refer to one object is [{"A":{"$id":1,"X":7},"B":{"$ref":1}}].
 /// Objects are created uninitialized, and their fields are set directly. A constructor runs afterwards if it must
 /// supply what the image lacks. Work that needs the whole graph, such as OnDeserialized, waits in Completion.
 /// <code>
-/// shape     how this build of the application stores a type
-/// place     a field, an element or the root, with its declared type
-/// slot      a place that is a field; the object that has it is its "holder"
-/// code      a value that is not data, such as a lambda comparer; a constructor or the initial state supplies it
 /// shell     an empty collection that others can refer to before it is filled
 /// open      a collection whose keys or comparer may be incomplete, so that it can be filled only at the end
-/// notes     the writer's hints for a build with other types, at the end of the image
 /// adapted   an image that did not fit this build's types, and that the ImageAdapter has rewritten
 /// copy      an image that was written only to clone a value within this process
 /// </code>
@@ -54,7 +47,6 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     /// <summary>The member at which reading has failed, for the error message.</summary>
     public MemberPath Path { get; } = new();
 
-    /// <summary>Whether the image comes from the <see cref="ImageAdapter"/>.</summary>
     public bool IsAdapted { get; init; }
 
     // True for a stored or an adapted image, and false for a copy.
@@ -504,7 +496,6 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
         || (!IsAdapted && shape.FindRespelled(name) is not null);
 
-    // Throws if two stored fields map to the same slot.
     private static void MarkStoredOnce(bool[] isStored, int index, ObjectShape shape, string name) =>
         isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);
 
@@ -524,7 +515,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
-    /// <summary>Reads a .NET type, such as Uri, that is stored as the arguments (parts) that create it again.</summary>
+    /// <summary>Reads a .NET type, such as Uri, that is stored as its parts.</summary>
     private object ReadParts(ref JsonCursor json, PartsShape shape)
     {
         if (shape.IsText)

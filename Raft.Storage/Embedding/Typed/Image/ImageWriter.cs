@@ -7,10 +7,7 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>
-/// How much detail an image (the JSON of an object graph) contains. Only exact images are stored; the others are
-/// compared.
-/// </summary>
+/// <summary>How much detail an image contains. Only exact images are stored; the others are compared.</summary>
 internal enum ImageDetail
 {
     Exact,
@@ -22,7 +19,7 @@ internal enum ImageDetail
     Content,
 }
 
-/// <summary>Serializes one object graph as an "image", whose JSON <see cref="ImageFormat"/> describes.</summary>
+/// <summary>Serializes one object graph as an image, whose JSON <see cref="ImageFormat"/> describes.</summary>
 /// <remarks>
 /// Call WriteFirstPass, which finds the objects that are referred to more than once. Its output is the image, unless it
 /// was a dry run or has found such objects. In those cases call WriteSecondPass, which gives them ids.
@@ -33,11 +30,6 @@ internal enum ImageDetail
 /// Passed                 to be read at once, which clones the value
 /// DescribedStatic        to be embedded in another image, as the content of an object in a static field
 /// </code>
-/// A "shape" says how a type is stored. A "place" is a field, an element or the root, and a "slot" is a place that is a
-/// field. In a collection's shape, Key is the place of an element, and Value is set only for a map. "Parts" are the
-/// arguments from which a .NET type is created again. "Code" is a value that is not data, such as a lambda comparer.
-/// A ConvertedShape is written by the application's JsonConverter, and a RefusedShape cannot be stored. A "layout" is
-/// an array's bounds or a hash table's free slots. A "wrapper" is the JSON object that carries $type, $id and the like.
 /// </remarks>
 internal sealed class ImageWriter(ImageFormat format)
 {

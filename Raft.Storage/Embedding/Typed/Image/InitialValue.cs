@@ -13,12 +13,7 @@ namespace Raft.Storage.Typed;
 /// this value is "unset". The serializer notes that with the data, so that an older build without the field may drop it
 /// instead of refusing the data.
 /// </summary>
-/// <remarks>
-/// The values are read from a "sample", an object that is created only for this purpose. A "shape" says how a type is
-/// stored, the catalog has the shapes of all types, and a "slot" is a stored field. A type is stored as its fields
-/// (ObjectShape), its elements (CollectionShape), the arguments that create it (PartsShape, whose Split returns them),
-/// or by a JsonConverter (ConvertedShape). A "note" is the hint in the stored data that a member is unset.
-/// </remarks>
+/// <remarks>The values are read from a sample, an object that is created only for this purpose.</remarks>
 /// <param name="Name">The member's name in the <see cref="ImageNotes"/>.</param>
 /// <param name="Number">Identifies that name within its catalog.</param>
 /// <param name="Value">The value of its initializer, or else the default.</param>
@@ -32,7 +27,6 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     /// <summary>The member's name without its class.</summary>
     public required string StoredName { get; init; }
 
-    /// <summary>The shape of the value, if that is a collection.</summary>
     public CollectionShape? Kind { get; private init; }
 
     /// <summary>Whether the value is a collection with another comparer than the default.</summary>
@@ -179,7 +173,6 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
         // Ldsfld only loads the value. The other instructions store one, or take the field's address.
         static bool MayBeAssigned(FieldInfo source, ILOpCode code) => code != ILOpCode.Ldsfld && !source.IsInitOnly;
 
-        // ImpliedBy returns the type's shape, or for a collection interface the shape of its usual class.
         bool HoldsMutableObject(FieldInfo source) =>
             catalog.ImpliedBy(source.FieldType) is { IsMutable: true } and (MutableCollectionShape or ObjectShape);
 

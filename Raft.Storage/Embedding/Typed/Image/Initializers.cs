@@ -7,14 +7,13 @@ using System.Text.Json.Serialization;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Initializes the fields of a deserialized object that its "image" (the stored JSON) lacks, such as a lock or a field
-/// that this build has added. The compiler puts initializers into the constructors, so one of those runs on the
-/// existing object, and the stored fields are set again afterwards.
+/// Initializes the fields of a deserialized object that its image lacks, such as a lock or a field that this build has
+/// added. The compiler puts initializers into the constructors, so one of those runs on the existing object, and the
+/// stored fields are set again afterwards.
 /// </summary>
 /// <remarks>
-/// The "shape" of a class divides its fields into "slots", which this build stores, and omitted ones. Arrays such as
-/// stored (the image's values), arguments (those that a constructor may get) and made (the constructor's values) have
-/// one element for each slot.
+/// Arrays such as stored (the image's values), arguments (those that a constructor may get) and made (the constructor's
+/// values) have one element for each slot.
 /// <para>
 /// A constructor may "wire" an object that it creates for a slot: subscribe to its events, or refer to it from an
 /// omitted field. After "_items = new(); _items.Changed += OnChanged;", replacing _items with the stored object would
@@ -44,10 +43,8 @@ internal sealed class Initializers
             .Select(one => new Candidate(one.Constructor, one.Parameters, SourcesOf(one.Parameters)))];
     }
 
-    /// <summary>Whether <see cref="Run"/> has succeeded for any object.</summary>
     public bool HasRun { get; private set; }
 
-    /// <summary>Whether a member that is left out could refer to a stored object.</summary>
     private bool HasOmittedReferences => Array.Exists(
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
 

@@ -6,9 +6,8 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Serializes the results of LINQ's ToLookup and GroupBy. Their fields hold hash codes, which are valid in only one
-/// process. So a value is split into "parts", such as its keys and elements, which a reader groups again.
+/// process. So a value is split into parts, such as its keys and elements, which a reader groups again.
 /// </summary>
-/// <remarks>A PartsShape consists of the type, the types of its parts, and the functions that split and join.</remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = "The methods have no constraints.")]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "An interface that the state uses is kept.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A lookup uses its comparer itself.")]

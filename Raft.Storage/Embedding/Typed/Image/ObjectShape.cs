@@ -9,10 +9,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>
-/// A field that the serializer stores. The holder describes the field's class, and the base class Place has its
-/// declared type. A "shape" says how the values of one type are stored.
-/// </summary>
+/// <summary>A field that the serializer stores.</summary>
 internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, FieldInfo info, string storedName)
     : Place(catalog, info.FieldType, $".{info.SourceName()}", catalog.ConverterOf(info))
 {
@@ -24,7 +21,7 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
 
     public JsonEncodedText JsonName { get; } = JsonEncodedText.Encode(storedName, ImageWriter.Encoder);
 
-    // What the field's initializer creates. Its Kind is the shape of that value, if the value is a collection.
+    // What the field's initializer creates.
     private InitialValue? Initial => holder.InitialValues[index];
 
     /// <summary>
@@ -43,7 +40,7 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
 
 /// <summary>
 /// Decides which fields of a class or struct are serialized, and under which names. The fields of base classes come
-/// first. "The program" is the application that declares the type, and "the framework" is .NET.
+/// first.
 /// </summary>
 /// <remarks>
 /// A field is either a slot, or omitted: it is then not stored, and gets its initial value in a restore. Omitted are:
@@ -53,7 +50,6 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
 /// <item>unstorable fields that release 0.4.0 or earlier skipped, in a program compiled for it (StaysLeftOut);</item>
 /// <item>cached hash codes, which are valid in only one process.</item>
 /// </list>
-/// A field's SourceName is its name in the source code: "Total" for the backing field of an automatic property Total.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = TypeFacts.Trimmed)]
@@ -86,15 +82,11 @@ internal sealed class ObjectShape : Shape
     private readonly Lazy<PackageClass?> _package;
     private bool? _needsConstructor;
 
-    /// <param name="catalog">The shapes of the fields.</param>
-    /// <param name="type">The type.</param>
-    /// <param name="collection">The collection that the type derives from, which stores its own part.</param>
     public ObjectShape(ShapeCatalog catalog, Type type, CollectionShape? collection)
         : base(type)
     {
         (_catalog, Collection) = (catalog, collection);
 
-        // The "levels" are the type and its base classes, up to but without the collection that it derives from.
         Type[] levels = [.. type.SelfAndBases().TakeWhile(level => level != collection?.Type).Reverse()];
         FieldInfo[] all = [.. levels.SelectMany(TypeFacts.OwnFields).Where(IsRelevant)];
 
@@ -106,8 +98,8 @@ internal sealed class ObjectShape : Shape
         FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
         FieldInfo? storedHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
 
-        // Cached hash codes are omitted only if all are "hidden", that is, read only for hashing and equality. If other
-        // code reads one of them (storedHash), they are all stored, with a warning.
+        // Cached hash codes are omitted only if all are read only for hashing and equality. If other code reads one of
+        // them (storedHash), they are all stored, with a warning.
         HashCaches = storedHash is null ? hashes : [];
         omitted = [.. omitted, .. unstorable, .. HashCaches];
         Warning = unstorable.Length > 0 ? UnstorableWarning(type, unstorable) : HashWarning(type, storedHash);
@@ -135,7 +127,6 @@ internal sealed class ObjectShape : Shape
     /// <summary>The omitted fields, except those that the framework declares.</summary>
     public FieldInfo[] Omitted { get; }
 
-    /// <summary>The omitted fields that cache a hash code.</summary>
     public FieldInfo[] HashCaches { get; }
 
     /// <summary>
@@ -147,7 +138,6 @@ internal sealed class ObjectShape : Shape
     /// <summary>Whether an omitted field is an event or another delegate.</summary>
     public bool HasEvents { get; }
 
-    /// <summary>The type's serialization callbacks, such as OnDeserialized, if any.</summary>
     public Callbacks? Callbacks { get; }
 
     /// <summary>A field that seems to hold a hash code, but is stored because other code reads it.</summary>
@@ -202,7 +192,6 @@ internal sealed class ObjectShape : Shape
 
     public object CreateUninitialized() => RuntimeHelpers.GetUninitializedObject(Type);
 
-    /// <summary>Finds the slot of a stored name, or <see cref="Dropped"/>.</summary>
     public bool TryFind(string name, out int index) => _indexes.TryGetValue(name, out index);
 
     /// <summary>

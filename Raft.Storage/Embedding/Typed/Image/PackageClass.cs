@@ -10,10 +10,6 @@ namespace Raft.Storage.Typed;
 /// field by field, but an update of the package may change those fields. So the writer first tries the public JSON of
 /// the class (TryWriteJson). If that fails, it stores the fields and calls Warn.
 /// </summary>
-/// <remarks>
-/// A "shape" says how a type is stored. A "place" is a field, an element or the root, and a "slot" is a stored field.
-/// "The program" is the application, and the catalog's Owner is the class of its state machine.
-/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 {

@@ -23,11 +23,11 @@ internal sealed record EnumMember(string Name, string Note, object Value)
 
 /// <summary>
 /// Serializes a scalar, such as a number, string, time or enum, so that it is restored bit for bit. A JSON value that
-/// the type cannot hold exactly is an error, so a field may change its type between builds of the application ("the
-/// program") only if its values fit.
+/// the type cannot hold exactly is an error, so a field may change its type between builds of the application only if
+/// its values fit.
 /// </summary>
 /// <remarks>
-/// An enum is stored by name. The writer adds "notes" to the data (<see cref="ImageNotes"/>), with the numbers that the
+/// An enum is stored by name. The writer adds notes to the data (<see cref="ImageNotes"/>), with the numbers that the
 /// names had in its build. If a later build cannot read the data as it is, <c>Adapt</c> rewrites each value.
 /// </remarks>
 internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> write, ScalarShape.Reading read)
@@ -74,7 +74,6 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     public delegate object Reading(ref JsonCursor cursor);
 
-    /// <summary>For an enum, the text that is written.</summary>
     public Func<object, string>? EnumText { get; private init; }
 
     /// <summary>
@@ -157,7 +156,6 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         }
     }
 
-    // The length of the bits of a float if this type is double, and the reverse.
     private int HexDigitsOfOtherWidth() => 2 * (Type == typeof(double) ? sizeof(float) : sizeof(double));
 
     private object FromBitsOfOtherWidth(string bits) => Type == typeof(double)

@@ -7,10 +7,9 @@ using System.Reflection;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Supports a member whose collection type has changed between builds. A shape describes how a type is stored, and a
-/// Place is a field, element or root with its declared type. Some collections are stored as their fields (LinkedList)
-/// or as parts, the arguments from which they can be created again (ImmutableArray). This class creates those from the
-/// elements of any other collection.
+/// Supports a member whose collection type has changed between builds. Some collections are stored as their fields
+/// (LinkedList) or as parts, the arguments from which they can be created again (ImmutableArray). This class creates
+/// those from the elements of any other collection.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Missing)]
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Missing)]
@@ -66,7 +65,6 @@ internal static class Sequences
         ObjectShape when ArraysInStructs.Contains(shape.Type.Definition()) || shape.Type.Is(typeof(ArraySegment<>))
             || IsFSharpList(shape.Type) => catalog.Of(shape.Type.GenericTypeArguments[0].MakeArrayType()) as ArrayShape,
 
-        // Collection is set for a program's class that derives from a collection such as List.
         ObjectShape fields => fields.Collection ?? SourceOf(shape.Type, catalog),
         _ => shape as CollectionShape,
     };

@@ -6,8 +6,8 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Describes how the serializer stores the values of one runtime type in an "image", the JSON of an object graph. Each
-/// subclass is one way to do so, and the ShapeCatalog chooses among them. "The program" is the application.
+/// Describes how the serializer stores the values of one runtime type in an image. Each subclass is one way to do so,
+/// and the ShapeCatalog chooses among them.
 /// </summary>
 internal abstract class Shape(Type type)
 {
@@ -148,10 +148,7 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         || (catalog.WithoutConverter(Type) is ObjectShape fields && fields.TryFind(name, out _));
 }
 
-/// <summary>
-/// A .NET type that is stored as "parts", the arguments from which it can be created again. For example, Split turns a
-/// Uri into its text and whether it is absolute, and Join does the reverse.
-/// </summary>
+/// <summary>A .NET type that is stored as "parts", the arguments from which it can be created again.</summary>
 internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[]> split, Func<object?[], object> join)
     : Shape(type)
 {

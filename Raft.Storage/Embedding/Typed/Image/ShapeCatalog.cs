@@ -9,7 +9,7 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>What an image (the JSON of an object graph) is for.</summary>
+/// <summary>What an image is for.</summary>
 internal enum ImagePurpose
 {
     /// <summary>A snapshot.</summary>
@@ -24,10 +24,8 @@ internal enum ImagePurpose
 
 /// <summary>Decides the <see cref="Shape"/> of each type, from the type alone. Thread-safe.</summary>
 /// <remarks>
-/// A shape says how the values of a type are stored, or that they are refused. "The program" is the application that
-/// uses this library, and "the framework" is .NET. Classify has the rules, of which the first that fits applies. A
-/// catalog serves one root type, such as the state or a command. The message of a RefusedShape continues a sentence
-/// that begins with the type's name. <c>seesAllFields</c> is normally the value of ShowsAllFields.
+/// A catalog serves one root type, such as the state or a command. The message of a RefusedShape continues a sentence
+/// that begins with the type's name.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = TypeFacts.Trimmed)]
@@ -44,7 +42,6 @@ internal sealed class ShapeCatalog(
     private readonly ConcurrentDictionary<string, int> _numbers = new();
     private int _lastNumber;
 
-    /// <summary>The class of the state machine.</summary>
     public Type Owner { get; } = owner;
 
     public ImagePurpose Purpose => purpose;
@@ -241,7 +238,6 @@ internal sealed class ShapeCatalog(
     private Shape OfPublicTypeOrCreate(Type type) =>
         FrameworkTypes.Nominal(type) is var nominal && nominal != type ? Of(nominal) : Create(type);
 
-    // Infrastructure is a lock, a callback, a logger or the like.
     private bool IsRefusedInfrastructure(FieldInfo field, Type type) =>
         field.IsInfrastructure() && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections")
         && Of(type) is RefusedShape;
@@ -290,14 +286,13 @@ internal sealed class ShapeCatalog(
                 + "IlcTrimMetadata to false and IlcGenerateCompleteTypeMetadata to true in the project.");
         }
 
-        // A known collection is stored as its elements, and a type such as Uri as the "parts" that create it again.
+        // A known collection is stored as its elements, and a type such as Uri as the parts that create it again.
         if (((Shape?)CollectionShape.For(this, type) ?? FrameworkTypes.PartsOf(this, type)) is { } known)
             return known;
 
         if (type.IsAbstract)
             return new RefusedShape(type, "is abstract, and the data names no other type.");
 
-        // IsLeftOut matches locks, delegates, loggers, and collections of them.
         if (ObjectShape.IsLeftOut(type) || IsIterator(type))
             return new RefusedShape(type, $"is not data. {Remedy}");
 
@@ -309,7 +304,7 @@ internal sealed class ShapeCatalog(
             return new RefusedShape(type, "is not copied.");
 
         // The rest is stored field by field. The loop checks the framework's classes among the type and its bases. One
-        // that has data must be a known collection, as in "class Cart : List<Item>", or be listed as having "plain"
+        // that has data must be a known collection, as in "class Cart : List<Item>", or be listed as having plain
         // fields, which keep their meaning in another process.
         foreach (Type level in type.SelfAndBases().Where(level => level.IsFramework()))
         {

@@ -10,10 +10,6 @@ namespace Raft.Storage.Typed;
 /// stored as the field's name and the object's content, because another build may give that field other content. A
 /// reader uses its own instance if the contents match, and otherwise a separate object. Thread-safe.
 /// </summary>
-/// <remarks>
-/// To "describe" an object is to serialize its content as JSON. A "shape" says how a type is stored: its Slots are the
-/// stored fields, and its Statics are the type's instances that static fields hold.
-/// </remarks>
 internal sealed class StaticContents(ImageFormat format)
 {
     // The JSON of immutable static instances, which never changes.
@@ -126,6 +122,5 @@ internal sealed class StaticContents(ImageFormat format)
     private object[]? WithContent(IEnumerable<object>? candidates, byte[] content, Shape shape) =>
         candidates?.Where(one => content.AsSpan().SequenceEqual(TryDescribe(one, shape))).ToArray();
 
-    // A "place" tells the serializer a value's declared type. This one is a root, and has no name for error messages.
     private Place PlaceOf(Shape shape) => new(format.Catalog, shape.Type, "", shape);
 }

@@ -31,7 +31,7 @@ internal sealed class StaticInstances
     {
         StaticInstances found = new();
 
-        // The classes of .NET ("the framework") are not searched. Their well-known instances come from a fixed list.
+        // The classes of .NET are not searched. Their well-known instances come from a fixed list.
         foreach ((string name, object instance) in type.IsFramework() ? FrameworkTypes.Singletons(type) : [])
         {
             found.Add(name, instance);
@@ -52,7 +52,6 @@ internal sealed class StaticInstances
             : ofRelatedClasses.Union(ofAnyClass).Where(one => type.IsAssignableTo(one.FieldType));
         foreach (FieldInfo field in candidates)
         {
-            // Nominal maps an internal class of .NET to the public type that stands for it, such as StringComparer.
             if (TryRead(field) is { } instance && FrameworkTypes.Nominal(instance.GetType()) == type
                 && instance is not Array { Length: 0 })
             {

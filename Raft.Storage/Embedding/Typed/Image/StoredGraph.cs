@@ -2,19 +2,9 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>
-/// Navigates the stored JSON of an object graph (an "image") without the types that wrote it. If a field was a
-/// LinkedList and is now an array, for example, Unwrap and then ItemsOf extract the elements from the old JSON.
-/// </summary>
+/// <summary>Navigates an image without the types that wrote it.</summary>
 /// <remarks>
-/// Names that begin with '$' are metadata. The others are fields, including the private ones of .NET's classes. A
-/// "static instance" is an object that a static field holds, and its "$static" names that field.
-/// <code>
-/// method   from                       to
-/// Follow   {"$ref":1}                 the object that has "$id":1
-/// Bare     {"$id":1,"$value":[7,8]}   [7,8]
-/// Unwrap   {"list":[7,8]}             [7,8], the content of a wrapper class such as ReadOnlyCollection
-/// </code>
+/// Names that begin with '$' are metadata. The others are fields, including the private ones of .NET's classes.
 /// </remarks>
 internal sealed class StoredGraph
 {
@@ -28,7 +18,6 @@ internal sealed class StoredGraph
 
     public StoredGraph(JsonElement image) => Index(image);
 
-    /// <summary>The shared objects by their ids.</summary>
     public IReadOnlyDictionary<int, JsonElement> Objects => _objects;
 
     /// <summary>A property of a JSON object; null if it is absent, or the value is no object.</summary>
@@ -98,11 +87,7 @@ internal sealed class StoredGraph
         }
     }
 
-    /// <summary>
-    /// Whether a stored value has the JSON structure that this build writes for a type. The type's "shape" says whether
-    /// it is stored as elements, as an array of constructor arguments ("parts"), or as fields. A "place" is the
-    /// declared type of an element or a part.
-    /// </summary>
+    /// <summary>Whether a stored value has the JSON structure that this build writes for a type.</summary>
     public bool HasFormOf(JsonElement value, Shape shape)
     {
         // The shape does not determine the form of null, a converter's JSON, or a value that names its type or a static

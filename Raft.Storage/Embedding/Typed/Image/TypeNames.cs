@@ -17,9 +17,8 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// A name is the type's discriminator in a [JsonDerivedType], or else its full name, such as "Shop.Item[]" or
 /// "Shop.Box`1[Shop.Item]". Resolve needs an exact match. FindChanged also accepts a class that has moved to another
-/// namespace, or whose type arguments have changed. "The program" is the application, and "the framework" is .NET. A
-/// type is "reached" if the root type leads to it through fields, bases, type arguments or [JsonDerivedType]. The state
-/// machine's class and its bases count as reached too.
+/// namespace, or whose type arguments have changed. A type is "reached" if the root type leads to it through fields,
+/// bases, type arguments or [JsonDerivedType]. The state machine's class and its bases count as reached too.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A name is written only if it can be resolved.")]
 [UnconditionalSuppressMessage("Trimming", "IL2057", Justification = "A name is written only if it can be resolved.")]
@@ -45,9 +44,6 @@ internal sealed class TypeNames
     private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changedTypes = new();
     private readonly ConcurrentDictionary<Type, Type[]> _concreteClasses = new();
 
-    /// <param name="json">The program's options, which may declare derived types.</param>
-    /// <param name="root">The type of the state, command, result or value.</param>
-    /// <param name="owner">The class of the state machine.</param>
     public TypeNames(JsonSerializerOptions json, Type root, Type owner)
     {
         _json = json;
@@ -129,7 +125,6 @@ internal sealed class TypeNames
     public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
         : FindChanged(ElementNameIn(name), declared, mayHaveMoved: true);
 
-    // The name ends in "[]", rather than in type arguments.
     private static bool IsArrayName(string name) => name[^2] == '[';
 
     private static string ElementNameIn(string name) =>
@@ -146,10 +141,6 @@ internal sealed class TypeNames
     /// Rewrites a stored name for classes that have moved. If Item has moved from the namespace Shop to Stock,
     /// "Shop.Box`1[Shop.Item]" becomes "Shop.Box`1[Stock.Item]".
     /// </summary>
-    /// <remarks>
-    /// The name is split at brackets and commas, here into "Shop.Box`1", "Shop.Item" and an empty last part. A part
-    /// that this build lacks is replaced if exactly one candidate remains among the classes with its short name.
-    /// </remarks>
     private string WithCurrentNamespaces(string name, Type declared)
     {
         StringBuilder moved = new();
@@ -165,7 +156,6 @@ internal sealed class TypeNames
             candidates = candidates.Length > 1 && (declared == typeof(object) || isPartial)
                 ? Array.FindAll(candidates, Reached.Contains) : candidates;
 
-            // Each part but the last is followed by a bracket or comma, which is copied too.
             int separatorLength = range.End.Value < name.Length ? 1 : 0;
             moved.Append(candidates is [{ } only] ? only.FullName : part)
                 .Append(name, range.End.Value, separatorLength);
@@ -250,7 +240,6 @@ internal sealed class TypeNames
             .Concat(type.SelfAndBases())
             .Concat(JsonDerivedTypesOf(type).Select(derived => derived.DerivedType));
 
-    // Counts one more type with this definition, and returns how many there are now.
     private int CountInstantiation(Type type) =>
         _instantiations[type.Definition()] = _instantiations.GetValueOrDefault(type.Definition()) + 1;
 }

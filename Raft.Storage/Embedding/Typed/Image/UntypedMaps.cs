@@ -7,7 +7,7 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Serializes a <see cref="Hashtable"/> or an <see cref="ExpandoObject"/>: Split turns it into an array of storable
-/// "parts", and Join rebuilds it. A restored replica should iterate in the same order as the others. That order depends
+/// parts, and Join rebuilds it. A restored replica should iterate in the same order as the others. That order depends
 /// on earlier removals, which only private fields show. If a runtime lacks such a field, the value is refused.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The collections use these fields themselves.")]

@@ -7,8 +7,8 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// The releases of this library that changed how an application's objects are serialized. An application ("program")
-/// that was compiled against an earlier release keeps that release's rules, even when it runs with this one.
+/// The releases of this library that changed how an application's objects are serialized. A program that was compiled
+/// against an earlier release keeps that release's rules, even when it runs with this one.
 /// </summary>
 internal static class Releases
 {
@@ -31,8 +31,7 @@ internal static class Releases
 /// </summary>
 /// <remarks>
 /// Serialize and Deserialize use the options unchanged, as release 0.3.0 did. The later formats are derived from the
-/// same options: Extend gives that of 0.4.0, and Describe the current "images", which store an object graph field by
-/// field. An "owner" is the class of the application's state machine.
+/// same options: Extend gives that of 0.4.0, and Describe the current images.
 /// </remarks>
 internal sealed class JsonRaftSerializer : IRaftSerializer
 {
@@ -90,7 +89,6 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         return ActsAsCompiledFor ?? ReferencedVersion(owner, library) ?? Releases.CheckedCallbacks;
     }
 
-    /// <summary>Creates the catalog that decides how images store a type, and the types within it.</summary>
     public ShapeCatalog Describe(Type type, Type owner, ImagePurpose purpose) =>
         new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields)
         {

@@ -155,7 +155,6 @@ internal sealed class JsonContract
         }
     }
 
-    // System.Text.Json calls this for each type's contract, before it first uses that contract.
     private void Modify(JsonTypeInfo json)
     {
         if (json.Kind == JsonTypeInfoKind.Object && Nullable.GetUnderlyingType(json.Type) is null)

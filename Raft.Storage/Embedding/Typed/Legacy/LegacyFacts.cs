@@ -17,7 +17,6 @@ internal static class LegacyFacts
         || type == typeof(decimal) || type == typeof(Guid) || type == typeof(DateTime) || type == typeof(TimeSpan)
         || type == typeof(DateTimeOffset) || type == typeof(DateOnly) || type == typeof(TimeOnly);
 
-    /// <summary>Whether a type is in the given namespace, or in one nested in it.</summary>
     public static bool IsIn(this Type type, string space) => type.Namespace is { } own
         && own.StartsWith(space, StringComparison.Ordinal) && (own.Length == space.Length || own[space.Length] == '.');
 

@@ -355,7 +355,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private bool MayJsonAssign(JsonTypeInfo owner, JsonPropertyInfo property) =>
         !IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar();
 
-    // Whether System.Text.Json fills the member's existing value, which needs no setter.
     private bool IsPopulated(JsonTypeInfo owner, JsonPropertyInfo property) =>
         !property.PropertyType.IsScalar() && (property.ObjectCreationHandling
             ?? owner.PreferredPropertyObjectCreationHandling ?? options.PreferredObjectCreationHandling)

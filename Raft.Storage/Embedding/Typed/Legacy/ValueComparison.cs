@@ -12,12 +12,7 @@ namespace Raft.Storage.Typed;
 /// omits. An instance makes one comparison. Each Compare method returns null for equal values, and otherwise the path
 /// to the difference with its description, such as ".Items[].Name is not restored."
 /// </summary>
-/// <remarks>
-/// This serves the JSON format of release 0.4.0, which does not store every field. A type's "shape" lists its members,
-/// and says which of them are stored. It also has the type's System.Text.Json contract (Json), and the reason why the
-/// type cannot be read back, if there is one (Fault). A "scalar" is a number, string, date or the like, which Equals
-/// compares completely. The "declared" type is that of the member or element that holds a value.
-/// </remarks>
+/// <remarks>This serves the JSON format of release 0.4.0, which does not store every field.</remarks>
 /// <param name="shapes">The members of the types.</param>
 /// <param name="toleratesForms">
 /// Whether two changes that lose no data count as equal: a member declared as object comes back as raw JSON (a
@@ -99,7 +94,6 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
                 : $"Add [JsonDerivedType(typeof({type.Name}), \"{type.Name}\")] to {declared.DisplayName()}.");
         }
 
-        // Equal scalars have returned above.
         if (type.IsScalar())
             return NotRestored;
 
