@@ -29,8 +29,6 @@ public enum ApplyThreading
 /// else touches the state, so it needs no lock. Derive from <see cref="ApplyLoop{TWork}"/>.
 /// </summary>
 /// <remarks>
-/// This class tracks what has been applied, and handles failures. Its generic subclass owns the queue and runs the
-/// items in batches. SerialExecutor chooses the thread for each batch, and lets only one batch run at a time.
 /// <para>
 /// An exception from the state machine stops the loop and fails its replica. The state may be half changed, so nothing
 /// more is applied, read or saved in a snapshot.
@@ -89,8 +87,8 @@ public abstract class ApplyLoop : IDisposable
     public bool IsInstallingSnapshot { get; internal set; }
 
     /// <summary>
-    /// Whether a comparison of state hashes (<see cref="StateDigests"/>) has shown that this node's state differs from
-    /// the majority's. No read may run then. Outside the loop, the value may be stale.
+    /// Whether a comparison of digests (<see cref="StateDigests"/>) has shown that this node's state differs from the
+    /// majority's. No read may run then. Outside the loop, the value may be stale.
     /// </summary>
     public bool IsDiverged { get; internal set; }
 
@@ -103,7 +101,6 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Records which command is running, and knows which commands the group has skipped.</summary>
     internal ApplyGate Gate { get; } = new();
 
-    /// <summary>Whether the loop has failed or is disposed.</summary>
     internal bool HasStopped => _stopped.Task.IsCompleted;
 
     /// <summary>
@@ -130,14 +127,13 @@ public abstract class ApplyLoop : IDisposable
     protected RaftReplica Replica =>
         _replica ?? throw new InvalidOperationException("The apply loop belongs to no replica yet.");
 
-    /// <summary>The number of items that the loop has run.</summary>
     private protected long ExecutedCount { get; set; }
 
     private protected abstract bool HasQueuedWork { get; }
 
     /// <summary>
     /// Queues an action after all work that is queued so far. The action does not run until <see cref="Signal"/> is
-    /// called. This method is therefore safe under the consensus lock, which guards the replica's Raft state.
+    /// called. This method is therefore safe under the consensus lock.
     /// </summary>
     public abstract void Enqueue(Action action);
 
@@ -337,8 +333,8 @@ public abstract class ApplyLoop : IDisposable
     }
 
     /// <summary>
-    /// Called when the idle loop gets work. True if another thread will call <see cref="SignalInline"/> for it.
-    /// The caller then does not wake the loop. StateMachineLoop uses this to run reads on the thread pool.
+    /// Called when the idle loop gets work. True if another thread will call <see cref="SignalInline"/> for it. The
+    /// caller then does not wake the loop.
     /// </summary>
     private protected virtual bool TryDeferSignal() => false;
 

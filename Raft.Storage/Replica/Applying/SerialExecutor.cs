@@ -157,7 +157,6 @@ internal sealed class SerialExecutor : IDisposable
         }
     }
 
-    /// <summary>See <see cref="ForbidInline"/>.</summary>
     internal readonly ref struct InlineBan(bool wasForbidden)
     {
         public void Dispose() => _isInlineForbidden = wasForbidden;

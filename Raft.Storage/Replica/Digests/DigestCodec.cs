@@ -18,7 +18,6 @@ internal static class DigestCodec
     private const byte Unconfirmed = 1;
     private const byte Confirmed = 2;
 
-    /// <summary>Writes a frame that has no fields.</summary>
     public static void WriteEmpty(IFrameQueue? queue, PeerFrame kind) => Write(queue, kind, []);
 
     /// <summary>Writes a request: the leader's term, and the log index at which to compute the digest.</summary>

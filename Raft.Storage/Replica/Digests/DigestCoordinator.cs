@@ -4,10 +4,8 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Digests;
 
 /// <summary>
-/// The leader's side of the check that all members have the same state (<see cref="StateDigests"/>). In a comparison,
-/// the leader names a log index, and each member replies with a digest (hash) of its state at that index. The leader
-/// then sends all members the verdict: the digest that a majority has. A member whose digest differs has diverged, and
-/// requests a snapshot. Used under the consensus lock.
+/// The leader's side of the check that all members have the same state (<see cref="StateDigests"/>). Used under the
+/// consensus lock.
 /// </summary>
 internal sealed class DigestCoordinator(
     RaftReplica replica, StateDigests digests, IDigestSource source, IPeerLinks links)

@@ -9,9 +9,9 @@ namespace Raft.Storage.Digests;
 internal sealed record DigestVerdict(StateComparison Comparison, ComputedDigest? Majority, TimeSpan Cost);
 
 /// <summary>
-/// One check that the replicas have not diverged. The leader collects each member's digest (a hash of its state
-/// machine) at the same log index, and compares the digests. A member is "confirmed" if it bootstrapped the cluster, or
-/// has once agreed with the confirmed members.
+/// One check that the replicas have not diverged. The leader collects each member's digest at the same log index, and
+/// compares the digests. A member is "confirmed" if it bootstrapped the cluster, or has once agreed with the confirmed
+/// members.
 /// </summary>
 /// <remarks>
 /// A digest is "binding" if members that differ from it must replace their state. Normally only confirmed voters decide
@@ -58,7 +58,7 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
 
     /// <summary>
     /// Finds the majority's digest and the members that differ from it. Learners are compared, but only voters make a
-    /// majority. A witness (a voter that stores no state) has no digest.
+    /// majority.
     /// </summary>
     /// <param name="diverged">The members that are known to be wrong, and wait for a snapshot.</param>
     public DigestVerdict Decide(IReadOnlySet<int> diverged)

@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>The digest (hash) of a member's state. Members compare digests to detect divergence.</summary>
+/// <summary>The digest of a member's state.</summary>
 /// <param name="Version">Identifies the code that computed it. Only digests of equal versions are compared.</param>
 /// <param name="Value">Is equal on all members that have applied the same entries.</param>
 /// <param name="Cost">The time that was spent computing it, which determines the pause until the next one.</param>

@@ -17,7 +17,6 @@ internal sealed class PendingComparisons(TimeProvider time)
 
     public bool HasCalls => _calls.Count > 0;
 
-    /// <summary>Whether any call still waits for a comparison to begin.</summary>
     public bool NeedsComparison => _calls.Exists(static call => call.Index == NotBegun);
 
     public Completion<StateComparison> Add(RaftServer server)

@@ -4,15 +4,13 @@ using Raft.Core;
 namespace Raft.Storage.Digests;
 
 /// <summary>
-/// Decides whether this member's digest (a hash of its state) has a vote when the leader compares all members' digests.
-/// A fault in the transfer of the state gives all new members the same wrong state, and they would outvote the member
-/// that has the right one. So only "confirmed" members count. Used under the consensus lock.
+/// Decides whether this member's digest has a vote when the leader compares all members' digests. A fault in the
+/// transfer of the state gives all new members the same wrong state, and they would outvote the member that has the
+/// right one. So only confirmed members count. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// The "origin", the member that bootstrapped the cluster, is confirmed from the start. Any other member requests
-/// comparisons (WantsComparison), each of which begins with OnRequest and ends with OnVerdict. If the member's digest
-/// matches that of the confirmed members, the caller calls Confirm, which lasts across restarts. If it differs, the
-/// member is "repaired": it reloads its state from the leader's snapshot (OnRepaired).
+/// The origin, the member that bootstrapped the cluster, is confirmed from the start. Any other member is confirmed
+/// once its digest matches that of the confirmed members, which lasts across restarts.
 /// </remarks>
 internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
 {
@@ -61,7 +59,6 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
         }
     }
 
-    /// <summary>Whether this member should ask the leader for a comparison now.</summary>
     public bool WantsComparison(RaftServer server)
     {
         bool isDue = _attemptsLeft > 0 && replica.Time.Milliseconds() >= _nextAttemptAt;
@@ -91,7 +88,6 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
             && verdict.Comparison.Differing.Contains(server.NodeId) && verdict.Majority is null;
         _attemptsLeft = awaitsRepair ? MaxAttempts : Math.Max(0, _attemptsLeft - 1);
 
-        // Cost is the longest time that a member took to compute its digest.
         TimeSpan pause = server.Options.ElectionTimeout + verdict.Cost;
         _nextAttemptAt = replica.Time.Milliseconds() + (long)pause.TotalMilliseconds;
     }

@@ -16,8 +16,7 @@ namespace Raft.Storage.LowLevel;
 /// The leader names a log index. Each member captures its state when it has applied exactly that entry, and replies
 /// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is such a
 /// majority. This message is the "verdict", and each member compares its own digest with it. Nothing is written to the
-/// log. A new member's digest counts only once the member is "confirmed", by agreeing with the existing members. It
-/// requests a comparison for that purpose.
+/// log. A new member's digest counts only once the member is confirmed, by agreeing with the existing members.
 /// </para>
 /// <para>
 /// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
@@ -72,8 +71,7 @@ public sealed class StateDigests
     }
 
     /// <summary>
-    /// Raised under the consensus lock (the lock that guards the Raft server) when <see cref="IsDiverged"/> has
-    /// changed, with its new value.
+    /// Raised under the consensus lock when <see cref="IsDiverged"/> has changed, with its new value.
     /// </summary>
     public event Action<bool>? DivergedChanged;
 

@@ -16,9 +16,8 @@ internal enum DiskState : byte
 }
 
 /// <summary>
-/// Tracks whose disks work, because a member with a hung disk still answers heartbeats but acknowledges no entry. Every
-/// check that a majority remains asks <see cref="StateOf"/>, directly or through a <see cref="DiskSurvey"/>. This class
-/// also chooses the successor for a transfer of leadership. Used under the consensus lock.
+/// Tracks whose disks work, because a member with a hung disk still answers heartbeats but acknowledges no entry. This
+/// class also chooses the successor for a transfer of leadership. Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// Another member counts as stalled if its synced index stays below ExpectedOf, without moving, for StallTime. The
@@ -139,8 +138,8 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
         Track(server, member).LeadersVerdict = state;
 
     /// <summary>
-    /// Records a member's repeated report that it is held, which means stopped before an entry that it cannot apply.
-    /// Such a member acknowledges entries, but would serve no client as the leader.
+    /// Records a member's repeated report that it is held. Such a member acknowledges entries, but would serve no
+    /// client as the leader.
     /// </summary>
     public void OnHeld(RaftServer server, int member) => Track(server, member).HeldReportedAt = time.Elapsed();
 

@@ -166,10 +166,8 @@ public sealed class DiskBudget
         return bytes <= small ? HasSpaceForChanges(bytes) : HasSpaceForData(bytes);
     }
 
-    /// <summary>On the leader: whether a follower has reported a full disk.</summary>
     internal bool IsFullAt(int member) => _fullDisks.IsFullAt(member);
 
-    /// <summary>Records whether a follower's disk is full.</summary>
     internal void Record(int member, bool isFull) => _fullDisks.Record(member, isFull);
 
     /// <summary>
@@ -190,9 +188,8 @@ public sealed class DiskBudget
     }
 
     /// <summary>
-    /// Reports a new snapshot to Raft, which then compacts the log. Raft normally keeps some entries before the
-    /// snapshot (the "tail") for lagging followers. This method temporarily changes the server's options, so that the
-    /// tail fits on the disk.
+    /// Reports a new snapshot to Raft, which then compacts the log. Raft normally keeps a tail of the log. This method
+    /// temporarily changes the server's options, so that the tail fits on the disk.
     /// </summary>
     /// <param name="server">This member's server.</param>
     /// <param name="id">The new snapshot.</param>

@@ -75,8 +75,8 @@ internal sealed class DiskStallPolicy
 
     private static bool IsLeaderSyncUrgent(in LogCursors own, RaftLog log, RaftOptions options)
     {
-        // The others normally commit past the leader's disk. They cannot if their majority needs a witness (a voter
-        // without data), because a witness is sent only what the leader has synced.
+        // The others normally commit past the leader's disk. They cannot if their majority needs a witness, because a
+        // witness is sent only what the leader has synced.
         bool blocksCommits = own.Committed <= own.Synced;
         bool letsEntriesPileUp = log.UnwrittenBytes > LogBacklog.LimitOf(options);
         return blocksCommits || letsEntriesPileUp;

@@ -5,7 +5,6 @@ namespace Raft.Storage.Driver;
 /// <summary>
 /// One check of whether the members' disks work. Heartbeats cannot show that, because they need no disk. So a member
 /// with unsynced entries must sync one more of them, and its state is undecided until it does so or counts as stalled.
-/// Callers use the result to decide whether a majority would still work if a voter stopped or lost its vote.
 /// </summary>
 internal sealed class DiskSurvey(RaftReplica replica)
 {

@@ -36,7 +36,6 @@ internal sealed class LogBacklog
     public static long LimitOf(RaftOptions options) =>
         Math.Min(Math.Min(MaxLimit, ShareOfHeap), options.MaxUnappliedBytes);
 
-    /// <summary>Called with the payload size of each committed entry.</summary>
     public void OnCommitted(int bytes) => _largestEntry = Math.Max(_largestEntry, bytes);
 
     /// <summary>

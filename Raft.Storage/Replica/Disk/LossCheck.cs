@@ -12,7 +12,7 @@ namespace Raft.Storage.Driver;
 /// <remarks>
 /// The check changes no file, and uses only evidence that no crash can produce. That rules out the last applied entry,
 /// which may not have been synced, and a segment's size, because some segments grow as they are written. The main
-/// evidence is the "note" (DurableNote, kept in two copies), in which the member records what it has synced.
+/// evidence is the note (DurableNote, kept in two copies), in which the member records what it has synced.
 /// <code>
 /// what is lost               evidence
 /// the whole log              a note shows synced records, or the metadata has a term

@@ -7,9 +7,8 @@ namespace Raft.Storage.Driver;
 /// under the consensus lock.
 /// </summary>
 /// <remarks>
-/// The host is the application that runs the replica, and a waiter is its handle for a proposal. A proposal that times
-/// out normally fails. If the host still awaits its outcome, it stays queued and is "overdue", and the host is asked
-/// again at every tick.
+/// A proposal that times out normally fails. If the host still awaits its outcome, it stays queued and is "overdue",
+/// and the host is asked again at every tick.
 /// </remarks>
 internal sealed class AppendedProposals<TWaiter>(
     IReplicaHost<TWaiter> host, RaftSteps steps, ProposalHeader header, TimeProvider time)
@@ -25,7 +24,6 @@ internal sealed class AppendedProposals<TWaiter>(
 
     public bool IsAnyWithinDeadline => Waiters.Count > _overdue;
 
-    /// <summary>Reports every outcome as unknown.</summary>
     public void FailAll()
     {
         while (Waiters.TryAbandon(out TWaiter waiter))
@@ -78,8 +76,6 @@ internal sealed class AppendedProposals<TWaiter>(
     public bool Expire(TimeSpan timeout, bool isPaused, long backlogBytes)
     {
         // The timer numbers the waiters from 1: first the completed ones, then the overdue ones, then all others.
-        // With 10 completed and 5 queued, of which 2 are overdue, it times 13-15. If it returns 14, the oldest 4 in
-        // the queue are past their deadline.
         long lastHandled = _completed + _overdue;
         long newest = _completed + Waiters.Count;
         long lastExpired = _timer.Sample(lastHandled, newest, timeout, isPaused, backlogBytes);
@@ -90,7 +86,6 @@ internal sealed class AppendedProposals<TWaiter>(
         return hasExpired;
     }
 
-    /// <summary>Fails the oldest appended proposals, except those whose outcome the host awaits.</summary>
     private void AbandonOldest(int count)
     {
         // Waiters leave the queue only at its front, so empty it and add back those that stay, in the same order.

@@ -28,10 +28,7 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     private long _committed;
     private long _committedAt;
 
-    /// <summary>
-    /// Called after each input to Raft (a message, a proposal or a tick): starts the timer if the commit index has
-    /// advanced.
-    /// </summary>
+    /// <summary>Called after each step: starts the timer if the commit index has advanced.</summary>
     public void OnStep(RaftServer server, long committed)
     {
         if (committed != _committed && server is { Role: RaftRole.Leader, Configuration.Members.Count: > 1 })

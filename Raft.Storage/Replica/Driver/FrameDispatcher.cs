@@ -4,17 +4,14 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Decodes the frames (messages) of other members, and passes each to Raft or to the part of the replica that it
-/// concerns. Raft's messages may end with optional status fields, such as the sender's wall clock, which read as 0 if
-/// absent. Those fields and the timing of replies are recorded before Raft gets the message. Used under the consensus
-/// lock.
+/// Decodes the frames of other members, and passes each to Raft or to the part of the replica that it concerns. The
+/// status fields and the timing of replies are recorded before Raft gets the message. Used under the consensus lock.
 /// </summary>
 internal sealed class FrameDispatcher<TWaiter>(
     RaftDriver<TWaiter> driver, IReplicaHost<TWaiter> host, DriverParts parts,
     ForwardedProposalHandler<TWaiter> forwardedProposals, ThriftyReadQuorum readQuorum, PeerRoundTrips roundTrips,
     FollowerSyncTimes syncTimes)
 {
-    /// <summary>Whether Raft's present input is a frame of another member.</summary>
     public bool IsDispatching { get; private set; }
 
     /// <summary>The term and the commit index of the last append request.</summary>
@@ -28,7 +25,7 @@ internal sealed class FrameDispatcher<TWaiter>(
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         parts.Tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
 
-        // A "limping" member runs but is slow. Frames of a limping leader may be dropped to force an election.
+        // Frames of a limping leader may be dropped to force an election.
         driver.Limping?.OnFrame(from, kind, frame.Length);
         if (driver.Limping?.Admits(from, kind) == false)
             return;

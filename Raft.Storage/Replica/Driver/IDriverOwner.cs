@@ -3,10 +3,7 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Driver;
 
-/// <summary>
-/// The callbacks from a <see cref="RaftDriver{TWaiter}"/>, which connects the Raft server to its log and peers, to the
-/// replica that owns the driver. The consensus lock is the lock that guards the Raft server.
-/// </summary>
+/// <summary>The callbacks from a <see cref="RaftDriver{TWaiter}"/> to the replica that owns the driver.</summary>
 internal interface IDriverOwner
 {
     /// <summary>The last entry that the state machine has applied.</summary>

@@ -31,14 +31,14 @@ public interface IReplicaHost
     bool AllowsFollowerCommit => false;
 
     /// <summary>
-    /// Called under the consensus lock (which serializes all calls into Raft) when this member has become the leader.
-    /// Entries that are appended here precede all queued proposals.
+    /// Called under the consensus lock when this member has become the leader. Entries that are appended here precede
+    /// all queued proposals.
     /// </summary>
     void OnBecameLeader(RaftServer server)
     {
     }
 
-    /// <summary>Called at the end of every step (one input to Raft), before the consensus lock is released.</summary>
+    /// <summary>Called at the end of every step, before the consensus lock is released.</summary>
     void OnStepCompleted(RaftServer server)
     {
     }
@@ -57,10 +57,10 @@ public interface IReplicaHost
 
 /// <summary>Receives the committed entries and the request outcomes of a <see cref="RaftReplica{TWaiter}"/>.</summary>
 /// <remarks>
-/// A waiter is the value that the host passes with a proposal or a read. The replica hands each waiter back exactly
-/// once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>, <see cref="OnRefused"/>, <see cref="OnLost"/> or
-/// <see cref="OnCoveredBySnapshot"/>. These methods are called within a step, so they must not block or begin another
-/// step. They usually queue an item for the <see cref="ApplyLoop{TWork}"/>, which keeps their order.
+/// The replica hands each waiter back exactly once: in <see cref="OnCommitted"/>, <see cref="OnReadConfirmed"/>,
+/// <see cref="OnRefused"/>, <see cref="OnLost"/> or <see cref="OnCoveredBySnapshot"/>. These methods are called within
+/// a step, so they must not block or begin another step. They usually queue an item for the
+/// <see cref="ApplyLoop{TWork}"/>, which keeps their order.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [EditorBrowsable(EditorBrowsableState.Never)]

@@ -4,7 +4,7 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Writes debug trace lines when the Raft log grows, is compacted or is synced. Not thread-safe: the caller holds the
-/// lock that guards the Raft state.
+/// consensus lock.
 /// </summary>
 internal sealed class LogTrace(RaftTracing tracing)
 {

@@ -6,7 +6,6 @@ namespace Raft.Storage.Driver;
 /// <summary>
 /// Measures the round trip to each peer, and has Raft pipeline its messages where the network causes most of the delay.
 /// Raft cannot measure that itself, because its clock advances only with each tick. Used under the consensus lock.
-/// A link's pipeline "depth" is the number of messages that are worth sending per round trip; 1 means no pipelining.
 /// </summary>
 internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 {
@@ -24,7 +23,6 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
         link.OnSent(term, number);
     }
 
-    /// <summary>Records a reply with the number that it echoes.</summary>
     public void OnReply(RaftServer server, int from, long term, long number)
     {
         if (_peers.TryGetValue(from, out RoundTripEstimator? link) && link.OnReply(term, number) is { } sample)
@@ -58,8 +56,7 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     // A shorter round trip consists mostly of system calls and wake-ups.
     private static readonly TimeSpan MinNetworkDelay = TimeSpan.FromMicroseconds(600);
 
-    // The pipeline depth allows one message per this interval, a rate that costs little processor time. For example, a
-    // round trip of 2 ms gives a depth of 10.
+    // The pipeline depth allows one message per this interval, a rate that costs little processor time.
     private static readonly TimeSpan MessageSpacing = TimeSpan.FromMicroseconds(200);
 
     private TimeSpan? _estimate;

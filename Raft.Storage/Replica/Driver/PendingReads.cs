@@ -4,7 +4,7 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// The reads that wait for a read index (Raft thesis, 6.4), on a leader or a follower. If the leader is lost, the index
-/// is requested again from the next one. Used under the lock that guards the Raft server.
+/// is requested again from the next one. Used under the consensus lock.
 /// </summary>
 internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProvider time, OutageTimer outage)
 {
@@ -17,13 +17,11 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
 
     public bool IsEmpty => _waiting.Count == 0;
 
-    /// <summary>The id of the last read that was requested.</summary>
     public long Newest => _readId;
 
     /// <summary>The id up to which all reads were confirmed or have failed.</summary>
     public long Completed => IsEmpty ? _readId : _waiting.Peek().ReadId - 1;
 
-    /// <summary>Requests a read index from the current or next leader.</summary>
     public void Request(RaftServer server, in TWaiter reader)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -32,7 +30,6 @@ internal sealed class PendingReads<TWaiter>(IReplicaHost<TWaiter> host, TimeProv
         server.RequestRead(_readId);
     }
 
-    /// <summary>Confirms all reads up to an id.</summary>
     public void Confirm(long readId)
     {
         Invariant.Check(readId <= _readId, "only a requested read is confirmed");

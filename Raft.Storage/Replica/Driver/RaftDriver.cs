@@ -21,19 +21,9 @@ internal sealed record DriverParts(
 /// has no thread, clock or socket of its own, so a simulator can run it.
 /// </summary>
 /// <remarks>
-/// The owner is the <c>RaftReplica</c> that contains this driver. The host is the application that runs the
-/// replica, and a waiter is its handle for a proposal or a read. Every waiter is in exactly one of three queues:
-/// <see cref="AppendedProposals{T}"/> for proposals that this member has appended as the leader,
-/// <see cref="Forwarding"/> for proposals sent to another leader, and <see cref="Reads"/>. When a waiter leaves its
-/// queue, the host gets exactly one callback.
-/// <para>
-/// A proposal that times out normally fails. If the host still awaits its outcome, it stays queued and is "overdue",
-/// and the host is asked again at every tick.
-/// </para>
-/// <para>
-/// Raft calls this class through <see cref="IRaftCallbacks"/>. The base class encodes Raft's messages, and the
-/// overrides of Send time, delay or drop some of them.
-/// </para>
+/// Every waiter is in exactly one of three queues: <see cref="AppendedProposals{T}"/> for proposals that this member
+/// has appended as the leader, <see cref="Forwarding"/> for proposals sent to another leader, and <see cref="Reads"/>.
+/// When a waiter leaves its queue, the host gets exactly one callback.
 /// <para>
 /// Methods and properties must be used within a step, that is, under the lock of <see cref="Steps"/>, unless they are
 /// documented as thread-safe.
@@ -100,35 +90,29 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>The only access to Raft. Thread-safe.</summary>
     public RaftSteps Steps { get; }
 
-    /// <summary>The reads that wait for a read index.</summary>
     public PendingReads<TWaiter> Reads { get; }
 
-    /// <summary>The proposals that go through another leader.</summary>
     public ProposalForwarder<TWaiter> Forwarding { get; }
 
     /// <summary>The leader's clock, for reads at a follower.</summary>
     public LeaderTime LeaderTime { get; }
 
-    /// <summary>Measures for how long this member has been unable to commit.</summary>
     public OutageTimer Outage { get; }
 
-    /// <summary>Knows whose disks are full or stalled.</summary>
     public Acknowledgers Acknowledgers { get; }
 
-    /// <summary>Counts the members that have synced an entry.</summary>
     public DurabilityTracker Durability { get; }
 
     public ReplicaCounters Counters { get; } = new();
 
-    /// <summary>The term and the commit index of the last append request.</summary>
     public EntryId LeaderCommit => _dispatcher.LeaderCommit;
 
     /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
     public StateDigests? Digests { get; set; }
 
     /// <summary>
-    /// Stops ("holds") this member before an entry that it cannot apply, and lets an operator skip that entry. Null if
-    /// the host does not support that. Set before <see cref="Start"/>.
+    /// Holds this member before an entry that it cannot apply, and lets an operator skip that entry. Null if the host
+    /// does not support that. Set before <see cref="Start"/>.
     /// </summary>
     public EntryHolds? Holds { get; set; }
 
@@ -182,7 +166,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         }
     }
 
-    /// <summary>The size of the header that carries a proposal's id: a session id and a sequence number.</summary>
     public int HeaderSize => _header.Size;
 
     /// <summary>Copies a payload and prepends the proposal id header that <see cref="Forwarding"/> needs.</summary>
@@ -195,7 +178,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwardedProposalHandler.AwaitCommit(node, entry);
     }
 
-    /// <summary>Registers the waiter of an entry that this member has just appended.</summary>
     public void Await(EntryId entry, in TWaiter waiter)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -483,7 +465,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _owner.OnSnapshotReceived(snapshot);
     }
 
-    // With these five, Limping watches how fast this member's requests pass through their queues.
     int IRequestQueues.OldestProposalBytes => Forwarding.OldestLength;
 
     long IRequestQueues.NewestRead => Reads.Newest;

@@ -18,17 +18,13 @@ namespace Raft.Storage.LowLevel;
 /// Start. Start does not call it, and timeouts and heartbeats depend on its ticks.
 /// </para>
 /// <para>
-/// Every input to Raft is a <i>step</i>: it runs under one short lock, on the calling thread. After the lock is
-/// released, the same thread sends the messages and signals the <see cref="ApplyLoop"/>. Methods and properties are
-/// thread-safe unless documented otherwise.
+/// Every step runs under one short lock, on the calling thread. After the lock is released, the same thread sends the
+/// messages and signals the <see cref="ApplyLoop"/>. Methods and properties are thread-safe unless documented
+/// otherwise.
 /// </para>
 /// <para>
 /// A signalled apply loop may run <i>inline</i>, on the signalling thread. A thread that must not be delayed by the
 /// state machine holds an InlineBan, which sends that work to the loop's own thread.
-/// </para>
-/// <para>
-/// The <i>driver</i> (RaftDriver) belongs to the subclass. It connects the Raft server to the files and links, and
-/// tracks pending proposals and reads. It calls this class back through IDriverOwner.
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -126,7 +122,6 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Lets the members take their snapshots one after the other.</summary>
     internal SnapshotRotation Rotation { get; }
 
-    /// <summary>Finds members that run but are slow.</summary>
     internal abstract LimpDetector Limping { get; }
 
     /// <summary>Owns the lock of the steps, and the Raft server that it guards.</summary>
@@ -135,7 +130,6 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Tracks which members have a working disk, and so can acknowledge entries.</summary>
     internal abstract Acknowledgers Acknowledgers { get; }
 
-    /// <summary>Counts the members that have synced an entry.</summary>
     internal abstract DurabilityTracker Durability { get; }
 
     long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
@@ -311,7 +305,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     void IDriverOwner.OnFlushed() => Loop.Signal();
 
-    /// <summary>Advances time for Raft and for all deadlines. Called by the clock, or by a test.</summary>
+    /// <summary>Advances time for Raft and for all deadlines.</summary>
     internal void Tick()
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Clock);
@@ -348,12 +342,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     internal abstract void FailProposalsInSnapshot(
         EntryId last, ClusterConfiguration members, AppliedProposals applied);
 
-    /// <summary>Starts the driver, which creates the Raft server with the given function.</summary>
     private protected abstract void StartDriver(Func<IRaftCallbacks, RaftServer> create);
 
     private protected abstract void StopDriver();
 
-    /// <summary>Advances time for Raft and for the deadlines of requests.</summary>
     private protected abstract void TickDriver();
 
     /// <summary>Sends the queued messages and signals the apply loop. Called outside the lock.</summary>
@@ -403,8 +395,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         // member that only replayed the log would lack that data.
         bool mayHaveUnloggedData = snapshot is not null && BeginsWithOwnBootstrap(log);
 
-        // The members compare hashes of their states. At first only the hash of the "origin" counts, the member that
-        // the cluster's state comes from. Otherwise new members with the same wrong state could outvote it.
+        // At first only the digest of the origin counts, the member that the cluster's state comes from. Otherwise new
+        // members with the same wrong state could outvote it.
         bool isOrigin = mayHaveUnloggedData || IsBootstrappingOrAlone(server);
         Digests.Start(server, isOrigin);
         if (mayHaveUnloggedData)

@@ -33,12 +33,12 @@ public enum BatchContent
 
 /// <summary>
 /// The low-level Raft node, on which <see cref="RaftNode{TResult}"/> is built. It allocates nothing per request.
-/// Instead of getting a task, the caller passes a value of its own, the "waiter", with each proposal and read. When the
-/// request ends, one callback of <see cref="IReplicaHost{TWaiter}"/> returns the waiter with the outcome.
+/// Instead of getting a task, the caller passes a waiter of its own with each proposal and read. When the request ends,
+/// one callback of <see cref="IReplicaHost{TWaiter}"/> returns the waiter with the outcome.
 /// </summary>
 /// <remarks>
-/// A "step" is one input to Raft, processed under the consensus lock. A request either takes a step of its own, or is
-/// part of a batch, which <see cref="Submit{TState}"/> runs as one step without copying payloads:
+/// A request either takes a step of its own, or is part of a batch, which <see cref="Submit{TState}"/> runs as one step
+/// without copying payloads:
 /// <code>
 /// request                   in its own step    within a batch
 /// propose on any member     TryPropose         Forward

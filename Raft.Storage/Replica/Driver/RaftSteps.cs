@@ -2,7 +2,6 @@ using Raft.Core;
 
 namespace Raft.Storage.Driver;
 
-/// <summary>What <see cref="RaftSteps"/> needs from its owner.</summary>
 internal interface IStepHost
 {
     /// <summary>The timestamp for new entries, in Unix milliseconds.</summary>
@@ -111,7 +110,6 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Runs an input; nothing happens when there is no server.</summary>
     public void Step(Action<RaftServer> input) => Run(static (server, input) => input(server), input);
 
-    /// <summary>Runs an input that needs no closure.</summary>
     public void Step<TState>(Action<RaftServer, TState> input, TState state) => Run(input, state);
 
     /// <summary>

@@ -19,10 +19,7 @@ public sealed record ReplicaOptions
     /// </summary>
     public bool PoolsPayloads { get; init; }
 
-    /// <summary>
-    /// Computes hashes of the state, which the members compare to detect divergence. If null, this member takes no part
-    /// in the comparison.
-    /// </summary>
+    /// <summary>Computes the digests of the state. If null, this member takes no part in the comparison.</summary>
     public IDigestSource? DigestSource { get; init; }
 
     /// <summary>Enables <see cref="RaftReplica.Holds"/>, the way past an entry that cannot be applied.</summary>

@@ -14,12 +14,10 @@ namespace Raft.Storage.Driver;
 /// </param>
 internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, SnapshotRotation? rotation)
 {
-    /// <summary>This member's wall clock.</summary>
     public long Time => clocks.LocalTime;
 
     public DiskBudget Disk => disk;
 
-    /// <summary>The flags that this member sends to its leader.</summary>
     public PeerStatusFlags OwnFlags
     {
         get
@@ -46,10 +44,8 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
         }
     }
 
-    /// <summary>Records a member's wall clock.</summary>
     public void Record(int member, long time, ClusterConfiguration members) => clocks.Record(member, time, members);
 
-    /// <summary>Records the flags in a follower's reply.</summary>
     public void Record(int member, PeerStatusFlags flags)
     {
         disk.Record(member, flags.HasFlag(PeerStatusFlags.DiskIsFull));

@@ -64,7 +64,6 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
         return false;
     }
 
-    /// <summary>Records a member's reply to a round.</summary>
     public void OnReply(int from, long round)
     {
         GetOrAdd(from).Answered = round;
@@ -83,7 +82,6 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
             voter.IsSpare = isAnswered && voter.Answered < _lastAnsweredRound;
     }
 
-    /// <summary>Takes the next heartbeat that was delayed.</summary>
     public bool TryRelease(out int to, out AppendRequest message)
     {
         _timer.OnFired();
@@ -104,7 +102,6 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
             voter.IsSpare = false;
     }
 
-    /// <summary>Called when this member steps down.</summary>
     public void Reset()
     {
         _voters.Clear();

@@ -5,9 +5,8 @@ namespace Raft.Storage.Driver;
 /// due.
 /// </summary>
 /// <remarks>
-/// The clock calls PlanNextTick to learn how long to wait, which is normally the TickInterval of the host. In an idle
-/// cluster it may "sleep": it skips ticks until a Raft timer is due (UntilDue), for about a second at most. A step (an
-/// input to Raft) can wake it earlier.
+/// In an idle cluster the clock may sleep: it skips ticks until a Raft timer is due (UntilDue), for about a second at
+/// most. A step can wake it earlier.
 /// </remarks>
 internal sealed class TickScheduler(RaftReplica replica, IReplicaHost host, ReplicaOptions options) : IDisposable
 {

@@ -6,10 +6,10 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Records which proposals have been applied. A proposal is identified by a session (one run of a node's process) and a
-/// sequence number. The table holds the latest applied sequence number of each node's recent sessions. It is replicated
-/// state, and belongs in every snapshot. A node that receives a snapshot instead of entries learns from the table which
-/// of its proposals took effect, and resends the rest.
+/// Records which proposals have been applied. A proposal is identified by a session and a sequence number. The table
+/// holds the latest applied sequence number of each node's recent sessions. It is replicated state, and belongs in
+/// every snapshot. A node that receives a snapshot instead of entries learns from the table which of its proposals took
+/// effect, and resends the rest.
 /// </summary>
 /// <remarks>
 /// Remembering one session per node is not enough. Suppose a node restarts, and a delayed proposal of its old session
@@ -20,7 +20,6 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class AppliedProposals
 {
-    /// <summary>How many sessions of a node are remembered.</summary>
     internal const int SessionsPerNode = 64;
 
     private const int RecordSize = 2 * sizeof(long);

@@ -5,12 +5,11 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// On the leader: appends the proposals that followers forward, and sends those followers the commit index at once,
-/// because their clients are waiting. Used under the lock that guards the Raft server.
+/// because their clients are waiting. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// A proposal is identified by its session (one run of the sending process) and a sequence number. Followers resend
-/// proposals after a lost connection, so duplicates are skipped. If the original was refused, the refusal is sent
-/// again.
+/// Followers resend proposals after a lost connection, so duplicates are skipped. If the original was refused, the
+/// refusal is sent again.
 /// </remarks>
 internal sealed class ForwardedProposalHandler<TWaiter>(
     PayloadPacker packer, IPeerLinks links, ProposalHeader payloadHeader, IProposalAdmission<TWaiter> admission)

@@ -12,7 +12,7 @@ internal readonly record struct ForwardedEntry(ReadOnlyMemory<byte> Payload, IPr
 /// The header of a frame of proposals. A follower numbers its proposals consecutively in each session.
 /// </summary>
 /// <param name="Term">The term of the leader that it is meant for.</param>
-/// <param name="Session">The sender's session id, which is new each time its process starts.</param>
+/// <param name="Session">The sender's session id.</param>
 /// <param name="OldestUnresolved">The lowest sequence number whose outcome the sender does not know.</param>
 /// <param name="StartsAtOldest">
 /// Whether the frame begins with the proposal numbered <paramref name="OldestUnresolved"/>.
@@ -99,7 +99,6 @@ internal static class ForwardingCodec
         PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session)
             .Put(head.OldestUnresolved).Put((byte)(head.StartsAtOldest ? 1 : 0)).Put(entries);
 
-    /// <summary>Writes the fields of a proposal that precede its payload.</summary>
     private static ByteWriter WriteEntryHead(ByteWriter writer, in ForwardedEntry entry)
     {
         writer = writer.Put((byte)(entry.Condition is null ? 0 : 1));

@@ -22,8 +22,8 @@ public interface IProposalCondition
 
 /// <summary>
 /// Lets the program refuse a proposal just before the leader appends it to the log. This applies to proposals that
-/// followers have forwarded, and to the leader's own proposals that had to wait in its queue. Called under the lock
-/// that guards the Raft server.
+/// followers have forwarded, and to the leader's own proposals that had to wait in its queue. Called under the
+/// consensus lock.
 /// </summary>
 /// <typeparam name="TWaiter">Identifies a request.</typeparam>
 [EditorBrowsable(EditorBrowsableState.Never)]

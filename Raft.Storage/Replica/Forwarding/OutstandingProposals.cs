@@ -17,21 +17,14 @@ internal readonly record struct OutstandingProposal<T>(
 
 /// <summary>
 /// The proposals that this member forwards to the leader, from their submission until their outcome is known. The queue
-/// decides when a proposal may be sent again. Used under the lock that guards the Raft server.
+/// decides when a proposal may be sent again. Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// Resending to the same leader is always safe, because a leader accepts each sequence number only once. Resending to a
 /// new leader is not safe: that leader may have inherited the proposal's entry, and would then commit the proposal
 /// twice. So the queue waits until an entry of a later term is applied. Terms never decrease along a log, so an old
 /// entry that has not been applied by then never will be, and its proposal can be sent again. Each proposal thus takes
-/// effect at most once, and in order. A proposal leaves the queue in one of these ways:
-/// <code>
-/// its entry is applied                             TryResolve
-/// the leader has refused it                        TryTakeRefused
-/// this member refuses it, or appends it as leader  Drop
-/// an installed snapshot may include its effect     TryTakeCoveredBySnapshot, TakeUnrepeatable
-/// it times out, or the node stops                  Abandon
-/// </code>
+/// effect at most once, and in order.
 /// </remarks>
 internal sealed class OutstandingProposals<T>
 {
@@ -50,7 +43,6 @@ internal sealed class OutstandingProposals<T>
 
     private long _appliedTerm;
 
-    /// <summary>The number of proposals.</summary>
     public int Count => _inFlight.Count + _toSend.Count;
 
     /// <summary>The size of their payloads.</summary>
@@ -62,7 +54,6 @@ internal sealed class OutstandingProposals<T>
     /// </summary>
     public bool HasProposals => Count > 0;
 
-    /// <summary>Whether any proposal is in flight.</summary>
     public bool AnySent => _inFlight.Count > 0;
 
     /// <summary>The sequence number of the oldest proposal in flight; 0 if there is none.</summary>
@@ -80,7 +71,6 @@ internal sealed class OutstandingProposals<T>
     /// <summary>Whether some proposals are not sent yet, or have to be sent again.</summary>
     public bool AnyUnsent => _toSend.Count > 0;
 
-    /// <summary>Whether some proposals were sent to the leader of a term other than <paramref name="term"/>.</summary>
     public bool AnySentToOtherLeader(long term) => MayLeaderHaveAny && _sentInTerm != term;
 
     /// <summary>Queues a proposal, and retains its payload until it leaves the queue.</summary>

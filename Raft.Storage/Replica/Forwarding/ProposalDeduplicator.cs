@@ -2,8 +2,8 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Remembers which forwarded proposals the leader has appended or refused in its term. Followers resend after a broken
-/// connection, and no proposal may be appended twice or out of order. A session is one run of a sender's process. The
-/// proposals of a session are numbered in sequence. Used under the consensus lock.
+/// connection, and no proposal may be appended twice or out of order. The proposals of a session are numbered in
+/// sequence. Used under the consensus lock.
 /// </summary>
 internal sealed class ProposalDeduplicator
 {
@@ -17,7 +17,7 @@ internal sealed class ProposalDeduplicator
     /// arrived again yet.
     /// </summary>
     /// <param name="term">The leader's term.</param>
-    /// <param name="session">The sender's session id, which is new each time its process starts.</param>
+    /// <param name="session">The sender's session id.</param>
     /// <param name="oldest">The lowest sequence number whose outcome the sender does not know.</param>
     /// <param name="isFirst">
     /// Whether the frame begins with the proposal numbered <paramref name="oldest"/>, as it does after a resend.
@@ -88,7 +88,6 @@ internal sealed class ProposerSession
         return false;
     }
 
-    /// <summary>Records that a proposal was appended.</summary>
     public void RecordAppended(long number) => _lastNumber = number;
 
     /// <summary>Records a refusal, which is repeated if the proposal is resent.</summary>

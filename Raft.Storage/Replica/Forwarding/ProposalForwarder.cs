@@ -4,16 +4,16 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Sends this member's proposals to the leader, and resolves them when this member applies their entries. To resolve a
-/// proposal is to match it with its outcome. Used under the lock that guards the Raft server.
+/// Sends this member's proposals to the leader, and resolves them when this member applies their entries. Used under
+/// the consensus lock.
 /// </summary>
 /// <remarks>
-/// Each proposal carries an id (session and sequence number), which also appears in its log entry. Proposals travel in
-/// batches called frames. Frames can be lost with a connection, so unresolved proposals are resent from the oldest on,
-/// and the leader drops duplicates (<see cref="ProposalDeduplicator"/>). Unresolved proposals go to a new leader only
-/// after this member has applied an entry of a later term. That entry proves that any copies of those proposals in the
-/// old leader's log will never commit (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause,
-/// and each proposal is applied at most once and in order.
+/// Each proposal carries an id, which also appears in its log entry. Frames can be lost with a connection, so
+/// unresolved proposals are resent from the oldest on, and the leader drops duplicates
+/// (<see cref="ProposalDeduplicator"/>). Unresolved proposals go to a new leader only after this member has applied an
+/// entry of a later term. That entry proves that any copies of those proposals in the old leader's log will never
+/// commit (<see cref="OutstandingProposals{T}"/>). So a change of leader is only a pause, and each proposal is applied
+/// at most once and in order.
 /// <para>
 /// A deposed leader uses the same mechanism to resolve the entries that it had appended. A leader also queues new
 /// proposals here if it cannot append them at once, or if proposals that it forwarded as a follower are still
@@ -21,8 +21,7 @@ namespace Raft.Storage.Driver;
 /// </para>
 /// <para>
 /// A proposal that fails is either refused, and certainly has no effect, or lost, and has an unknown outcome. One that
-/// has timed out, but whose outcome the host still awaits, stays queued as "overdue". The host is the program that runs
-/// this node, and a waiter is its handle for the request that made a proposal.
+/// has timed out, but whose outcome the host still awaits, stays queued as "overdue".
 /// </para>
 /// </remarks>
 internal sealed class ProposalForwarder<TWaiter>(
@@ -52,7 +51,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     private long _reportedOutcomes; // to the host or to the driver; counted only for an invariant
     private long _deferredUntil;
 
-    /// <summary>The id of this run of the node, which is the first part of its proposal ids.</summary>
+    /// <summary>The first part of this node's proposal ids.</summary>
     public long Session { get; private set; }
 
     /// <summary>Whether any proposal is unresolved. New proposals must then queue after it.</summary>
@@ -61,7 +60,6 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Whether a proposal keeps waiting beyond its timeout. The host is asked about it at each tick.</summary>
     public bool IsAnyOverdue => _proposals.Overdue > 0;
 
-    /// <summary>The size of the unresolved proposals.</summary>
     public long Bytes => _proposals.Bytes;
 
     /// <summary>The size of the oldest unresolved proposal; 0 if there is none.</summary>
@@ -93,7 +91,6 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public Action<IEnumerable<TWaiter>, bool>? OnCovered { get; set; }
 
-    /// <summary>Starts a new session.</summary>
     public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
 
     /// <summary>Queues a proposal whose payload begins with a <see cref="ProposalHeader"/>.</summary>
@@ -141,7 +138,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Finds the waiter of a committed entry, if it is one of these proposals.</summary>
     /// <param name="entry">The id of the entry.</param>
     /// <param name="sequence">The entry's sequence number if it belongs to this session, otherwise 0.</param>
-    /// <param name="waiter">The host's handle for the request that awaits the entry.</param>
+    /// <param name="waiter">The request that awaits the entry.</param>
     public bool TryResolve(EntryId entry, long sequence, out TWaiter waiter)
     {
         waiter = default!;
@@ -157,7 +154,6 @@ internal sealed class ProposalForwarder<TWaiter>(
         return true;
     }
 
-    /// <summary>Handles the leader's refusal of a proposal.</summary>
     public void Receive(ref ByteReader reader)
     {
         (long session, long sequence, ProposalRefusal reason) = ForwardingCodec.ReadRefusal(ref reader);
@@ -214,7 +210,6 @@ internal sealed class ProposalForwarder<TWaiter>(
         Affinity.Require(ThreadRole.Consensus);
 
         // The timer numbers the proposals from 1: first the completed ones, then the overdue ones, then all others.
-        // With 5 completed and 2 overdue, a result of 8 means that one more has expired, and 3 are considered.
         long lastHandled = Completed + _proposals.Overdue;
         long lastExpired = _deadlines.Sample(lastHandled, Newest, timeout, isPaused, uncommittedBytes + OldestLength);
         bool hasExpired = lastExpired > lastHandled;

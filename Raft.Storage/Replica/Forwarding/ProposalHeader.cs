@@ -8,7 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// <summary>
 /// Identifies a proposal, so that the proposing node recognizes the entry and the leader drops duplicates.
 /// </summary>
-/// <param name="Session">One run of the proposing node, from its start to its exit; 0 if the entry has no id.</param>
+/// <param name="Session">The proposing node's session; 0 if the entry has no id.</param>
 /// <param name="Sequence">
 /// The proposal's number within the session; 0 if the proposing node was the leader and appended the entry directly.
 /// </param>

@@ -8,13 +8,6 @@ namespace Raft.Storage.Driver;
 /// A resend is due after a "silence", in which no proposal is sent and none gets its outcome (is resolved). Resending
 /// uses slow start: the window of bytes doubles each time all of it has been resolved. The reason is that the leader
 /// may be merely slow. It then has the proposals already, and must not be sent the whole backlog at every retry.
-/// <para>This class only keeps the numbers. The caller compares them, and sends:</para>
-/// <code>
-/// the silence has lasted too long                OnTimedOut
-/// resending starts over                          ResetWindow
-/// a proposal is sent again                       OnResent, until IsWindowUsedUp
-/// the window is used up, and none is in flight   DoubleWindow
-/// </code>
 /// </remarks>
 internal sealed class ResendPolicy(int initialWindowBytes)
 {

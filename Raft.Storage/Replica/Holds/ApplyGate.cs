@@ -1,19 +1,18 @@
 namespace Raft.Storage.Holds;
 
 /// <summary>
-/// Keeps a command from being applied on one member and skipped on the others. An operator may skip a committed command
-/// that crashes or hangs the process. While the leader decides on that, each member promises not to apply the entry.
-/// Thread-safe.
+/// Keeps a command from being applied on one member and skipped on the others. While the leader decides on a skip, each
+/// member promises not to apply the entry. Thread-safe.
 /// </summary>
 /// <remarks>
 /// <para>
-/// The apply loop calls Begin, runs the command unless it is skipped, and calls Confirm before anybody can see the
-/// result. A promise blocks Confirm, so it also withholds the result of a command that is already running. A command's
-/// "position" packs the index of its entry and its ordinal in that entry into one number, which grows in log order.
+/// An apply loop that supports skips calls Begin, runs the command unless it is skipped, and calls Confirm before
+/// anybody can see the result. A promise blocks Confirm, so it also withholds the result of a command that is already
+/// running. A command's position is its <see cref="EntryPart.Position"/>, which grows in log order.
 /// </para>
 /// <para>
-/// A promise is temporary and acts in Confirm. A skip is final and acts in Begin. EntryHolds makes both. If the leader
-/// decides against the skip, the promise is withdrawn and Confirm returns. Otherwise the command's progress matters:
+/// A promise is temporary and acts in Confirm. A skip is final and acts in Begin. If the leader decides against the
+/// skip, the promise is withdrawn and Confirm returns. Otherwise the command's progress matters:
 /// <code>
 /// not begun              The promise is withdrawn, and Begin will return false.
 /// running or in Confirm  The promise stays, so Confirm blocks, and throws after Close. The host

@@ -21,9 +21,9 @@ internal enum Evidence : long
 
 /// <summary>
 /// Detects a crash loop that a committed command causes. The mark records which command is being applied, so that the
-/// next run knows in which one the process has died: the "suspect". After two such deaths the member is "held": it
-/// stops applying before that entry, until it may retry or an operator skips the command. Commands are identified by
-/// their <see cref="EntryPart.Position"/>, which grows in the order of the log.
+/// next run knows in which one the process has died: the "suspect". After two such deaths the member is held before
+/// that entry, until it may retry or an operator skips the command. Commands are identified by their
+/// <see cref="EntryPart.Position"/>, which grows in the order of the log.
 /// </summary>
 /// <remarks>
 /// <para>

@@ -2,10 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.Holds;
 
-/// <summary>
-/// Decides when a held member tries again without the operator. A member is held, and stops applying, after it has died
-/// twice in the same entry. Used under the consensus lock.
-/// </summary>
+/// <summary>Decides when a held member tries again without the operator. Used under the consensus lock.</summary>
 /// <remarks>
 /// The deaths alone prove little, because a process that is killed is often in some entry too. So the
 /// <see cref="ApplyMark"/> also records evidence against the entry: that it threw, was slow, or was retried before.
@@ -25,7 +22,6 @@ internal sealed class AutomaticRetry(RaftReplica replica, ReplicaOptions options
 
     private ApplyMark Mark => replica.Loop.Gate.Mark;
 
-    /// <summary>Called when the member starts.</summary>
     public void StartDelay() => _startedAt = replica.Time.Milliseconds();
 
     public void AllowInNewEnvironment()

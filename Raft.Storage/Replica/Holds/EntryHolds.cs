@@ -9,8 +9,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Lets a cluster recover from a committed entry that crashes or hangs the process. A member that has died twice in the
-/// same entry starts <i>held</i>: it votes and replicates, but applies only the entries before that one. The operator
-/// then lets it try again, has it load the leader's snapshot, or skips the entry on all members.
+/// same entry starts held: it votes and replicates, but applies only the entries before that one. The operator then
+/// lets it try again, has it load the leader's snapshot, or skips the entry on all members.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -31,16 +31,6 @@ namespace Raft.Storage.LowLevel;
 /// <para>
 /// Three things can stop a member before an entry: its deaths there, a request to skip that was stored in its files
 /// while it was stopped, and a promise. Only the first two make it <c>Held</c>.
-/// </para>
-/// <para>
-/// An entry can contain several commands. An "index" identifies an entry, an "ordinal" a command within it, and a
-/// "position" both: position = index * 256 + ordinal. The index or position 0 stands for none. An <c>EntryPart</c> is
-/// one command or a whole entry, and covers the positions from its <c>Start</c> through its <c>Position</c>:
-/// <code>
-/// part                   Start         Position
-/// command 1 of entry 2   2 * 256 + 1   2 * 256 + 1
-/// all of entry 2         2 * 256 + 0   2 * 256 + 255 (EntryPart.Whole)
-/// </code>
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -110,15 +100,6 @@ public sealed class EntryHolds
     /// <summary>
     /// Records the running command in a file, so that the next run knows in which one the process has died (Suspect).
     /// </summary>
-    /// <remarks>
-    /// The mark and the gate provide four positions:
-    /// <code>
-    /// Mark.Running    the command that is being applied now
-    /// Mark.Suspect    the command in which the process last died
-    /// Mark.Passed     the highest command that counts as applied, in this run or an earlier one
-    /// _gate.Reached   the last command that has finished in this run; it stands still during a promise
-    /// </code>
-    /// </remarks>
     private ApplyMark Mark => _gate.Mark;
 
     /// <summary>

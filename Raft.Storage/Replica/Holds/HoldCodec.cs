@@ -4,9 +4,8 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Holds;
 
 /// <summary>
-/// The leader's request for a <c>HoldReport</c> from every member. A member is "held" if it has stopped applying before
-/// an entry that crashes or hangs it. An operator may then have all members skip that entry, but each must first
-/// promise not to apply it. The leader repeats the poll while any member is held or bound by a promise.
+/// The leader's request for a <c>HoldReport</c> from every member. Before all members skip an entry, each must promise
+/// not to apply it. The leader repeats the poll while any member is held or bound by a promise.
 /// </summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="Round">Orders the polls. It grows when the leader starts or stops asking for a promise.</param>

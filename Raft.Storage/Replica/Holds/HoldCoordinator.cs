@@ -9,16 +9,6 @@ namespace Raft.Storage.Holds;
 /// under the consensus lock.
 /// </summary>
 /// <remarks>
-/// A held member has stopped applying before a committed entry that crashes or hangs it. A skip is a later entry that
-/// makes all members omit a "part" of that entry: one of its commands, or all of them. An "index" identifies an entry,
-/// and a "position" a part (<see cref="EntryPart"/>). The leader sends polls, and the members send reports:
-/// <code>
-/// OnSkipRequested   a member's report requests a skip in entry 40, which begins an attempt
-/// PollOrHandOver    the leader asks all members to promise not to apply entry 40
-/// CountPromise      each member promises, and reports how far it has applied
-/// Decide            none has applied the stuck part, so the leader proposes the skip, say as entry 57
-/// OnSkipCommitted   entry 57 commits and ends the attempt; the next poll releases the promises
-/// </code>
 /// A forced skip disregards unreachable members, and what was applied only before a restart. A new leader polls only
 /// after it has committed an entry of its own term, which settles every skip of its predecessors.
 /// </remarks>

@@ -2,11 +2,7 @@ using System.Buffers.Binary;
 
 namespace Raft.Storage.Holds;
 
-/// <summary>
-/// A member's promise not to apply an entry until a leader has decided on a skip. A skip is an operator's way past an
-/// entry that ends or hangs the process: all members leave out that entry, or one of its commands. The leader first
-/// asks each member for this promise, in a message called a poll.
-/// </summary>
+/// <summary>A member's promise not to apply an entry until a leader has decided on a skip.</summary>
 /// <param name="Index">The entry, or 0 if there is no promise.</param>
 /// <param name="Term">The term of the poll that asked for it.</param>
 /// <param name="Round">Orders the polls of a term. It grows when the leader starts or stops asking.</param>
@@ -24,8 +20,7 @@ internal readonly record struct LoggedSkip(EntryPart Part, long LoggedAt);
 /// <remarks>
 /// Layout: the format (1 byte), the store id, the promise's index, term and round, the position of the requested skip
 /// (8 bytes each), whether that is forced (1), the number of skips (4), the position and <c>LoggedAt</c> of each (8
-/// each), and a CRC-32C of all that (4). A position packs an <c>EntryPart</c> into one number: the entry's index and
-/// the command's place in that entry. 0 stands for none.
+/// each), and a CRC-32C of all that (4). A position is <c>EntryPart.Position</c>, or 0 for none.
 /// </remarks>
 internal sealed class HoldFile
 {

@@ -5,14 +5,6 @@ namespace Raft.Storage.Holds;
 /// operator can let it retry, have it load the leader's snapshot, or make all members skip the command.
 /// </summary>
 /// <remarks>
-/// Suppose that the process dies twice in entry 7. The member then starts as Held, and applies entries only through 6.
-/// A retry or a skip returns it to Applying. If the operator requests the leader's snapshot instead, it is
-/// AwaitingSnapshot until that is loaded.
-/// <para>
-/// A skip affects the other members too. One that has already applied the command is in MustReload until it has
-/// requested a snapshot. One that is still running the command enters AwaitingRestart, which is final. EntryHolds lists
-/// all transitions.
-/// </para>
 /// A request to skip, and the <see cref="Promise"/> not to apply that entry meanwhile, may be pending in any state.
 /// </remarks>
 internal enum HoldState

@@ -5,10 +5,9 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// What <see cref="EntryHolds"/> needs from a program to recover from a committed entry that crashes or hangs it. A
-/// member that has died twice in one entry is "held": it stops applying before that entry. An operator can then make
-/// all members skip the entry. The methods are called under the consensus lock. The program's apply loop must call
-/// <see cref="ApplyLoop.BeginCommand"/> for each command.
+/// What <see cref="EntryHolds"/> needs from a program to recover from a committed entry that crashes or hangs it. The
+/// methods are called under the consensus lock. The program's apply loop must call <see cref="ApplyLoop.BeginCommand"/>
+/// for each command.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]

@@ -5,9 +5,8 @@ namespace Raft.Storage.Holds;
 /// members' reports, it finds what to skip and whether that is safe.
 /// </summary>
 /// <remarks>
-/// An entry can contain several commands, and an <see cref="EntryPart"/> is one of them or the whole entry. A
-/// "position" packs an entry's index and a command's ordinal into one number that compares in log order. A member is
-/// stuck at a command if it is still applying it, or has stopped before it (is "held").
+/// A "position" packs an entry's index and a command's ordinal into one number that compares in log order. A member is
+/// stuck at a command if it is still applying it, or is held before it.
 /// </remarks>
 internal sealed class SkipAttempt(int requester, SkipRequest request, long deadline)
 {
@@ -60,7 +59,6 @@ internal sealed class SkipAttempt(int requester, SkipRequest request, long deadl
         return unreachableMember is { } member ? AnswerWith(SkipOutcome.MemberUnreachable, member) : null;
     }
 
-    /// <summary>The answer to give if FindStuckPart has found nothing to skip.</summary>
     public SkipAnswer RefusalWithoutStuckPart()
     {
         long entryStart = EntryPart.PositionOf(request.Index, ordinal: 0);

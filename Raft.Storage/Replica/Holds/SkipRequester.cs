@@ -10,12 +10,6 @@ namespace Raft.Storage.Holds;
 /// <remarks>
 /// At most one request is pending. The operator can also store a request in the file of a stopped member. After the
 /// start, that stored request is made pending again and again until it is withdrawn.
-/// <para>A pending request ends in one of three ways:</para>
-/// <code>
-/// the skip is found in the log    OnSkipCommitted, then CompleteIfSkipped
-/// the leader answers              if Awaits is true: HandleRefusalOfStoredRequest, then Complete
-/// it times out, or is replaced    Abandon
-/// </code>
 /// </remarks>
 internal sealed class SkipRequester(RaftReplica replica, ReplicaOptions options)
 {

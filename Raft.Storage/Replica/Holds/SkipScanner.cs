@@ -4,14 +4,11 @@ namespace Raft.Storage.Holds;
 
 /// <summary>
 /// Has two jobs: it finds the skips in the log for <see cref="EntryHolds"/>, and it previews the entries that it reads
-/// ahead to the host (OnLookAhead). A skip is an entry that makes all members omit an earlier command, which crashes or
-/// hangs them. A member that is stuck in that command, or has stopped before it (is "held"), finds the skip by reading
-/// ahead of the apply loop. Used under the consensus lock.
+/// ahead to the host (OnLookAhead). A member that is stuck in a command, or is held before it, finds the skip by
+/// reading ahead of the apply loop. Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// An entry is examined when it is delivered to the host for applying, or when it is read ahead, whichever comes first.
-/// EntryHolds reads ahead on each tick while the member is held, runs a slow command or takes part in a skip. It also
-/// does so when a poll about skips needs it, and when an offline member starts.
 /// <para>
 /// A running command, such as a long script, may be waiting for a later entry. An entry that is delivered first gets no
 /// preview, so the host must also check entries on delivery. Redis.Server does that before it queues them, which keeps

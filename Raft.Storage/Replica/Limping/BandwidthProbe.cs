@@ -5,17 +5,14 @@ namespace Raft.Storage.Limping;
 /// help. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// Bandwidth is measured with padding: 16 KiB of filler that a peer adds, on request, to its reply to an echo (ping).
-/// The backlog is the data that was queued ahead of an answer. The estimate is learned over several echoes:
+/// Bandwidth is measured with padding: 16 KiB of filler that a peer adds, on request, to its reply to an echo. The
+/// backlog is the data that was queued ahead of an answer. The estimate is learned over several echoes:
 /// <list type="number">
 /// <item>An answer is late behind a backlog (<see cref="OnLateAnswer"/>).</item>
 /// <item>The next echo asks possible successors to pad their replies (<see cref="TryRequestPadding"/>).</item>
 /// <item>The extra time that such a reply takes becomes its sender's <see cref="EchoPeer.PaddingTime"/>.</item>
 /// <item>For later echoes, <see cref="TimeToSendAsLeader"/> scales that time to the size of the backlog.</item>
 /// </list>
-/// For example, the leader of three members answers after 128 ms, behind a backlog of 1 MiB. Voter B needs 1 ms for
-/// 16 KiB, and so would also need 128 ms to send that backlog to two peers. PeerComparison.IsLate therefore does not
-/// count the leader's answer as late.
 /// </remarks>
 internal sealed class BandwidthProbe(EchoPeers peers)
 {

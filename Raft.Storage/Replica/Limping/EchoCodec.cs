@@ -2,7 +2,7 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Limping;
 
-/// <summary>The fields with which an echo (a ping between members) and its reply begin.</summary>
+/// <summary>The fields with which an echo and its reply begin.</summary>
 /// <param name="SentAt">The time of the echo by its sender's clock, which also identifies it.</param>
 /// <param name="IsPadded">Whether the reply ends with padding, by which the link's bandwidth is measured.</param>
 /// <param name="MinRoundTrip">The shortest recent round trip from the sender to the receiver, if it has one.</param>

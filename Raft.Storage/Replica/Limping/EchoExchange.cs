@@ -2,7 +2,7 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Limping;
 
-/// <summary>Sends echoes (pings between members), answers those of the peers, and records what arrives.</summary>
+/// <summary>Sends echoes, answers those of the peers, and records what arrives.</summary>
 internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerComparison comparison)
 {
     // Takes the reports of nodes that this member does not measure.
@@ -20,11 +20,6 @@ internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerCompar
         return false;
     }
 
-    /// <summary>Sends all peers an echo.</summary>
-    /// <param name="ownReport">This member's report.</param>
-    /// <param name="leader">The leader's id.</param>
-    /// <param name="selfLimps">Whether this member limps.</param>
-    /// <param name="now">The time.</param>
     public void Send(EchoReport ownReport, int leader, bool selfLimps, TimeSpan now)
     {
         int slot = comparison.Begin(now, out bool isPadded);

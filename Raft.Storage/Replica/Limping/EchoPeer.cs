@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// What this member has measured of one peer, and what that peer has last reported. It measures with echoes, which are
-/// pings between members. Some echoes ask for a padded reply, whose extra bytes reveal the peer's bandwidth.
+/// What this member has measured of one peer, and what that peer has last reported. Some echoes ask for a padded reply,
+/// whose extra bytes reveal the peer's bandwidth.
 /// </summary>
 /// <remarks>
 /// Three properties tell a peer that is down from one that is slow, and from a broken link:
@@ -39,7 +39,6 @@ internal sealed class EchoPeer(Member member)
 
     public int Id => Member.Id;
 
-    /// <summary>The peer's latest report.</summary>
     public EchoReport Report { get; } = new();
 
     public TimeSpan ReportedAt { get; set; } = LongAgo;
@@ -47,19 +46,14 @@ internal sealed class EchoPeer(Member member)
     /// <summary>Its shortest recent round trip, which is put down to distance and not to a fault.</summary>
     public PeerDistance Distance { get; } = new();
 
-    /// <summary>
-    /// The most by which a recent round trip has exceeded what the distance explains. SelfMonitor uses it to judge
-    /// whether this member's own network is slow.
-    /// </summary>
+    /// <summary>The most by which a recent round trip has exceeded what the distance explains.</summary>
     public RecentMaximum LongestDelay { get; } = new(Thresholds.DelayMemory);
 
-    /// <summary>Whether it lags, and is being sent the entries that it has missed.</summary>
     public CatchUpTracker CatchUp { get; } = new();
 
-    /// <summary>The history of its late answers. A series of them is a streak.</summary>
+    /// <summary>The history of its late answers.</summary>
     public LateEchoes Late { get; } = new();
 
-    /// <summary>What this member finds about the peer.</summary>
     public Finding Finding { get; set; }
 
     /// <summary>Whether the peer gets echoes even in an idle cluster, because its distance is not known yet.</summary>
@@ -90,7 +84,6 @@ internal sealed class EchoPeer(Member member)
 
     public bool HasCurrentReport(TimeSpan now) => now - ReportedAt < Thresholds.MaxReportAge;
 
-    /// <summary>Records that a whole frame of any kind has arrived.</summary>
     public void OnFrame(int length, TimeSpan now)
     {
         _lastContactAt = now;

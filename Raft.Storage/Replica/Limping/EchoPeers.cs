@@ -12,7 +12,6 @@ internal sealed class EchoPeers
     /// <summary>A comparison takes three voters: one that measures, and two that it compares.</summary>
     public bool CanBeCompared => _voters >= 3;
 
-    /// <summary>How many voters are a majority.</summary>
     public int MajoritySize => Majority.Of(_voters);
 
     /// <summary>
@@ -21,7 +20,6 @@ internal sealed class EchoPeers
     /// </summary>
     public int BetterVotersNeeded => Math.Max(1, MajoritySize - 1);
 
-    /// <summary>Whether some peer was catching up with the log in the latest round.</summary>
     public bool IsAnyCatchingUp { get; private set; }
 
     public EchoPeer? Find(int id)

@@ -52,7 +52,7 @@ internal enum EchoFlags : byte
     SeesNetworkDelay = 128,
 }
 
-/// <summary>What a member says about itself and the others, in each echo (ping) and in each reply to one.</summary>
+/// <summary>What a member says about itself and the others, in each echo and in each reply to one.</summary>
 internal sealed class EchoReport
 {
     public long Term { get; set; }

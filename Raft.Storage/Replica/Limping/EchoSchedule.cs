@@ -3,9 +3,9 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Decides when the next round of echoes (pings between members) runs. The first round is scheduled when there is a
-/// demand, and each round schedules the next while it leaves work behind. Rounds follow each other about ten times a
-/// second after a suspicion, and a quarter as often while all is well.
+/// Decides when the next round of echoes runs. The first round is scheduled when there is a demand, and each round
+/// schedules the next while it leaves work behind. Rounds follow each other about ten times a second after a suspicion,
+/// and a quarter as often while all is well.
 /// </summary>
 /// <param name="timer">Fires when the next round is due.</param>
 /// <param name="processor">Learns how punctually the timer fires.</param>

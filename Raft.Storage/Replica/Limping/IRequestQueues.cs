@@ -2,7 +2,7 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// A member's requests wait in the queue of reads, in that of forwarded proposals, and in the log. This is a position
-/// in each. RequestWaits notes the newest positions, and measures the time until the completed ones have reached them.
+/// in each.
 /// </summary>
 /// <param name="Reads">The sequence number of a read.</param>
 /// <param name="Proposals">The sequence number of a forwarded proposal.</param>
@@ -22,15 +22,11 @@ internal interface IRequestQueues
     /// <summary>The size of the oldest proposal that is being forwarded; 0 if there is none.</summary>
     int OldestProposalBytes { get; }
 
-    /// <summary>The last read that has entered its queue.</summary>
     long NewestRead { get; }
 
-    /// <summary>The last read that has left its queue.</summary>
     long CompletedRead { get; }
 
-    /// <summary>The last proposal that has entered its queue.</summary>
     long NewestProposal { get; }
 
-    /// <summary>The last proposal that has left its queue.</summary>
     long CompletedProposal { get; }
 }

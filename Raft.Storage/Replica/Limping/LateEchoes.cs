@@ -1,12 +1,10 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Remembers which of the recent echoes (pings) a peer has answered late. A streak begins with a late answer, and lasts
-/// until there has been none for <see cref="Thresholds.MaxStreakGap"/>.
+/// Remembers which of the recent echoes a peer has answered late. A streak begins with a late answer, and lasts until
+/// there has been none for <see cref="Thresholds.MaxStreakGap"/>.
 /// </summary>
 /// <remarks>
-/// PeerFindings uses this in two ways. To judge this peer, it asks IsFrequent (for a warning) and IsPersistent (for
-/// replacing a leader). To judge another peer, it takes AverageShare and LatencySpikes as a baseline for comparison.
 /// <code>
 /// history        covers                      is cleared
 /// the window     the last 128 echoes         when the echoes stop, if IsFrequent
@@ -35,7 +33,6 @@ internal sealed class LateEchoes
 
     public bool WasLastAnswerLate => CountLate(1) == 1;
 
-    /// <summary>The moving average of the share of late answers.</summary>
     public double AverageShare { get; private set; }
 
     /// <summary>A decaying count of the answers that took far longer than the one before: lost packets.</summary>

@@ -5,15 +5,10 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Finds members that limp, which means that they run but are slow. Members measure each other with pings, called
-/// echoes. This class runs the rounds of measuring (<see cref="RunRound"/>). <see cref="EchoSchedule"/> decides when,
-/// and <see cref="VerdictHandler"/> acts on the results. Used under the consensus lock, unless documented otherwise.
+/// Finds members that limp. This class runs the rounds of measuring (<see cref="RunRound"/>).
+/// <see cref="EchoSchedule"/> decides when, and <see cref="VerdictHandler"/> acts on the results. Used under the
+/// consensus lock, unless documented otherwise.
 /// </summary>
-/// <remarks>
-/// A finding is what one member concludes about one peer (<see cref="Finding"/>). A report holds a member's findings
-/// and its own state, and travels in its echoes and replies (<see cref="EchoReport"/>). A verdict is what a member
-/// concludes from the reports of all members (<see cref="LimpVerdict"/>).
-/// </remarks>
 internal sealed class LimpDetector
 {
     private readonly ReplicaOptions _options;
@@ -107,7 +102,6 @@ internal sealed class LimpDetector
         _schedule.OnTick(now);
     }
 
-    /// <summary>Records that a frame of any kind has arrived.</summary>
     public void OnFrame(int from, PeerFrame kind, int length)
     {
         EchoPeer? peer = _peers.Find(from);
@@ -116,7 +110,6 @@ internal sealed class LimpDetector
             peer?.CatchUp.OnSnapshotReply();
     }
 
-    /// <summary>Records that the beginning of a frame has arrived.</summary>
     public void OnPartialFrame(int from, int length) => _peers.Find(from)?.OnPartialFrame(length, Now);
 
     /// <summary>Whether a member is a slow leader that is treated as dead, so that another is elected.</summary>

@@ -160,7 +160,6 @@ internal readonly record struct LimpVerdict
         && evidence.CurrentReportOf(node) is { } report
         && report.WantsToReplace(evidence.Leader, evidence.Self.Report.Term);
 
-    /// <summary>Whether a majority of the voters has this finding about a member, or a worse one.</summary>
     private static bool MajorityFinds(Evidence evidence, int node, Finding finding) =>
         evidence.Configuration.HasMajority(
             (evidence, node, finding),

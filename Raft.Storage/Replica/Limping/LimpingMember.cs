@@ -1,6 +1,5 @@
 namespace Raft.Storage.Limping;
 
-/// <summary>What is slow about a member.</summary>
 internal enum LimpCause
 {
     /// <summary>Its process runs, but its messages are late.</summary>
@@ -13,7 +12,7 @@ internal enum LimpCause
     Link,
 }
 
-/// <summary>A member that limps (runs, but answers late or not at all), as this member sees it.</summary>
+/// <summary>A member that limps, as this member sees it.</summary>
 internal readonly record struct LimpingMember(int NodeId, LimpCause Cause)
 {
     /// <summary>A sentence for operators, without its full stop.</summary>

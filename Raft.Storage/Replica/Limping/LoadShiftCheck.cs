@@ -26,16 +26,6 @@ internal enum LoadShift
 /// <remarks>
 /// Clients move at one of two moments, and a shift is possible for a while after each. Most move with the leadership.
 /// Others keep A slow until they too have found the new leader, so their move shows as A's recovery.
-/// <code>
-///                       second   event                            result from then on
-/// clients move at once    0      B replaces A                     Possible
-///                       300      TimeoutAfterReplacement passes   None
-///
-/// clients move later      0      B replaces A                     Possible
-///                        10      A is slow even as a follower     FormerLeaderStillSlow
-///                        60      A recovers (SlowUntil is 60)     Possible
-///                        70      TimeoutAfterRecovery passes      None
-/// </code>
 /// </remarks>
 internal static class LoadShiftCheck
 {

@@ -1,13 +1,13 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Tracks the echoes (pings) in flight, and decides for each which peers have answered clearly later than the other
-/// voters. An echo goes to all peers at the same moment, which cancels this member's own delays and those that all
-/// share. This class has no clock and sends nothing.
+/// Tracks the echoes in flight, and decides for each which peers have answered clearly later than the other voters. An
+/// echo goes to all peers at the same moment, which cancels this member's own delays and those that all share. This
+/// class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// For example, if the other voters answer in 5 ms, the peer is late after twice that time plus the margin: 30 ms. That
-/// limit is relaxed for delays that another leader would not cure, or that the operator has chosen:
+/// A peer is late after twice the other voters' time plus the margin. That limit is relaxed for delays that another
+/// leader would not cure, or that the operator has chosen:
 /// <list type="bullet">
 /// <item>Distance: the peer's usual round trip is longer than the other voter's.</item>
 /// <item>Load: the peer's processor is busy.</item>
@@ -153,7 +153,6 @@ internal sealed class PeerComparison(EchoPeers peers)
         return fasterVoters >= _peers.BetterVotersNeeded;
     }
 
-    /// <summary>How long the reply took, or for how long it has been awaited.</summary>
     private TimeSpan RoundTripSoFar(EchoPeer peer, int slot, TimeSpan now) =>
         peer.RoundTrip(slot) ?? now - _echoes[slot].SentAt;
 

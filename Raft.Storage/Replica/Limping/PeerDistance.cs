@@ -3,8 +3,8 @@ namespace Raft.Storage.Limping;
 /// <summary>Estimates which part of the round trip to a peer is due to distance: the shortest recent one.</summary>
 internal sealed class PeerDistance
 {
-    // The minimum covers this period and the one before. So at ten echoes (pings) a second, a lasting delay counts as
-    // distance after ten to twenty minutes.
+    // The minimum covers this period and the one before. So at ten echoes a second, a lasting delay counts as distance
+    // after ten to twenty minutes.
     private const int RoundTripsPerPeriod = 6000;
 
     private TimeSpan _previousMinimum = TimeSpan.MaxValue;

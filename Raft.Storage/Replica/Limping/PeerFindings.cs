@@ -52,7 +52,6 @@ internal static class PeerFindings
         && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)
         && IsLightLossRuledOut(peer, peers);
 
-    /// <summary>Whether the peer is worse than enough of the other voters.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
     {
         int betterVoters = 0;

@@ -18,8 +18,8 @@ internal enum CooldownCause
 /// for each cause, so an overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// For example, leader A is slow, and B replaces it, which ReplacementDetector notices. If B turns slow too, and
-/// LoadShiftCheck says that it may have inherited A's load, the cooldown begins. Its length depends on what follows:
+/// For example, leader A is slow, and B replaces it. If B turns slow too, and LoadShiftCheck says that it may have
+/// inherited A's load, the cooldown begins. Its length depends on what follows:
 /// <code>
 /// the leader is                  the cooldown   because
 /// fast for a whole hour          ends           the overload is over

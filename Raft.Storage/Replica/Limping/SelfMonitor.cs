@@ -4,19 +4,8 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Observes this member, and writes the <see cref="EchoReport"/> that it sends with every echo (ping) and reply.
+/// Observes this member, and writes the <see cref="EchoReport"/> that it sends with every echo and reply.
 /// </summary>
-/// <remarks>
-/// It answers four questions about this member:
-/// <list type="bullet">
-/// <item>Is it in use, and how long do its requests wait? See PollNewRequests and SampleWaits.</item>
-/// <item>Could it take over from a slow leader? See CanLead.</item>
-/// <item>What may explain its late answers? See SeesNetworkDelay and MayBeDelayedByCatchUp.</item>
-/// <item>Does it agree to replacing a slow leader? A follower's answer is its vote, and the leader's is its consent.
-/// See MayReplacementHelp.</item>
-/// </list>
-/// Measure takes the samples once in each round of echoes. UpdateReport runs before each use of the report.
-/// </remarks>
 internal sealed class SelfMonitor(
     RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor, RequestWaits waits)
 {
@@ -29,7 +18,6 @@ internal sealed class SelfMonitor(
     /// <inheritdoc cref="IRequestQueues.OldestProposalBytes"/>
     public int OldestProposalBytes => queues.OldestProposalBytes;
 
-    /// <summary>Whether this member is in the configuration, and is no witness.</summary>
     public static bool ServesRequests(RaftServer server) =>
         server.Configuration.Find(server.NodeId) is { Role: not MemberRole.Witness };
 
@@ -84,7 +72,6 @@ internal sealed class SelfMonitor(
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
 
-    /// <summary>Forgets what this member has found about its peers, and about its own waits.</summary>
     public void ForgetFindingsAndWaits()
     {
         Report.Findings.Clear();

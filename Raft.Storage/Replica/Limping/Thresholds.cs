@@ -1,8 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The figures that decide whether a member limps (runs, but is slow), in the order in which they are applied. About
-/// ten echoes (pings) are sent a second while a member is under suspicion.
+/// The figures that decide whether a member limps, in the order in which they are applied. About ten echoes are sent a
+/// second while a member is under suspicion.
 /// </summary>
 internal static class Thresholds
 {

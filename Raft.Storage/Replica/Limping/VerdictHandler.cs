@@ -4,9 +4,8 @@ using Raft.Core;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Acts on each <see cref="LimpVerdict"/>. It lists the members that limp (run, but are slow) for operators, replaces a
-/// slow leader, and makes this member unready if its requests keep waiting. Used under the consensus lock, unless
-/// documented otherwise.
+/// Acts on each <see cref="LimpVerdict"/>. It lists the members that limp for operators, replaces a slow leader, and
+/// makes this member unready if its requests keep waiting. Used under the consensus lock, unless documented otherwise.
 /// </summary>
 /// <remarks>
 /// If a slow leader does not hand over, the followers ignore its messages and elect another. That does not bear on
@@ -81,7 +80,6 @@ internal sealed class VerdictHandler(
         _isHandOverDue = server.Role == RaftRole.Leader && replacement.IsAttemptRunning;
     }
 
-    /// <summary>Makes Raft act as if the connection to the leader had broken.</summary>
     private void ForceElection(RaftServer server, int leader)
     {
         options.Logger.LogWarning(

@@ -34,7 +34,6 @@ internal static class WaitComparison
         return waitsLong || WaitsLongerThanOthers(evidence, Thresholds.LongWaitWhileLimping);
     }
 
-    /// <summary>Whether the others are much faster, and this follower's wait has reached the limit.</summary>
     private static bool WaitsLongerThanOthers(Evidence evidence, TimeSpan limit)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.ReportAge > Thresholds.MaxLeaderReportAge)

@@ -32,7 +32,6 @@ internal sealed class WaitHistory
 
     public bool HasRecentLongWaits => _slowTime > TimeSpan.Zero;
 
-    /// <summary>Records <see cref="LimpVerdict.WaitsTooLong"/>.</summary>
     public void OnVerdict(bool waitsTooLong, TimeSpan now)
     {
         long step = Math.Min((now - _lastVerdictAt).Ticks, MaxStep.Ticks);

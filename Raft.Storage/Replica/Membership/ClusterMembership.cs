@@ -96,8 +96,7 @@ public sealed class ClusterMembership : IDisposable
     public NodeReadiness Readiness => _readiness.Check();
 
     /// <summary>
-    /// The resolved addresses of the seeds. Seeds are the contact addresses that the operator has configured. A member
-    /// that has moved may be found at one of the resolved addresses.
+    /// The resolved addresses of the seeds. A member that has moved may be found at one of the resolved addresses.
     /// </summary>
     public IReadOnlyList<string> SeedAddresses => _seeds.Latest();
 
@@ -245,7 +244,6 @@ public sealed class ClusterMembership : IDisposable
         _deadMembers.Check(status.Configuration, now);
         _preferredLeader.Check(status, now);
 
-        // These run only every other time, which is once a second.
         _checkCount++;
         if (_checkCount % 2 == 1)
         {

@@ -8,8 +8,7 @@ namespace Raft.Storage.Membership;
 /// </summary>
 /// <remarks>
 /// An operator may have registered a member in advance, at the node's address. The node then claims that member's id.
-/// A new member has no vote until it has caught up. So its Role is what it is meant to be, and IsVoter tells whether it
-/// votes now. Joining nodes parse the beginning of the error texts, so those texts must not change.
+/// Joining nodes parse the beginning of the error texts, so those texts must not change.
 /// <code>
 /// Member at the node's address    Result
 /// none                            the node gets a new id
@@ -28,7 +27,6 @@ internal sealed class JoinAttempt(MembershipContext context, AddressVerifier ver
     // can match, as when one has the node's host name and another its IP address. Admit then prefers a learner.
     private Member[] _registered = [];
 
-    /// <summary>The id that Admit has given to the node.</summary>
     public int AssignedId { get; private set; }
 
     /// <summary>The requested node id or, if the request has 0, the next unused id.</summary>
@@ -45,8 +43,8 @@ internal sealed class JoinAttempt(MembershipContext context, AddressVerifier ver
     /// <summary>Returns the reason to refuse the node, or null if it may join.</summary>
     public async Task<string?> CheckAsync()
     {
-        // The instance is a random id of the joining process. The Redis server sends it, but a RaftNode's join frame
-        // has no field for it, so a RaftNode skips all of these checks.
+        // The Redis server sends the instance, but a RaftNode's join frame has no field for it, so a RaftNode skips all
+        // of these checks.
         if (request.Instance is not { } instance)
             return null;
 
@@ -127,9 +125,9 @@ internal sealed class JoinAttempt(MembershipContext context, AddressVerifier ver
     }
 
     /// <summary>
-    /// Returns the objection of the host (the program that runs this replica) to the new voter, or null. The Redis
-    /// server objects if the future voters lack the memory for the data. Other nodes that are catching up may get their
-    /// votes before or after this one, so the host is asked both without and with them.
+    /// Returns the objection of the host to the new voter, or null. The Redis server objects if the future voters lack
+    /// the memory for the data. Other nodes that are catching up may get their votes before or after this one, so the
+    /// host is asked both without and with them.
     /// </summary>
     private async Task<string?> CheckNewVoterAsync(string address)
     {

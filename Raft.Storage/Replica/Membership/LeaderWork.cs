@@ -17,7 +17,6 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
     private Task _drained = Task.CompletedTask;
     private int _pauses;
 
-    /// <summary>The longest wait for cancelled work.</summary>
     public TimeSpan Limit => limit;
 
     public bool IsRunning

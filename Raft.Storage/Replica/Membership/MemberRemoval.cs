@@ -15,7 +15,6 @@ internal sealed class MemberRemoval(MembershipContext context)
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Whether a directory holds the archive of a removed node.</summary>
     public static bool HasArchive(string directory) =>
         Directory.Exists(directory) && Directory.EnumerateDirectories(directory, $"{ArchivePrefix}*").Any();
 

@@ -7,7 +7,6 @@ namespace Raft.Storage.Membership;
 /// </summary>
 internal sealed class MembershipClient(MembershipContext context, MembershipRequest request)
 {
-    /// <summary>The pause between two rounds of attempts.</summary>
     public static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Whether a leader may have appended the change, although no reply has confirmed it.</summary>

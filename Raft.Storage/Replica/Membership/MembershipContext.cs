@@ -3,7 +3,6 @@ using Raft.Core;
 
 namespace Raft.Storage.Membership;
 
-/// <summary>The dependencies that all membership components share.</summary>
 internal sealed class MembershipContext(
     RaftReplica replica, PeerMesh mesh, IMembershipHost host, IMembershipProtocol protocol, MembershipOptions options,
     ILogger logger)

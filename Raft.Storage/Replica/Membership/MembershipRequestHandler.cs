@@ -9,14 +9,12 @@ namespace Raft.Storage.Membership;
 /// </summary>
 /// <remarks>
 /// Raft keeps every change safe. The checks here protect availability: they refuse an address at which the node cannot
-/// be reached, and a removal after which no majority would respond. A new member has no vote; Raft.Core promotes it
-/// once it has caught up. So a member's Role is what it is meant to be, and IsVoter tells whether it votes now. Joining
-/// nodes parse the beginning of the error texts, so those texts must not change.
+/// be reached, and a removal after which no majority would respond. Joining nodes parse the beginning of the error
+/// texts, so those texts must not change.
 /// </remarks>
 internal sealed class MembershipRequestHandler(
     MembershipContext context, AddressVerifier verifier, LeadershipTransfer transfer)
 {
-    // A check returns an objection (the reason to refuse the request), or null if the change may proceed.
     private static readonly Task<string?> NoObjection = Task.FromResult<string?>(null);
     private static readonly MembershipReply NoLeader =
         new(MembershipStatus.Retry, "no leader is known") { Cause = ProposeResult.NotLeader };
@@ -48,8 +46,7 @@ internal sealed class MembershipRequestHandler(
                     (server, out entry) => server.MoveMember(id, request.Address, out entry));
                 break;
             case MembershipChange.SetRole:
-                // The host (the program that embeds Raft) may object to the future voters, as when they lack memory.
-                // QuorumCheck asks the host too, and then checks that a majority of the remaining voters responds.
+                // The host may object to the future voters, as when they lack memory.
                 Task<string?> roleCheck = request.Role == MemberRole.Learner
                     ? QuorumCheck.RunAsync(context, id)
                     : context.CheckVotersAsync(gaining: [id], losing: []);

@@ -79,7 +79,6 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         }
     }
 
-    /// <summary>Logs the damage that is new or gone, and stores the current damage as known.</summary>
     private void UpdateKnownDamage(FileDamage[] current, long now)
     {
         foreach (FileDamage damage in current.Except(_known))

@@ -18,7 +18,7 @@ public sealed record SnapshotCapture(Func<Stream, ulong> Write, bool IsConcurren
 /// <summary>
 /// Writes and reads the snapshot file of a state machine. <see cref="SnapshotManager"/> decides when to do so. The file
 /// must hold the last entry, its time, the members and the <see cref="Proposals"/> together with the state, so that no
-/// crash can separate them. "Apply loop" below means the serial executor that applies committed entries.
+/// crash can separate them.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]

@@ -5,9 +5,8 @@ namespace Raft.Storage.Driver;
 /// because a short entry can take seconds. Without this rule, the time of a restart would grow with the node's age.
 /// </summary>
 /// <remarks>
-/// A replay is assumed to take as long as applying the entries did. For example, after a snapshot that took 2 s, the
-/// next is due once the later entries have taken 20 s to apply.
-/// <see cref="IsTooHigh"/> may be read by any thread. Only one snapshot is taken at a time.
+/// A replay is assumed to take as long as applying the entries did. <see cref="IsTooHigh"/> may be read by any thread.
+/// Only one snapshot is taken at a time.
 /// </remarks>
 internal sealed class ReplayCost(ApplyLoop loop, TimeProvider time)
 {

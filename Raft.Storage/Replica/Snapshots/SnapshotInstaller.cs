@@ -7,7 +7,7 @@ namespace Raft.Storage.Driver;
 /// <remarks>
 /// A received file is verified before it replaces the node's own, so a damaged one changes nothing. The file is then
 /// loaded. Finally, a single step reports the installation to Raft and moves the applied index to the snapshot's last
-/// entry. A "step" is one call into the Raft server under the consensus lock.
+/// entry.
 /// </remarks>
 internal sealed class SnapshotInstaller(
     RaftReplica replica, ApplyLoop loop, ISnapshotFormat format, SnapshotSchedule schedule, ILogger logger)
@@ -72,10 +72,7 @@ internal sealed class SnapshotInstaller(
             EndInstall(id, VerifyAndLoad(id));
     }
 
-    /// <summary>
-    /// A witness (a member that votes but stores no data) receives no file. It writes one of its own, with the metadata
-    /// and its empty state.
-    /// </summary>
+    /// <summary>A witness receives no file. It writes one of its own, with the metadata and its empty state.</summary>
     private RaftSnapshot StoreMetadata(RaftSnapshot snapshot)
     {
         SnapshotCapture capture = format.Capture(snapshot.Id.Last, snapshot.Time, snapshot.Configuration);

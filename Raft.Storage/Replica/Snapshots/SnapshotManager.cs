@@ -11,9 +11,9 @@ namespace Raft.Storage.LowLevel;
 /// The state is captured on the apply loop, written to a temporary file, synced and renamed. Only then may Raft discard
 /// the entries that it covers. A failed attempt changes nothing, and is repeated after a pause.
 /// <para>
-/// Members normally take their automatic snapshots in turns, which the leader grants (<c>SnapshotRotation</c>).
-/// A snapshot is "optional" if the log's size does not require it: it shortens a restart, or the host has requested it.
-/// An "export" takes the same steps, but writes another file and compacts nothing.
+/// Members normally take their automatic snapshots in turns, which the leader grants (<c>SnapshotRotation</c>). A
+/// snapshot is optional if the log's size does not require it: it shortens a restart, or the host has requested it. An
+/// "export" takes the same steps, but writes another file and compacts nothing.
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -148,10 +148,7 @@ public sealed class SnapshotManager
     /// <exception cref="StorageException">There is none.</exception>
     public Stream OpenLatest() => Store.OpenRead();
 
-    /// <summary>
-    /// Begins a snapshot if the log is too long or too slow to replay. Call it outside a step, that is, without the
-    /// consensus lock.
-    /// </summary>
+    /// <summary>Begins a snapshot if the log is too long or too slow to replay. Call it outside a step.</summary>
     internal void TakeIfDue()
     {
         Affinity.Forbid(ThreadRole.Consensus);
@@ -345,7 +342,6 @@ public sealed class SnapshotManager
 
     private void WriteExport(SnapshotCapture capture, EntryId last, string path)
     {
-        // The reserve is the disk space that writing must leave free; 0 turns that check off.
         using SnapshotStream export =
             new(Store, last, path, _replica.Files!.Directory, reserve: 0) { IsThrottled = true };
         capture.Write(export);

@@ -49,7 +49,6 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         return permitted == Everybody || permitted == self();
     }
 
-    /// <summary>Gives the permission back.</summary>
     public void Release()
     {
         Volatile.Write(ref _lastSnapshotEndedAt, time.Milliseconds());
@@ -59,7 +58,6 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
     /// <summary>Ends a request that no snapshot will follow, so that it does not hold up the other members.</summary>
     public void Withdraw() => _isRequesting = false;
 
-    /// <summary>Records the flag in a follower's reply.</summary>
     public void Record(int node, bool isRequesting)
     {
         int place = PlaceOf(node);

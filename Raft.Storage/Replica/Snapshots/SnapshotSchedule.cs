@@ -2,7 +2,6 @@ using Raft.Core;
 
 namespace Raft.Storage.Driver;
 
-/// <summary>How soon a snapshot is needed.</summary>
 internal enum SnapshotUrgency
 {
     None,
@@ -152,7 +151,6 @@ internal sealed class SnapshotSchedule(
 
         long size = replica.Files!.Log!.FileSize;
 
-        // SnapshotInterval is a function from the latest snapshot's size to the growth at which the next one is due.
         SnapshotUrgency urgency = options.SnapshotInterval is { } intervalForSize
             ? UrgencyByGrowth(intervalForSize(Volatile.Read(ref _latestSize)), size)
             : UrgencyBySize(size);

@@ -8,7 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// Cluster time (the timestamp of the latest entry) never decreases. It can therefore be ahead of this leader's wall
 /// clock, if an earlier leader's clock was fast or the clocks were set back. If cluster time then stalled until the
 /// wall clock caught up, nothing would expire and no timer would fire. Instead, cluster time advances at half speed
-/// until the wall clock reaches it. For example, a lead of 10 s is gone after 20 s.
+/// until the wall clock reaches it.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]

@@ -1,8 +1,7 @@
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// A timer that fires once each time it is set. It is not thread-safe: callers hold the consensus lock, which guards
-/// the node's Raft state.
+/// A timer that fires once each time it is set. It is not thread-safe: callers hold the consensus lock.
 /// </summary>
 /// <param name="time">Provides the timer.</param>
 /// <param name="onDue">Called outside the lock. It must call <see cref="OnFired"/> under the lock.</param>

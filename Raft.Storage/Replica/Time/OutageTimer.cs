@@ -2,7 +2,7 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Measures for how long this member has been unable to commit: it reaches no leader, or its requests time out although
-/// it reaches one. Used under the lock that guards the Raft server, except for <see cref="Elapsed"/>.
+/// it reaches one. Used under the consensus lock, except for <see cref="Elapsed"/>.
 /// </summary>
 internal sealed class OutageTimer(TimeProvider time)
 {

@@ -8,8 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Phase">One of the constants of this type.</param>
 /// <param name="ClusterId">Its cluster; empty if it has none, or does not report it.</param>
 /// <param name="Seeds">
-/// Its seeds (the configured addresses of the initial members) as text. All initial members must report the same text;
-/// null skips that comparison.
+/// Its seeds as text. All initial members must report the same text; null skips that comparison.
 /// </param>
 /// <param name="ClusterName">Its <see cref="MembershipOptions.ClusterName"/>.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -30,7 +29,6 @@ public sealed record BootstrapState(
     public const string Manual = "manual";
 }
 
-/// <summary>A seed has replied with an error instead of its state.</summary>
 internal sealed class SeedRefusalException(string reply) : IOException(reply);
 
 /// <summary>The result of asking one seed for its state.</summary>

@@ -1,6 +1,5 @@
 namespace Raft.Storage.Membership;
 
-/// <summary>Messages about a <see cref="MembershipOptions.ClusterName"/> that differs between two nodes.</summary>
 internal static class ClusterNames
 {
     /// <summary>

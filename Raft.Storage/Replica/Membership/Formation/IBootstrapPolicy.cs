@@ -9,7 +9,6 @@ internal interface IBootstrapPolicy
     /// </summary>
     string Seeds { get; }
 
-    /// <summary>Returns the current addresses of the seeds.</summary>
     Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellation);
 
     /// <summary>Why this node must not bootstrap now; null if it should bootstrap.</summary>

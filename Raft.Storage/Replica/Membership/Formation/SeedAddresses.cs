@@ -1,9 +1,8 @@
 namespace Raft.Storage.Membership;
 
 /// <summary>
-/// Caches the DNS resolution of the seeds (the configured addresses of the cluster's nodes). It is used to find members
-/// whose address has changed. A DNS name with several addresses is replaced by those addresses, because dialing the
-/// name would always reach the same node, usually this one. Thread-safe.
+/// Caches the DNS resolution of the seeds. A DNS name with several addresses is replaced by those addresses, because
+/// dialing the name would always reach the same node, usually this one. Thread-safe.
 /// </summary>
 /// <param name="seeds">The configured addresses.</param>
 /// <param name="resolve">Returns all addresses that a seed resolves to.</param>

@@ -53,7 +53,6 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
         if (obstacles.Length > 0)
             return string.Join("; ", obstacles);
 
-        // Instance is a random id of a node's process, which reveals who has really answered at an address.
         if (replies[0].State!.Instance != context.Instance)
             return $"{_seeds[0]} leads to another node: {names.Address} is not this node's";
 

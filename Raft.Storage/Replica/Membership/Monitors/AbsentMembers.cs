@@ -12,7 +12,6 @@ internal sealed class AbsentMembers
     private readonly SortedDictionary<int, Absence> _absences = [];
     private ClusterConfiguration _members = ClusterConfiguration.Empty;
 
-    /// <summary>Records the current members, and which of them are reachable.</summary>
     public void Update(ClusterConfiguration members, Func<int, bool> isReachable, long now)
     {
         // An absence does not outlast a change of role. The intended size that it recorded was that of the old role,

@@ -25,7 +25,6 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
     /// <summary>Call about once a second.</summary>
     public void Check()
     {
-        // Correction is the majority's time minus this node's, in milliseconds; 0 within the tolerance.
         bool isSkewed = context.IsLeader && context.Replica.Clocks.Correction != 0;
         _failedChecks = isSkewed ? _failedChecks + 1 : 0;
         if (IsDue(_failedChecks, ChecksBetweenAttempts))

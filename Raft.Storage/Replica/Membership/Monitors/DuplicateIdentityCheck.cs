@@ -42,9 +42,7 @@ internal static class DuplicateIdentityCheck
         return atNewAddress != original;
     }
 
-    /// <summary>
-    /// The instance, a random id of one run, of the member at an address. Null if the member does not report one there.
-    /// </summary>
+    /// <summary>The instance of the member at an address. Null if the member does not report one there.</summary>
     private static async Task<string?> FindInstanceAsync(
         MembershipContext context, int nodeId, string address, CancellationToken stopping)
     {

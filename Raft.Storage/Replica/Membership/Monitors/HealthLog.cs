@@ -93,7 +93,6 @@ internal sealed class HealthLog(MembershipContext context)
         return $"has a clock that is {Math.Abs(skew) / 1000} s {(skew > 0 ? "ahead" : "behind")}: set it";
     }
 
-    /// <summary>Logs a member's problem when it begins, changes or ends.</summary>
     private void CheckPeer(PeerStatus peer, long lastIndex, TimeSpan silenceLimit)
     {
         string problem = peer switch

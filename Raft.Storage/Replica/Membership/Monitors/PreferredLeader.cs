@@ -11,8 +11,8 @@ namespace Raft.Storage.Membership;
 /// Every transfer pauses writes, so a preferred node that keeps crashing or resigning must not get leadership back at
 /// once. The probation period doubles whenever that node loses its leadership or a transfer to it fails. The period is
 /// reset once the node has led for ten minutes. Every node counts the doublings, because any of them may be the next
-/// leader. A node that is too weak for a leader's load looks healthy as a follower. So if it limps (is found slow)
-/// again after its return, it stays a follower for an hour.
+/// leader. A node that is too weak for a leader's load looks healthy as a follower. So if it limps again after its
+/// return, it stays a follower for an hour.
 /// </remarks>
 internal sealed class PreferredLeader(MembershipContext context, LeadershipTransfer transfer)
 {
@@ -109,10 +109,8 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         }
     }
 
-    /// <summary>Called when the preferred node has lost its leadership.</summary>
     private void TrackLimping(long now)
     {
-        // A node "is recovering" from when it is found slow until it has proved healthy.
         bool limps = context.Read(_ => context.Replica.Limping.IsRecovering(_preferredId), otherwise: false);
         if (!limps || !context.Options.ReplacesSlowLeader)
         {

@@ -5,8 +5,8 @@ using Raft.Storage.Limping;
 namespace Raft.Storage.Membership;
 
 /// <summary>
-/// Transfers leadership when a majority finds that this leader "limps": it responds, but more slowly than the others.
-/// The detector decides when that is due (<see cref="LeaderReplacement"/>), and this class carries it out.
+/// Transfers leadership when a majority finds that this leader limps. The detector decides when that is due
+/// (<see cref="LeaderReplacement"/>), and this class carries it out.
 /// </summary>
 internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer transfer, CancellationToken stopping)
 {
