@@ -8,7 +8,6 @@ namespace Raft.Storage;
 /// </summary>
 internal static class Majority
 {
-    /// <summary>The size of the smallest majority of one set of voters.</summary>
     public static int Of(int voters) => (voters / 2) + 1;
 
     /// <summary>Whether the voters that meet a condition are a majority. False if there are no voters.</summary>

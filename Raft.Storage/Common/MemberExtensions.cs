@@ -20,7 +20,6 @@ public static class MemberExtensions
             table.Remove(nodeId);
     }
 
-    /// <summary>Whether a member votes and stores the data.</summary>
     internal static bool CanLead(this Member member) => member.IsVoter && member.Role != MemberRole.Witness;
 
     /// <summary>

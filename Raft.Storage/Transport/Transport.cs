@@ -91,7 +91,6 @@ public abstract class Transport : IDuplexPipe, ISendTarget
     /// <summary>Closes the connection immediately; pending operations fail. Thread-safe and idempotent.</summary>
     public abstract void Close();
 
-    /// <summary>Reads from <see cref="Input"/> on behalf of <see cref="Reader"/>.</summary>
     internal virtual ValueTask<ReadResult> ReadAsync() => Input.ReadAsync();
 
     /// <summary>Called when <see cref="Reader"/> no longer uses the pipe or its memory.</summary>

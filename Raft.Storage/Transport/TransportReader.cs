@@ -369,14 +369,6 @@ public sealed class TransportReader
     /// <summary>
     /// Compacts or grows the buffer until at least <paramref name="count"/> bytes are free at its end.
     /// </summary>
-    /// <remarks>
-    /// Suppose that the first 64 KB of a 1 MB message fill the buffer, and the count is 1:
-    /// <code>
-    /// SpaceInAdvance       asks for 32 KB of free space for a peer's frame, or 64 KB for a client's request
-    /// IsCompactingEnough   is false, because moving the unread bytes to the front frees nothing
-    /// GrownCapacity        is 4 * 64 + 32 = 288 KB, unless _minCapacity is larger
-    /// </code>
-    /// </remarks>
     private void Reserve(int count)
     {
         Invariant.Check(!IsWindowInPipe, "The unread bytes must be in the buffer.");

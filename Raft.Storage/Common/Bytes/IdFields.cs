@@ -2,7 +2,6 @@ using Raft.Core;
 
 namespace Raft.Storage;
 
-/// <summary>Reads and writes the ids of entries and snapshots.</summary>
 internal static class IdFields
 {
     public static EntryId Id(this ref ByteReader reader) => new(reader.Long(), reader.Long());

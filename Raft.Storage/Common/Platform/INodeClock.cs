@@ -1,8 +1,6 @@
 namespace Raft.Storage.LowLevel;
 
-/// <summary>
-/// Drives a node's periodic Raft work (its tick). The delay until the next tick is recomputed after each tick.
-/// </summary>
+/// <summary>Drives a node's periodic Raft work (its tick).</summary>
 internal interface INodeClock : IDisposable
 {
     /// <summary>

@@ -12,7 +12,6 @@ internal interface ISimulatedPlatform
     /// <summary>Monotonic clock, wall clock and timers.</summary>
     TimeProvider Time { get; }
 
-    /// <summary>The seeded source of all randomness.</summary>
     Random Random { get; }
 
     IDisk Disk { get; }

@@ -6,7 +6,6 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 internal sealed class SharedJob : IDisposable
 {
-    // The values of _state.
     private const int Idle = 0;
     private const int Running = 1;
     private const int Signalled = 2; // queued, or running and due to run again

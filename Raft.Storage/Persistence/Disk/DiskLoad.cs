@@ -2,8 +2,7 @@ namespace Raft.Storage.Disk;
 
 /// <summary>
 /// Distinguishes a busy disk from a stalled one, so that a large write does not make a healthy leader step down. It
-/// keeps a deadline by which even a very slow disk would have finished this node's writes. For example, writing 1 MiB
-/// moves the deadline to about four seconds from now. Thread-safe.
+/// keeps a deadline by which even a very slow disk would have finished this node's writes. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Writes do not add up, and each writer syncs after a limited number of bytes, so a stall is detected in bounded time.

@@ -14,7 +14,6 @@ namespace Raft.Storage.Disk;
 /// </remarks>
 internal sealed class GradualRemoval
 {
-    /// <summary>Bytes freed per step.</summary>
     public const long Step = 4 * 1024 * 1024;
 
     private readonly string _linkPath;

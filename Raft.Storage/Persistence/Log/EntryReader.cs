@@ -13,7 +13,6 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     /// <summary>Bytes that are read at once, unless a single record has more.</summary>
     public const int WindowSize = 64 * 1024;
 
-    // Reused by LoadWindow to collect the next window.
     private readonly List<LogEntry> _loading = [];
     private LogEntry[] _window = [];
     private BackgroundRead? _background;
@@ -75,7 +74,6 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         return true;
     }
 
-    /// <summary>Reads the header of an entry's record without its payload.</summary>
     public LogRecord HeaderOf(long index)
     {
         LogPosition position = entries.PositionAt(index);
@@ -90,7 +88,6 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     private SegmentFile SegmentOf(LogPosition position, long index) => segments.Find(position.Segment)
         ?? throw new InvalidOperationException($"Segment {position.Segment} was removed while entry {index} is held.");
 
-    /// <summary>Replaces the window with one that starts at the entry <paramref name="first"/>.</summary>
     private void LoadWindow(long first)
     {
         LogPosition start = entries.PositionAt(first);
@@ -134,7 +131,6 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         return new LogEntry(record.Id, (EntryType)record.Kind, record.Time, whole[LogRecord.HeadSize..]);
     }
 
-    /// <summary>Reads <c>WindowSize</c> bytes, or the whole first record if that is larger.</summary>
     private ReadOnlyMemory<byte> ReadWindowBytes(SegmentFile segment, LogPosition start, long first)
     {
         ReadOnlyMemory<byte> bytes = Read(segment, start.Offset, WindowSize);
@@ -166,7 +162,6 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             && record.IsEntry && record.Id == entries.IdAt(index);
     }
 
-    /// <summary>Marks the segment for repair, and returns the exception to throw.</summary>
     private LogDamagedException ReportDamage(SegmentFile segment, long offset, string what)
     {
         segments.ReportDamage(segment, new FileDamage(segment.File.Path, $"at offset {offset}, {what}"));

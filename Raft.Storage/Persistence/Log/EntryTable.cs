@@ -80,7 +80,6 @@ internal sealed class EntryTable
     /// <summary>The file position of the first entry, or null if the log is empty.</summary>
     public LogPosition? FirstPosition => Last.Index > Base.Index ? PositionAt(Base.Index + 1) : null;
 
-    /// <summary>Adds the next entry to the index and the cache.</summary>
     public void Add(in LogEntry entry, LogPosition position)
     {
         Chunk chunk = AddPosition(entry.Id, position);
@@ -131,7 +130,6 @@ internal sealed class EntryTable
         _firstCached = Math.Min(_firstCached, last.Index + 1);
     }
 
-    /// <summary>Discards the entries up to and including <paramref name="through"/>.</summary>
     public void CompactThrough(EntryId through)
     {
         CheckCache();
@@ -179,7 +177,6 @@ internal sealed class EntryTable
         }
     }
 
-    /// <summary>Releases the payloads of one retired chunk.</summary>
     public void ReleaseRetired()
     {
         if (_retired.TryDequeue(out LogEntry[]? entries))
@@ -244,7 +241,6 @@ internal sealed class EntryTable
         return low;
     }
 
-    /// <summary>Removes one entry from the cache.</summary>
     private void Uncache(long index, Chunk chunk)
     {
         ref LogEntry entry = ref chunk.Entries![Slot(index)];

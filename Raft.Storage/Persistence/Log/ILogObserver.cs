@@ -4,10 +4,7 @@ namespace Raft.Storage.Log;
 /// Is notified of how far the log's files are synced. The node records that position outside the log, so that a restart
 /// can detect the loss of acknowledged entries.
 /// </summary>
-/// <remarks>
-/// A "change" is a record that alters the log, such as an entry or a truncation. A "mark" is a record without data,
-/// which is written when the log goes idle, frees segments or closes.
-/// </remarks>
+/// <remarks>A "change" is a record that alters the log, such as an entry or a truncation.</remarks>
 internal interface ILogObserver
 {
     /// <summary>Called when the log has been opened, with the end of its last change.</summary>

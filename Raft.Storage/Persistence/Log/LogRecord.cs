@@ -9,10 +9,8 @@ internal enum RecordKind : byte
     /// <summary>An application entry. The first three values equal those of <see cref="EntryType"/>.</summary>
     Application = EntryType.Application,
 
-    /// <summary>The no-op entry that starts a leader's term.</summary>
     Noop = EntryType.Noop,
 
-    /// <summary>A membership entry.</summary>
     Configuration = EntryType.Configuration,
 
     /// <summary>

@@ -69,7 +69,7 @@ internal sealed class LogRecovery
     /// <summary>The position after the last valid record.</summary>
     public LogPosition End => _end;
 
-    /// <summary>The position after the last record that is not a mark (a record without data).</summary>
+    /// <summary>The position after the last record that is not a mark.</summary>
     public LogPosition EndOfChanges { get; private set; } = new(1, SegmentFile.HeaderSize);
 
     /// <summary>Recovers a log for use, or creates it.</summary>

@@ -7,9 +7,8 @@ namespace Raft.Storage.Log;
 /// together by the next sync. <see cref="SyncScheduler"/> provides the thread that calls <c>SyncOnce</c>.
 /// </summary>
 /// <remarks>
-/// The log is a series of segment files. A segment is synced before the next one gets its first record, so only one
-/// file ever has unsynced bytes. A failed write or sync is never retried, because the kernel may have dropped the dirty
-/// pages and would then report success.
+/// A segment is synced before the next one gets its first record, so only one file ever has unsynced bytes. A failed
+/// write or sync is never retried, because the kernel may have dropped the dirty pages and would then report success.
 /// </remarks>
 internal sealed class LogSyncer : IDisposable
 {
@@ -37,8 +36,6 @@ internal sealed class LogSyncer : IDisposable
     private LogPosition _synced;
     private ulong _durable; // a packed LogPosition
 
-    // Apart from a segment's Start record, a record is either a change (an entry, a truncation, a compaction or a
-    // reset) or a mark, which has no data and tells recovery how far the log was synced.
     private LogPosition _endOfChanges;
     private bool _needsMark; // no mark follows the last change yet
 
@@ -90,7 +87,6 @@ internal sealed class LogSyncer : IDisposable
     /// <summary>Records before this position count as durable.</summary>
     public LogPosition Durable => LogPosition.Unpack(Volatile.Read(ref _durable));
 
-    /// <summary>Whether <see cref="MarkIdle"/> has anything to write.</summary>
     public bool ShouldMarkWhenIdle => _needsMark && !_failed;
 
     /// <summary>Wakes the thread if there are records to write.</summary>
@@ -100,7 +96,6 @@ internal sealed class LogSyncer : IDisposable
             _scheduler.Request();
     }
 
-    /// <summary>Returns and clears the request flag that <see cref="Signal"/> sets.</summary>
     public bool TakeRequest() => _scheduler.TakeRequest();
 
     /// <summary>Writes and syncs one batch.</summary>
@@ -123,8 +118,8 @@ internal sealed class LogSyncer : IDisposable
     }
 
     /// <summary>
-    /// Writes a mark, a record without data, when the log is idle. Every record's header states how far the log was
-    /// synced, so the mark proves to recovery that the last batch was durable.
+    /// Writes a mark when the log is idle. Every record's header states how far the log was synced, so the mark proves
+    /// to recovery that the last batch was durable.
     /// </summary>
     public void MarkIdle()
     {
@@ -144,7 +139,6 @@ internal sealed class LogSyncer : IDisposable
     /// <summary>At a stop: writes and syncs the remaining records and a mark.</summary>
     public void Drain()
     {
-        // Write all batches that are still pending.
         while (SyncOnce())
         {
         }

@@ -136,9 +136,7 @@ internal sealed class LogWriter
         }
     }
 
-    /// <summary>
-    /// Appends a mark: a record without data, whose header proves to recovery that the earlier records were durable.
-    /// </summary>
+    /// <summary>Appends a mark, whose header proves to recovery that the earlier records were durable.</summary>
     public void Mark()
     {
         lock (_gate)

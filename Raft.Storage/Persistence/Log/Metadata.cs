@@ -29,7 +29,6 @@ public sealed record Metadata(long Term, int VotedFor, int NodeId, string Cluste
     /// </summary>
     internal int RequiredProtocol { get; init; }
 
-    /// <summary>Generates a random cluster id.</summary>
     internal static string NewClusterId() =>
         Convert.ToHexStringLower(Platform.RandomBytes(MaxClusterIdLength / 2));
 }

@@ -19,7 +19,7 @@ public sealed class MetadataFile : IDisposable
     public const string FileName = "raft.meta";
 
     /// <summary>
-    /// The third page holds the "note", which records how much the member had made durable, so that a start can detect
+    /// The third page holds the note, which records how much the member had made durable, so that a start can detect
     /// lost data (<see cref="Driver.DurableNote"/>). This class only writes its bytes.
     /// </summary>
     internal const int NoteOffset = 2 * PageSize;

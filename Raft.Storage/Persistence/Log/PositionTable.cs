@@ -47,7 +47,6 @@ internal sealed class PositionTable(int size)
             _fullPositions[slot] = position;
     }
 
-    /// <summary>Empties the table for reuse.</summary>
     public void Clear()
     {
         _isEmpty = true;

@@ -33,8 +33,8 @@ public sealed record RaftLogOptions
     public bool Fsync { get; init; } = true;
 
     /// <summary>
-    /// How long the log must be idle before it appends a mark, a record without an entry. The mark lets recovery detect
-    /// corruption of the last batch of entries. Default 100 ms.
+    /// How long the log must be idle before it appends a mark. The mark lets recovery detect corruption of the last
+    /// batch of entries. Default 100 ms.
     /// </summary>
     public TimeSpan IdleMark { get; init; } = TimeSpan.FromMilliseconds(100);
 

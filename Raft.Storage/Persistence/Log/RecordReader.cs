@@ -18,7 +18,6 @@ internal enum RecordScan
 /// </summary>
 internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte[]? buffer = null)
 {
-    /// <summary>The size of the buffer.</summary>
     public const int WindowSize = 256 * 1024;
 
     /// <summary>
@@ -140,7 +139,6 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
         return _length;
     }
 
-    /// <summary>Returns the offset of the next non-zero byte, or the file's length.</summary>
     private long NextNonZero(long offset)
     {
         while (offset < _length)

@@ -13,10 +13,8 @@ internal sealed class SegmentMaintenance(RaftLogOptions options, SegmentSet segm
     private int _isPreparing; // 1 while a background job prepares the next segment
     private volatile ExceptionDispatchInfo? _fault;
 
-    /// <summary>Rethrows an unexpected exception of a background job.</summary>
     public void ThrowIfFaulted() => _fault?.Throw();
 
-    /// <summary>Called when the log begins to write to another segment.</summary>
     public void OnSegmentStarted()
     {
         _segmentStartedAt = Platform.Timestamp;

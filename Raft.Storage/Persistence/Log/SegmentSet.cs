@@ -145,7 +145,6 @@ internal sealed class SegmentSet : IDisposable
     /// <summary>The disk space of the spare files, each counted as a full segment. Readable from any thread.</summary>
     public long SpareBytes => (long)_spareCount * _options.SegmentBytes;
 
-    /// <summary>Removes the spare files.</summary>
     public void DeleteSpares()
     {
         lock (_filesGate)

@@ -6,7 +6,7 @@ namespace Raft.Storage.Log;
 /// </summary>
 /// <remarks>
 /// A request causes one sync of all pending records. Once no request has come for the IdleMark time, the syncer writes
-/// a "mark", an empty record that proves to recovery that the last batch was durable.
+/// a mark, which proves to recovery that the last batch was durable.
 /// </remarks>
 internal sealed class SyncScheduler : IDisposable
 {
@@ -52,7 +52,6 @@ internal sealed class SyncScheduler : IDisposable
         _job?.Signal();
     }
 
-    /// <summary>Returns whether a sync was requested, and clears the request.</summary>
     public bool TakeRequest() => Interlocked.Exchange(ref _isRequested, 0) != 0;
 
     /// <summary>Has the remaining records written, and stops the thread or job.</summary>

@@ -1,13 +1,11 @@
 namespace Raft.Storage.Log;
 
 /// <summary>
-/// Encoded log records that wait to be written to disk, in order. <see cref="LogWriter"/> fills a batch, and
-/// <see cref="LogSyncer"/> writes it. The records are held in fixed-size blocks, so that the batch can grow without
-/// copying them.
+/// Encoded log records that wait to be written to disk, in order. The records are held in fixed-size blocks, so that
+/// the batch can grow without copying them.
 /// </summary>
 internal sealed class WriteBatch
 {
-    /// <summary>A payload of this size or more is referenced instead of copied into the batch.</summary>
     public const int MinReferencedPayloadSize = 64 * 1024;
 
     private const int BlockSize = 256 * 1024;
@@ -17,7 +15,6 @@ internal sealed class WriteBatch
     private readonly Queue<ReadOnlyMemory<byte>> _referenced = new();
     private int _usedBlocks;
 
-    /// <summary>Whether there is nothing to write.</summary>
     public bool IsEmpty => _usedBlocks == 0;
 
     /// <summary>

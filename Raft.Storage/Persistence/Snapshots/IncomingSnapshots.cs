@@ -6,14 +6,6 @@ namespace Raft.Storage.Snapshots;
 /// Collects the chunks of the leader's snapshots in temporary files. It holds up to two snapshots, because the next one
 /// may begin to arrive while another thread verifies and installs a complete one.
 /// </summary>
-/// <remarks>
-/// <code>
-/// StoreChunk, for each chunk    fills _receiving
-/// DetachReceived, to verify     moves it to _awaitingInstall
-/// DetachReceived, to install    returns the same snapshot again
-/// DropReceived                  releases it, once it is installed or rejected
-/// </code>
-/// </remarks>
 internal sealed class IncomingSnapshots(SnapshotStore store, DataDirectory directory)
 {
     private readonly Lock _gate = new();
@@ -59,7 +51,6 @@ internal sealed class IncomingSnapshots(SnapshotStore store, DataDirectory direc
         }
     }
 
-    /// <summary>Discards the snapshot that was detached.</summary>
     public void DropReceived()
     {
         lock (_gate)

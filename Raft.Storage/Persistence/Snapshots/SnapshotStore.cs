@@ -11,8 +11,8 @@ namespace Raft.Storage;
 /// </summary>
 /// <remarks>
 /// The snapshot's metadata (last entry, time, configuration) and checksum are stored inside the file by the state
-/// machine, so that a crash cannot separate them from the data and an operator can copy the file alone. The host (the
-/// program that uses this library) reads them at startup and calls <see cref="Adopt"/>.
+/// machine, so that a crash cannot separate them from the data and an operator can copy the file alone. The host reads
+/// them at startup and calls <see cref="Adopt"/>.
 /// <para>
 /// Thread-safe: the Raft code reads and stores chunks while other threads take a snapshot, or verify and install a
 /// received one. The next snapshot may already be arriving during an installation.

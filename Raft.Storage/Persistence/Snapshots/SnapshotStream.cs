@@ -47,7 +47,6 @@ public sealed class SnapshotStream : Stream
     /// </summary>
     internal bool IsThrottled { get; init; }
 
-    /// <summary>The temporary file.</summary>
     internal string Path => _temporary;
 
     /// <inheritdoc/>

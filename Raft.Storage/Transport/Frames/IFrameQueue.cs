@@ -9,7 +9,6 @@ namespace Raft.Storage.LowLevel;
 public delegate void SpanWriter<TState>(Span<byte> destination, in TState state)
     where TState : allows ref struct;
 
-/// <summary>The outgoing frames for one node.</summary>
 internal interface IFrameQueue
 {
     /// <summary>

@@ -165,7 +165,6 @@ internal static class PeerCodec
         WriteTail(span[^tail..], m.Message, m.Permit);
     });
 
-    /// <summary>The length of the message's frame.</summary>
     public static int LengthOf(in AppendRequest message)
     {
         int length = HeaderSize + AppendHeaderSize + TailSize(message);

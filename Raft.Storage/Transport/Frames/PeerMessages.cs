@@ -19,7 +19,6 @@ internal abstract class PeerMessages
     /// </summary>
     protected virtual long EntryTime => 0;
 
-    /// <summary>The status flags that this node reports to its leader.</summary>
     protected virtual PeerStatusFlags StatusFlags => PeerStatusFlags.None;
 
     /// <summary>

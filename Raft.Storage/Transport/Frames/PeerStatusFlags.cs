@@ -8,7 +8,6 @@ internal enum PeerStatusFlags : long
 {
     None = 0,
 
-    /// <summary>The node's disk is full.</summary>
     DiskIsFull = 1,
 
     /// <summary>The node is saving a snapshot, or asks for permission to.</summary>

@@ -4,7 +4,7 @@ namespace Raft.Storage.Links;
 
 /// <summary>
 /// The network links through which Raft sends to the other members. All methods except Flush must be called under the
-/// consensus lock, which guards the node's Raft state.
+/// consensus lock.
 /// </summary>
 internal interface IPeerLinks
 {
@@ -18,7 +18,6 @@ internal interface IPeerLinks
     void Flush();
 }
 
-/// <summary>The link to one other member.</summary>
 internal interface IPeerLink
 {
     /// <summary>The queue for outgoing frames. While it is null they are dropped, and Raft retries.</summary>
@@ -40,8 +39,7 @@ internal interface IPeerLink
 }
 
 /// <summary>
-/// A separate connection (a lane) for large frames. It sends them in order, at most once. If it ends, its queued frames
-/// are lost.
+/// A lane for large frames. It sends them in order, at most once. If it ends, its queued frames are lost.
 /// </summary>
 internal interface IFrameLane : IDisposable
 {

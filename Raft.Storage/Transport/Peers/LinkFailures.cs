@@ -2,14 +2,12 @@ using System.Net.Sockets;
 
 namespace Raft.Storage.Links;
 
-/// <summary>Distinguishes the expected failures of peer connections from bugs.</summary>
 internal static class LinkFailures
 {
     /// <summary>Whether the peer or the network caused the exception.</summary>
     public static bool IsExpected(Exception exception) => exception is IOException or SocketException
         or ObjectDisposedException or OperationCanceledException or FormatException;
 
-    /// <summary>The reason, for the log.</summary>
     public static string ReasonOf(Exception exception) => exception switch
     {
         OperationCanceledException => "no answer in time",

@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.Links;
 
 /// <summary>
-/// Sends large appends over a second connection (a lane), so that they do not delay heartbeats, votes and read
-/// confirmations. Called under the consensus lock.
+/// Sends large appends over a lane, so that they do not delay heartbeats, votes and read confirmations. Called under
+/// the consensus lock.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -12,14 +12,6 @@ namespace Raft.Storage.Links;
 /// leader would send everything again. So until every large append is answered, later appends follow on the lane. For
 /// each append on the lane, the main connection carries a heartbeat instead. That heartbeat names an entry before the
 /// unanswered large appends as its previous entry, so the follower can accept it before they arrive.
-/// For example, if entry 8 is large:
-/// <code>
-/// event                  lane       main connection
-/// Raft sends 8           entry 8    heartbeat after entry 7
-/// Raft sends 9           entry 9    heartbeat after entry 7
-/// both are acknowledged
-/// Raft sends 10                     entry 10
-/// </code>
 /// </para>
 /// <para>
 /// Heartbeats are also sent over the lane. If the acknowledgement of the large append is lost, the reply to such a

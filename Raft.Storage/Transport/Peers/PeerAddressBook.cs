@@ -11,13 +11,11 @@ namespace Raft.Storage.Links;
 /// <param name="ownAddress">This node's current address; empty if it is unknown.</param>
 internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, int self, string ownAddress)
 {
-    /// <summary>The addresses of an empty configuration.</summary>
     public static PeerAddressBook Empty { get; } = new([], 0, "");
 
     /// <summary>This node's current address, if it is known.</summary>
     public string? OwnAddress => ownAddress.Length > 0 ? ownAddress : null;
 
-    /// <summary>The other members.</summary>
     public IEnumerable<Raft.Core.Member> Others => members.Where(member => member.Id != self);
 
     /// <summary>

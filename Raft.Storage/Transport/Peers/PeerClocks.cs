@@ -29,7 +29,6 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     private readonly ConcurrentDictionary<int, long> _epochs = [];
     private volatile Comparison _comparison = new(ClusterConfiguration.Empty, LocalEpoch: 0, Correction: 0);
 
-    /// <summary>This node's wall clock.</summary>
     internal long LocalTime => wallClock();
 
     /// <summary>This node's wall clock plus <see cref="Correction"/>.</summary>

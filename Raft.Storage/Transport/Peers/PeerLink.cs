@@ -12,7 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <remarks>
 /// Frames are sent on the outbound connection, which this link dials, or else on the inbound one, which the peer has
-/// dialed. Large frames use a further connection (a lane), so that they do not delay the heartbeats.
+/// dialed. Large frames use a lane, so that they do not delay the heartbeats.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]

@@ -8,8 +8,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Keeps one outbound connection (<see cref="PeerLink"/>) to each other member, and to each non-member that has
-/// connected to this node. Methods that change the mesh or query its inbound connections need the lock that guards the
-/// Raft server. Any thread may read the links.
+/// connected to this node. Methods that change the mesh or query its inbound connections need the consensus lock. Any
+/// thread may read the links.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]

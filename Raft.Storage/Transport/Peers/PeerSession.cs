@@ -38,7 +38,6 @@ public interface IPeerReceiver
 [Experimental(LowLevelApi.Id)]
 public sealed class PeerFrameContext
 {
-    /// <summary>Storage for the decoded entries of an append.</summary>
     internal LogEntry[] Entries = new LogEntry[64];
 
     internal PeerFrameContext()

@@ -39,7 +39,6 @@ internal sealed class CompletionQueue : INotifyCompletion
         return _completed.Count;
     }
 
-    /// <summary>Runs the oldest continuation.</summary>
     public void RunNext()
     {
         if (_completed.TryDequeue(out Action? continuation))

@@ -66,7 +66,6 @@ internal sealed partial class Epoll
         return count >= 0 ? count : throw LibC.LastError("epoll_wait", "");
     }
 
-    /// <summary>An event of the last <see cref="Wait"/>.</summary>
     public SocketEvent this[int index]
     {
         get

@@ -16,7 +16,6 @@ internal sealed class Readiness(bool isReady) : IValueTaskSource
     private ManualResetValueTaskSourceCore<bool> _waiting;
     private int _state = isReady ? Ready : Idle;
 
-    /// <summary>Resets the event, and returns whether it was set.</summary>
     public bool TryReset() => Interlocked.CompareExchange(ref _state, Idle, Ready) == Ready;
 
     /// <summary>Sets the event. A waiter continues inline.</summary>

@@ -123,7 +123,6 @@ public sealed class SocketLoop
         }
     }
 
-    /// <summary>Takes ownership of a connected socket.</summary>
     internal static SocketTransport Register(Socket socket) =>
         UsesEpoll ? Next.Add(socket, onAccepted: null) : new SocketTransport(socket, Next);
 
@@ -174,7 +173,6 @@ public sealed class SocketLoop
         return true;
     }
 
-    /// <summary>Forgets a closed socket.</summary>
     internal void Unregister(long key) => _sockets.Remove(key);
 
     private static SocketLoop[] StartAll()
@@ -257,7 +255,6 @@ public sealed class SocketLoop
 
     private void Dispatch(in SocketEvent ready) => _sockets.Find(ready.Key)?.OnEvent(ready);
 
-    /// <summary>The result of <see cref="BeginInlineWork"/>.</summary>
     internal readonly ref struct InlineWorkScope(SocketLoop? loop, long since)
     {
         /// <summary>Returns this thread to its loop, unless it has been replaced.</summary>

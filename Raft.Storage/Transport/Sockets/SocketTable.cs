@@ -15,7 +15,6 @@ internal sealed class SocketTable
     private int _usedSlots;
     private long _generation;
 
-    /// <summary>Creates the transport of a socket, with a new key.</summary>
     public EpollTransport Add(SocketLoop loop, Socket socket, Action<Transport>? onAccepted)
     {
         EpollTransport transport;

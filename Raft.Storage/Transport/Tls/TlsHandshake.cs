@@ -68,7 +68,6 @@ public static class TlsHandshake
         return endsWithRoot ? chain[..^1] : chain;
     }
 
-    /// <summary>Runs the client's side of the handshake.</summary>
     internal static Task<Transport> ConnectAsync(
         SocketTransport socket, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
         RunAsync(socket, stream => stream.AuthenticateAsClientAsync(options, cancellation));
