@@ -38,7 +38,6 @@ internal readonly record struct AclDenial(AclReason Reason, int Position)
         _ => "can't run this command or subcommand",
     };
 
-    /// <summary>The reply of ACL DRYRUN.</summary>
     public string DryRun(string user, Command command, CommandArgs args) => Reason switch
     {
         AclReason.Key => $"User {user} has no permissions to access the '{AclText.Decode(args[Position])}' key",

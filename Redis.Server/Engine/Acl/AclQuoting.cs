@@ -2,13 +2,10 @@ using System.Text;
 
 namespace Redis.Server.Engine.Acl;
 
-/// <summary>
-/// Joins ACL rules into text, and quotes those that a parser would otherwise misread. A selector is a list of rules in
-/// parentheses, such as <c>(~log:* +set)</c>, and counts as one rule of its user.
-/// </summary>
+/// <summary>Joins ACL rules into text, and quotes those that a parser would otherwise misread.</summary>
 internal static class AclQuoting
 {
-    /// <summary>Joins rules into a selector. For example, ~c'd and -@all give <c>("~c'd" -@all)</c>.</summary>
+    /// <summary>Joins rules into a selector.</summary>
     public static string Parenthesize(IEnumerable<string> rules) =>
         $"({string.Join(' ', rules.Select(QuoteInSelector))})";
 

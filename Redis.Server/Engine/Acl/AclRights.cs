@@ -52,7 +52,6 @@ internal sealed class AclRights
     /// <summary>
     /// Checks a command call. A single selector must allow the command and all of its keys and channels. Returns
     /// default if the call is allowed, and otherwise the denial of the selector that came closest to allowing it.
-    /// <paramref name="version"/> is the cluster's feature level, which can affect which arguments are keys.
     /// </summary>
     public AclDenial Check(Command command, CommandArgs args, int version = GroupVersion.Newest)
     {

@@ -1,6 +1,5 @@
 namespace Redis.Server.Engine.Acl;
 
-/// <summary>Why an ACL rule is invalid.</summary>
 internal enum AclRuleError
 {
     None,

@@ -5,15 +5,14 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Acl;
 
 /// <summary>
-/// Applies ACL rules to an <see cref="AclRights"/> under construction. A selector is a set of permitted commands, keys
-/// and channels. A user's first selector gets the rules outside parentheses, and each "(...)" adds another. See
+/// Applies ACL rules to an <see cref="AclRights"/> under construction. A user's first selector gets the rules outside
+/// parentheses, and each "(...)" adds another. See
 /// https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 /// </summary>
 /// <param name="table">The commands under their original names: rename-command does not affect the ACL.</param>
 /// <param name="allChannelsByDefault">Whether acl-pubsub-default is allchannels.</param>
 /// <param name="groupVersion">
-/// The feature level that all members of the Raft group support. Pass it when the rules come from a log entry, so that
-/// all members accept the same rules.
+/// Pass the group version when the rules come from a log entry, so that all members accept the same rules.
 /// </param>
 internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, int groupVersion = GroupVersion.Newest)
 {

@@ -10,19 +10,16 @@ internal sealed class AclSelector
 {
     public CommandSet Commands { get; private init; } = new();
 
-    /// <summary>Whether all keys are allowed (allkeys, ~*).</summary>
     public bool AllKeys { get; set; }
 
     public List<KeyPattern> Keys { get; private init; } = [];
 
-    /// <summary>Whether all channels are allowed (allchannels, &amp;*).</summary>
     public bool AllChannels { get; set; }
 
     public List<byte[]> Channels { get; private init; } = [];
 
     public bool IsUnrestricted => AllKeys && AllChannels && Commands.IsAll;
 
-    /// <summary>Whether the selector allows reading every key.</summary>
     public bool ReadsAllKeys => AllKeys
         || Keys.Exists(pattern => (pattern.Permissions & KeyPermissions.Read) != 0 && pattern.Glob is [(byte)'*']);
 

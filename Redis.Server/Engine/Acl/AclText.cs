@@ -8,16 +8,7 @@ namespace Redis.Server.Engine.Acl;
 /// Serializes users for ACL LIST, configuration files and messages between nodes. The strings are Latin-1, so each char
 /// represents one byte.
 /// </summary>
-/// <remarks>
-/// All forms consist of ACL rules, such as <c>on nopass ~app:* -@all +get (~log:* -@all +set)</c>. A selector is one
-/// set of permissions: the root selector has no parentheses, and each further one has its own.
-/// <code>
-/// List                    the reply of ACL LIST
-/// Line                    a line of an aclfile or configuration file
-/// Rules                   log entries, snapshots and messages between nodes
-/// Permissions             comparing users, however their rules were written
-/// </code>
-/// </remarks>
+/// <remarks>All forms consist of ACL rules, such as <c>on nopass ~app:* -@all +get (~log:* -@all +set)</c>.</remarks>
 internal static class AclText
 {
     private static readonly Notation Displayed = new(static key => key.Rule, static commands => commands.Rules);
@@ -30,7 +21,6 @@ internal static class AclText
 
     public static byte[] Bytes(string text) => Encoding.Latin1.GetBytes(text);
 
-    /// <summary>The arguments from <paramref name="first"/> on.</summary>
     public static string[] Decode(CommandArgs args, int first)
     {
         string[] words = new string[args.Count - first];

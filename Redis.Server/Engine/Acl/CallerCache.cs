@@ -7,9 +7,7 @@ namespace Redis.Server.Engine.Acl;
 /// <summary>The user on whose behalf a command runs.</summary>
 /// <param name="Name">The user name; null in entries of release 0.1.0.</param>
 /// <param name="Rights">The user's permissions when the request was received.</param>
-/// <param name="Context">
-/// Supplies the group version (the feature level that all members support), which determines which arguments are keys.
-/// </param>
+/// <param name="Context">Supplies the group version, which determines which arguments are keys.</param>
 internal sealed record Caller(string? Name, AclRights Rights, CommandContext Context) : ICaller
 {
     public ulong NameHash { get; } = SipHash.Hash(AclText.Bytes(Name ?? ""));

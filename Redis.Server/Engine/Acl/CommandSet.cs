@@ -2,7 +2,7 @@ using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Acl;
 
-/// <summary>The commands that an ACL selector (one set of a user's permissions) allows.</summary>
+/// <summary>The commands that an ACL selector allows.</summary>
 internal sealed class CommandSet
 {
     // One bit per command, indexed by Command.Ordinal. Commands beyond the array are allowed if IncludesFuture is set.

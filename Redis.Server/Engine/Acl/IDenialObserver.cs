@@ -3,8 +3,7 @@ using Redis.Server.Engine.Commands;
 namespace Redis.Server.Engine.Acl;
 
 /// <summary>
-/// Records ACL denials that occur while a request runs, after it has passed the initial permission check. An example is
-/// a command that a script calls.
+/// Records ACL denials that occur while a request runs, after it has passed the initial permission check.
 /// </summary>
 internal interface IDenialObserver
 {

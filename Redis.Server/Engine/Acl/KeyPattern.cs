@@ -25,7 +25,6 @@ internal sealed record KeyPattern(byte[] Glob, KeyPermissions Permissions)
     /// </summary>
     public string StoredRule => Rule is "~*" ? ReadWriteAll : Rule;
 
-    /// <summary>The pattern as an ACL rule.</summary>
     public string Rule => Permissions switch
     {
         KeyPermissions.Read => "%R~",

@@ -130,10 +130,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         PublishChange(name);
     }
 
-    /// <summary>Creates or replaces a replicated user.</summary>
-    /// <param name="name">The user name.</param>
-    /// <param name="rights">The new rights.</param>
-    /// <param name="wasLocal">Whether the user derives from a locally configured user, which it now hides.</param>
+    /// <summary>
+    /// Creates or replaces a replicated user. With <paramref name="wasLocal"/>, it hides a local one.
+    /// </summary>
     public void Set(string name, AclRights rights, bool wasLocal)
     {
         bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);

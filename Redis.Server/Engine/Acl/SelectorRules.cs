@@ -8,13 +8,11 @@ namespace Redis.Server.Engine.Acl;
 /// <summary>Applies ACL SETUSER's key, channel and command rules to one ACL selector.</summary>
 /// <param name="table">The command table.</param>
 /// <param name="groupVersion">
-/// The feature level that all members of the Raft group support. Valkey's database rules, and rules that name commands
-/// this server lacks, are recognized only from <see cref="GroupVersion.Redis88Details"/> on, because older members
-/// reject them.
+/// Valkey's database rules, and rules that name commands this server lacks, are recognized only from
+/// <see cref="GroupVersion.Redis88Details"/> on, because older members reject them.
 /// </param>
 internal sealed class SelectorRules(CommandTable table, int groupVersion)
 {
-    /// <summary>Characters that no pattern may contain.</summary>
     public static readonly SearchValues<char> Spaces = SearchValues.Create(" \t\n\v\f\r\0");
 
     // Earlier, a rule with a byte outside ASCII allowed nothing, and was stored with zeros from that byte on.
@@ -206,7 +204,6 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         return AclRuleError.None;
     }
 
-    /// <summary>Looks up a name such as "get" or "config|get"; null if it is unknown.</summary>
     private Command? Find(string name) => name.Split('|') switch
     {
         [var one] => table.Find(AclText.Bytes(one)),
