@@ -4,8 +4,7 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Lets a feature attach its own state (a "part") to an owner such as a <see cref="CommandContext"/>, without the owner
-/// knowing the feature. It works like a dictionary from type to instance, but each type has a fixed array index. A
-/// feature usually exposes its part through a static method <c>Of</c>.
+/// knowing the feature. It works like a dictionary from type to instance, but each type has a fixed array index.
 /// </summary>
 internal sealed class AttachedParts<TOwner>(TOwner owner)
 {

@@ -33,12 +33,10 @@ internal sealed class CommandContext
     public DataOptions Options { get; set; } = new();
 
     /// <summary>
-    /// The group version: the feature level that all members support. A node begins by setting it to the oldest
-    /// version, and log entries raise it.
+    /// The group version. A node begins by setting it to the oldest version, and log entries raise it.
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
-    /// <summary>The rest of the replicated state.</summary>
     public ReplicatedState State { get; }
 
     /// <summary>The entry that is being applied, or the read that is running.</summary>
@@ -66,11 +64,6 @@ internal sealed class CommandContext
     /// Cluster time in milliseconds since the Unix epoch: the timestamp that the leader gave the entry being applied
     /// or, during a read, the last applied entry.
     /// </summary>
-    /// <remarks>
-    /// A read also gets the leader's present time, as <c>Step.LeaderClockNow</c>, from which commands such as TTL
-    /// count. If it meets a key that expired between the two times, it is repeated after an entry has advanced cluster
-    /// time.
-    /// </remarks>
     public long Now => Databases.Now;
 
     /// <summary>

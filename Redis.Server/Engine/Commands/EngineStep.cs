@@ -3,21 +3,11 @@ using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>
-/// Begins and ends each step of the engine, and gives its commands their time and random numbers. A step is a read, or
-/// one request of a log entry together with the blocked commands (waiters) and expiries that it triggers.
-/// </summary>
+/// <summary>Begins and ends each step of the engine, and gives its commands their time and random numbers.</summary>
 /// <remarks>
-/// <para>
 /// There are two times, both in milliseconds. Cluster time (context.Now, which returns Databases.Now) is the timestamp
 /// of the current or last applied entry, and decides which keys have expired. The leader's wall clock (Databases.Clock)
 /// runs on between entries. CommandRunner sets it for a read, and it is 0 in an entry.
-/// </para>
-/// <para>
-/// For example, the last entry has the time 100, and a read runs at 130 by the wall clock. For a key that expires at
-/// 150, PTTL replies 20. A key that expired at 120 still exists in cluster time. If the read finds such a key, its
-/// reply is discarded, an entry advances cluster time, and the read is repeated.
-/// </para>
 /// </remarks>
 internal sealed class EngineStep(CommandContext context)
 {
@@ -71,10 +61,10 @@ internal sealed class EngineStep(CommandContext context)
     public bool MayWriteBack => MayRepeatRead && !context.Request.SkipsWriteBack;
 
     /// <summary>
-    /// Whether the running read will be discarded and repeated. There are three causes. The read may have found a key
-    /// that has expired by the leader's clock, so that a log entry must first advance cluster time. The read may have a
-    /// result to store (<see cref="CurrentRequest.NeedsWriteBack"/>). Or its reply may be too long for a network
-    /// thread, so that the apply thread must build it.
+    /// Whether the running read will be discarded and repeated. The read may have found a key that has expired by the
+    /// leader's clock, so that a log entry must first advance cluster time. The read may have a result to store
+    /// (<see cref="CurrentRequest.NeedsWriteBack"/>). Or its reply may be too long for a network thread, so that the
+    /// apply thread must build it.
     /// </summary>
     public bool WillRunAgain => context.Reply.ExceedsInlineLimit
         || (MayRepeatRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
@@ -113,8 +103,7 @@ internal sealed class EngineStep(CommandContext context)
 
     /// <summary>
     /// Starts one step of an entry. Its commands see the given time, and random numbers seeded from its position.
-    /// <paramref name="ordinal"/> is the request's place in the entry, from 0. An entry without a request is one step.
-    /// The rest of the engine treats each step as an entry of its own, from BeginEntry to EndEntry.
+    /// <paramref name="ordinal"/> is the request's place in the entry, from 0.
     /// </summary>
     public void BeginApply(EntryPosition entry, long time, int ordinal = 0)
     {

@@ -2,7 +2,6 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Error replies shared by several commands.</summary>
 internal static class Errors
 {
     public static ReadOnlySpan<byte> WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value"u8;

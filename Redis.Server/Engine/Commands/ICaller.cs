@@ -34,7 +34,6 @@ internal enum AclReason
     Channel = 4,
 }
 
-/// <summary>The context in which a command was denied.</summary>
 internal enum AclContext
 {
     TopLevel,

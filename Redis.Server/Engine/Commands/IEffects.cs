@@ -9,10 +9,8 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 internal interface IEffects
 {
-    /// <summary>Called before a log entry is applied.</summary>
     void BeginEntry();
 
-    /// <summary>Called after a log entry has been applied.</summary>
     void EndEntry();
 
     /// <summary>Runs a command, and records what it changed.</summary>

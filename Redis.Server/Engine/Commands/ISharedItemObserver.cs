@@ -2,11 +2,10 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Observes changes to shared items: the ACL users, function libraries and scripts that must be the same in all shard
-/// groups. The sharding module uses it to propagate each change to the other groups.
+/// groups.
 /// </summary>
 internal interface ISharedItemObserver
 {
-    /// <summary>A command has changed or deleted an item.</summary>
     void OnItemChanged(SharedItemKind kind, string name);
 
     /// <summary>

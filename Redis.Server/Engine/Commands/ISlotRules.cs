@@ -3,9 +3,8 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// Decides whether this shard group (one of the Raft groups that divide the hash slots) serves a request's keys. The
-/// check runs when the request is applied, because a slot may have moved to another group since the request was
-/// received.
+/// Decides whether this shard group serves a request's keys. The check runs when the request is applied, because a slot
+/// may have moved to another group since the request was received.
 /// </summary>
 internal interface ISlotRules
 {

@@ -2,12 +2,10 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// The callbacks by which a command notifies the node that it runs on. No method returns anything, because a command
-/// that saw its node's subscribers, client tracking or statistics would make the replicas diverge. This base class
-/// ignores every call, and <c>LocalObservers</c> implements them.
+/// that saw its node's subscribers, client tracking or statistics would make the replicas diverge.
 /// </summary>
 internal class NodeObservers
 {
-    /// <summary>Delivers a message to this node's subscribers.</summary>
     public virtual void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) { }
 
     /// <summary>Delivers a message, and replies with the number of receivers in the whole group.</summary>

@@ -7,14 +7,11 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// RAFT.ONCE token command …: makes a request idempotent. The reply is stored under the token, and a retry gets the
-/// stored reply (see <see cref="OnceExecutor"/>). The request is logged unmodified, and unwrapped when it is applied.
-/// Inside a transaction, RAFT.ONCE with only a token applies to the whole transaction.
+/// RAFT.ONCE token command …: makes a request idempotent. The request is logged unmodified, and unwrapped when it is
+/// applied. Inside a transaction, RAFT.ONCE with only a token applies to the whole transaction.
 /// </summary>
 /// <remarks>
-/// A fingerprint (a hash of the request) is stored with the reply, to detect a token that is reused for a different
-/// request. The "legacy" fingerprint is that of release 0.2.0. It is still computed, so that a retry finds its reply
-/// after an upgrade.
+/// The legacy fingerprint, that of release 0.2.0, is still computed, so that a retry finds its reply after an upgrade.
 /// </remarks>
 internal static class OnceCommand
 {
@@ -83,9 +80,6 @@ internal static class OnceCommand
     }
 
     /// <summary>Computes a transaction's fingerprint.</summary>
-    /// <param name="context">Supplies the database, the caller and the group version.</param>
-    /// <param name="frames">The transaction's commands.</param>
-    /// <param name="needsCallerRights">Whether any of them has <see cref="Command.NeedsCallerRights"/>.</param>
     public static RequestFingerprint FingerprintOf(CommandContext context, ReadOnlySpan<byte> frames,
         bool needsCallerRights) =>
         ExtendLegacyFingerprint(context, MixEnds((ulong)context.Keyspace.Number, frames), frames, needsCallerRights);

@@ -6,7 +6,7 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Executes requests with an idempotency token (RAFT.ONCE) at most once. Apply thread only.</summary>
+/// <summary>Executes requests with a token (RAFT.ONCE) at most once. Apply thread only.</summary>
 /// <remarks>
 /// <para>
 /// A client that loses its connection or times out cannot know whether its write was committed, and a plain retry could
@@ -18,10 +18,6 @@ namespace Redis.Server.Engine.Commands;
 /// <see cref="End"/>. A token reused for a different request is an error. If a request fails with a transient error
 /// such as MOVED or OOM and had no effect, its reply is not stored, so that a retry can succeed. A retry of a command
 /// that is still blocked takes the place of the earlier attempt.
-/// </para>
-/// <para>
-/// A request's Fingerprint is a hash that tells a retry from another request with the same token. The Version of a
-/// request or reply is its RESP version, whereas context.Version is the group version, which all members support.
 /// </para>
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
@@ -120,7 +116,6 @@ internal sealed class OnceExecutor(CommandContext context)
         return false;
     }
 
-    /// <summary>Starts capturing the reply of a request.</summary>
     public void Begin(int respVersion)
     {
         long limit = context.Budget.MeasureBufferLimit();
@@ -257,8 +252,7 @@ internal sealed class OnceExecutor(CommandContext context)
 
     private void StoreNowOrOnClaim(in OnceRequest request)
     {
-        // A blocked pop "reserves" its elements until the client's node "claims" them with another entry. They are
-        // put back if the client has left, so the reply is stored only in OnClaimed.
+        // Reserved elements are put back if the client has left, so the reply is stored only in OnClaimed.
         if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
             reservation.TokenReply = CapturedReply.Written.ToArray();
         else

@@ -9,19 +9,15 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 internal sealed class ReplicatedState(CommandContext context)
 {
-    /// <summary>The blocking commands that are waiting for keys.</summary>
     public BlockingCommands Waiting { get; } = new(context);
 
-    /// <summary>Decides whether transactions that depend on WATCH run.</summary>
     public ReplicatedWatches ReplicatedWatches { get; } = new(context);
 
     /// <summary>Runs requests that have an idempotency token, and stores their replies.</summary>
     public OnceExecutor Once { get; } = new(context);
 
-    /// <summary>Keeps TIME increasing from one entry to the next.</summary>
     public ScriptClock ScriptClock { get; } = new();
 
-    /// <summary>Records key events in a stream, if an option names one.</summary>
     public ChangeStream Changes { get; } = new(context);
 
     /// <summary>

@@ -64,7 +64,6 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     private readonly HashSet<long> _changed = [];
     private long _nextDeadline = long.MaxValue; // no watch expires earlier
 
-    /// <summary>The number of replicated watches whose keys have not changed.</summary>
     public int Count => _watches.Count;
 
     /// <summary>Decides whether the transaction in the current entry runs.</summary>

@@ -12,7 +12,7 @@ namespace Redis.Server.Engine.Commands;
 /// <param name="IsOutOfMemory">Whether the data exceeded maxmemory when the request was accepted.</param>
 /// <remarks>
 /// An entry that has no header with limits gets the defaults. The default number of instructions depends on the group
-/// version (the feature level that all members support), because older entries must keep their results:
+/// version, because older entries must keep their results:
 /// <code>
 /// the entry         before ScriptCosts    from ScriptCosts on
 /// has no header     200 million           1 billion

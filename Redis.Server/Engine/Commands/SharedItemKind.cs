@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// The kinds of items that every shard group (Raft group) of a cluster needs, so that a change in one group is copied
-/// to all others. The numbers are stored in requests, the log and snapshots.
+/// The kinds of items that every shard group of a cluster needs, so that a change in one group is copied to all others.
+/// The numbers are stored in requests, the log and snapshots.
 /// </summary>
 internal enum SharedItemKind : byte
 {

@@ -4,18 +4,12 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// Keeps TIME constant within a script or a transaction, as in Redis, and equal on all nodes that apply it. The value,
-/// in microseconds, is chosen when a step (a read, or one request of a log entry) first needs it.
+/// in microseconds, is chosen when a step first needs it.
 /// </summary>
 /// <remarks>
 /// An entry uses the replicated ScriptClock, which adds microseconds to the entry's timestamp. Reads cannot advance
 /// that clock. A transaction that only reads uses the node's clock. A script that only reads uses the leader's
-/// milliseconds, and counts the microseconds on this node. For example, for scripts in millisecond 7:
-/// <code>
-/// read    7042   the first read gets a value early in the millisecond
-/// read    7043   each further read adds 1
-/// entry   7500   ScriptClock begins later in the millisecond
-/// read    7500   repeats the entry's value
-/// </code>
+/// milliseconds, and counts the microseconds on this node.
 /// </remarks>
 internal sealed class StepMicroseconds(CommandContext context)
 {
@@ -26,10 +20,8 @@ internal sealed class StepMicroseconds(CommandContext context)
     /// <summary>The last value that this node has generated for a read; 0 if there was none.</summary>
     public long OfLastRead { get; private set; }
 
-    /// <summary>Called at the start of each step.</summary>
     public void Reset() => _value = NotChosen;
 
-    /// <param name="clockOfRead">The node's clock, for a transaction that only reads. An entry ignores it.</param>
     public long Get(Func<long>? clockOfRead)
     {
         if (context.Version < GroupVersion.ScriptMicroseconds)

@@ -3,7 +3,6 @@ namespace Redis.Server.Engine.Commands;
 /// <summary>The expiry argument of SET, GETEX and SETEX: relative (EX, PX) or absolute (EXAT, PXAT).</summary>
 internal readonly ref struct ExpiryArgument
 {
-    /// <summary>Whether an expiry was given.</summary>
     public bool IsSpecified { get; init; }
 
     /// <summary>The unparsed number.</summary>

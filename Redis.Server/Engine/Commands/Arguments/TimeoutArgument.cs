@@ -6,8 +6,8 @@ namespace Redis.Server.Engine.Commands;
 internal static class TimeoutArgument
 {
     /// <summary>
-    /// Computes the deadline in cluster time (the leader's timestamps in the log); long.MaxValue means none. On invalid
-    /// input, writes an error reply and returns false.
+    /// Computes the deadline in cluster time; long.MaxValue means none. On invalid input, writes an error reply and
+    /// returns false.
     /// </summary>
     public static bool TryParse(CommandContext context, ReadOnlySpan<byte> argument, out long deadline)
     {

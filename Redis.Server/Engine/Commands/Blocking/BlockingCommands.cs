@@ -13,7 +13,6 @@ internal enum UnblockReason : byte
     /// <summary>CLIENT UNBLOCK … ERROR.</summary>
     Error = 1,
 
-    /// <summary>The client has disconnected.</summary>
     Disconnected = 2,
 
     /// <summary>
@@ -25,9 +24,9 @@ internal enum UnblockReason : byte
 /// <summary>Implements blocking commands (BLPOP, XREAD BLOCK, …) in the replicated state machine.</summary>
 /// <remarks>
 /// <para>
-/// Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or
-/// they would diverge. Blocked clients (waiters) are therefore replicated state. A waiter is identified by the log
-/// entry of its command, and its deadline is compared with entry timestamps (cluster time), never with a local clock.
+/// Serving a blocked client changes data, so all nodes must serve the same client at the same log position, or they
+/// would diverge. Waiters are therefore replicated state. A waiter is identified by the log entry of its command, and
+/// its deadline is compared with entry timestamps, never with a local clock.
 /// </para>
 /// <para>
 /// A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/> times out
@@ -67,8 +66,8 @@ internal sealed class BlockingCommands
     public IWaiterReplies? Replies { get; set; }
 
     /// <summary>
-    /// The session id of the node that proposed the current entry; 0 if unknown. A node gets a new session id each time
-    /// it starts. A waiter stores this id as its IncarnationId.
+    /// The session id of the node that proposed the current entry; 0 if unknown. A waiter stores this id as its
+    /// IncarnationId.
     /// </summary>
     public long SessionId { get; set; }
 
@@ -237,9 +236,7 @@ internal sealed class BlockingCommands
         }
     }
 
-    /// <summary>
-    /// Fails a waiter whose request was retried with the same idempotency token. The retry takes its place.
-    /// </summary>
+    /// <summary>Fails a waiter whose request was retried with the same token. The retry takes its place.</summary>
     public void Supersede(BlockedClient client) =>
         EndWithReply(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
 
@@ -251,9 +248,8 @@ internal sealed class BlockingCommands
     /// a session id (from release 0.1.0) were clients of the old leader, and fail instead.
     /// </summary>
     /// <remarks>
-    /// Suspension prevents a lost element. Suppose a client in BLPOP disconnects while there is no leader, so its
-    /// waiter cannot be removed. After the election, a queued LPUSH may be applied before the removal. The element
-    /// would then be popped for a client that is gone.
+    /// Suspension prevents a lost element: a queued push may be applied before the removal of a waiter whose client
+    /// left while there was no leader.
     /// </remarks>
     public void BeginTerm()
     {

@@ -4,8 +4,8 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// Delivers the deferred replies of blocked commands ("waiters"), such as BLPOP. Called on the apply thread of every
-/// node, even if the client is connected to another node.
+/// Delivers the deferred replies of waiters. Called on the apply thread of every node, even if the client is connected
+/// to another node.
 /// </summary>
 /// <remarks>
 /// A reply is written after <c>Begin</c>, and one of three calls follows:
@@ -20,9 +20,8 @@ namespace Redis.Server.Engine.Commands;
 internal interface IWaiterReplies
 {
     /// <summary>
-    /// Returns an empty writer, in the client's RESP version, for a waiter's reply. A waiter is identified by the log
-    /// position of the command that blocked. The writer discards its output if the client is not on this node. The
-    /// entry being applied, such as the LPUSH that wakes the waiter, has a separate writer for its own reply.
+    /// Returns an empty writer, in the client's RESP version, for a waiter's reply. The writer discards its output if
+    /// the client is not on this node.
     /// </summary>
     RespWriter Begin(EntryPosition waiter);
 

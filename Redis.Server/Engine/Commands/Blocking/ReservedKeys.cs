@@ -6,12 +6,9 @@ namespace Redis.Server.Engine.Commands;
 /// <summary>
 /// Applies the deletions, renames and expiries of a key to its reserved elements. An element is reserved from when it
 /// is popped for a blocked client until that client's node confirms that the client still waits. If the client is gone,
-/// the element is put back, and must end up where it would be had it never been popped.
+/// the element is put back, and must end up where it would be had it never been popped. So DEL discards it even if the
+/// key does not exist.
 /// </summary>
-/// <remarks>
-/// For example, the only element of list A is reserved, so A does not exist. DEL A then replies 0, but must still
-/// discard the element, or putting it back would create A again.
-/// </remarks>
 internal readonly struct ReservedKeys(CommandContext context)
 {
     /// <summary>Returns null if no element is reserved, or if not all members support these rules yet.</summary>

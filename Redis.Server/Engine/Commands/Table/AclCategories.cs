@@ -1,10 +1,6 @@
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>
-/// ACL categories. As in Redis, a command declares only the categories that its flags do not imply.
-/// <see cref="Command.Categories"/> derives write, read, admin, dangerous, pubsub, fast, slow and blocking from the
-/// flags.
-/// </summary>
+/// <summary>ACL categories. As in Redis, a command declares only the categories that its flags do not imply.</summary>
 [Flags]
 internal enum AclCategories
 {

@@ -46,13 +46,10 @@ internal class Command
 
     private readonly AclCategories _declaredCategories;
 
-    /// <summary>Defines a command.</summary>
-    /// <param name="name">The lower-case name; for a subcommand, only the second word.</param>
-    /// <param name="arity">The argument count including the name; a negative value is a minimum.</param>
-    /// <param name="flags">The command flags.</param>
-    /// <param name="categories">The ACL categories that the flags do not imply.</param>
-    /// <param name="handler">Runs on the apply thread; null for a command handled outside the state machine.</param>
-    /// <param name="keys">The key specifications.</param>
+    /// <summary>
+    /// Defines a command. The name is in lower case, and only the second word of a subcommand. The arity includes the
+    /// name, and is a minimum if negative. The handler is null for a command handled outside the state machine.
+    /// </summary>
     public Command(
         string name, int arity, CommandFlags flags, AclCategories categories, CommandHandler? handler,
         params IReadOnlyList<KeySpec> keys)
@@ -87,8 +84,7 @@ internal class Command
     public byte[] TopLevelName => field ??= System.Text.Encoding.ASCII.GetBytes(Container?.Name ?? Name);
 
     /// <summary>
-    /// The hash of <see cref="TopLevelName"/>, computed on first use. It is part of the request hash by which RAFT.ONCE
-    /// detects that an idempotency token is reused for a different request.
+    /// The hash of <see cref="TopLevelName"/>, computed on first use. It is part of the fingerprint of RAFT.ONCE.
     /// </summary>
     public ulong NameHash => field == 0 ? field = SipHash.Hash(TopLevelName) : field;
 
@@ -118,10 +114,7 @@ internal class Command
     /// </summary>
     public EffectForm Effect { get; init; }
 
-    /// <summary>
-    /// The first group version that supports the command. The <see cref="GroupVersion"/> is the feature level that all
-    /// members of the Raft group support; it rises after a rolling upgrade.
-    /// </summary>
+    /// <summary>The first group version that supports the command.</summary>
     public int Since { get; init; } = GroupVersion.Oldest;
 
     /// <summary>
@@ -154,7 +147,6 @@ internal class Command
     /// <summary>Null for containers and for commands handled outside the state machine.</summary>
     public CommandHandler? Handler { get; init; }
 
-    /// <summary>The key specifications.</summary>
     public IReadOnlyList<KeySpec> Keys { get; }
 
     /// <summary>Finds the keys that <see cref="Keys"/> cannot describe. Runs after the specifications.</summary>
@@ -187,7 +179,6 @@ internal class Command
         }
     } = [];
 
-    /// <summary>The container of a subcommand.</summary>
     public Command? Container { get; private set; }
 
     /// <summary>All ACL categories, those that follow from the flags included.</summary>
@@ -218,7 +209,6 @@ internal class Command
     /// <summary>Selects the quick calls of a command that is not always quick.</summary>
     public CallPredicate? QuickIf { get; init; }
 
-    /// <summary>Whether this call is quick.</summary>
     public bool IsQuickCall(in CommandArgs args) => IsQuick || QuickIf?.Invoke(args) == true;
 
     /// <inheritdoc cref="CommandTraits.NeedsCallerRights"/>
@@ -257,8 +247,8 @@ internal class Command
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 
     /// <summary>
-    /// Selects the pops: the calls whose reply may be the only copy of what they remove, such as LPOP or GETDEL. The
-    /// server takes extra care not to lose such a reply in an outage. Null if the command never pops.
+    /// Selects the calls that are pops. The server takes extra care not to lose such a reply in an outage. Null if the
+    /// command never pops.
     /// </summary>
     public CallPredicate? PopsIf { get; init; }
 

@@ -2,7 +2,6 @@ using System.Text;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Formats a command definition for COMMAND INFO.</summary>
 internal static class CommandInfo
 {
     private const CommandFlags HiddenFromClients =
@@ -66,7 +65,6 @@ internal static class CommandInfo
             Write(table, subcommand, reply);
     }
 
-    /// <summary>Writes the flags of a key specification.</summary>
     public static void WriteKeyFlags(KeyFlags flags, RespWriter reply)
     {
         reply.SetHeader(System.Numerics.BitOperations.PopCount((uint)flags));

@@ -3,10 +3,8 @@ using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Implements COMMAND and its subcommands.</summary>
 internal static class CommandIntrospection
 {
-    /// <summary>COMMAND: describes every command.</summary>
     public static void All(CommandTable table, CommandArgs args, RespWriter reply)
     {
         reply.ArrayHeader(table.Commands.Count);
@@ -14,11 +12,9 @@ internal static class CommandIntrospection
             CommandInfo.Write(table, command, reply);
     }
 
-    /// <summary>COMMAND COUNT</summary>
     public static void Count(CommandTable table, CommandArgs args, RespWriter reply) =>
         reply.Integer(table.Commands.Count);
 
-    /// <summary>COMMAND INFO [name …]</summary>
     public static void Info(CommandTable table, CommandArgs args, RespWriter reply)
     {
         if (args.Count == 2)
@@ -81,19 +77,15 @@ internal static class CommandIntrospection
         reply.EndDeferred(headerOffset, '*', count);
     }
 
-    /// <summary>COMMAND GETKEYS command …</summary>
     public static void GetKeys(CommandTable table, CommandArgs args, RespWriter reply) =>
         GetKeys(table, args, reply, withFlags: false);
 
-    /// <summary>COMMAND GETKEYSANDFLAGS command …</summary>
     public static void GetKeysAndFlags(CommandTable table, CommandArgs args, RespWriter reply) =>
         GetKeys(table, args, reply, withFlags: true);
 
-    /// <summary>COMMAND HELP</summary>
     public static void Help(CommandTable table, CommandArgs args, RespWriter reply) =>
         HelpReply.Write(reply, "COMMAND");
 
-    /// <summary>Looks up a name such as "get" or "config|get".</summary>
     private static Command? Find(CommandTable table, ReadOnlySpan<byte> name)
     {
         int bar = name.IndexOf((byte)'|');
@@ -117,7 +109,7 @@ internal static class CommandIntrospection
     private static void GetKeys(CommandTable table, CommandArgs args, RespWriter reply, bool withFlags)
     {
         CommandArgs called = args.From(2);
-        // RAFT.ONCE wraps another command to make retries idempotent. Report the keys of the wrapped command.
+        // Report the keys of the command that RAFT.ONCE wraps.
         called = OnceCommand.Unwrap(table.Find(called[0]), called);
         Command? command = table.Find(called[0]);
         if (command is { Subcommands.Count: > 0 } && called.Count > 1)

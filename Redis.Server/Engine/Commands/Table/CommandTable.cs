@@ -53,10 +53,8 @@ internal sealed class CommandTable
 
     public CommandTable WithoutSubcommandsSince(int groupVersion) => new(_rows, row => row.Since < groupVersion);
 
-    /// <summary>The command of this name, or null.</summary>
     public Command? Find(ReadOnlySpan<byte> name) => _slots[SlotOf(name, out _)].Command;
 
-    /// <summary>The subcommand of this name, or null.</summary>
     public Command? FindSubcommand(Command container, ReadOnlySpan<byte> name) => _subcommands[container].Find(name);
 
     /// <summary>

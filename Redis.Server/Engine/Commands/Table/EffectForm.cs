@@ -4,8 +4,7 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>
 /// How an executed command is rewritten for an external Redis replica or another shard group. The result must be the
-/// same on any Redis 7.0 or later, so it contains no random choice, blocking or relative time. Each command declares
-/// its form in the command table, and <c>EffectRecorder</c> does the rewriting. The commands named here are examples.
+/// same on any Redis 7.0 or later, so it contains no random choice, blocking or relative time.
 /// </summary>
 internal enum EffectForm
 {

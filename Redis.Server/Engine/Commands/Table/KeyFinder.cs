@@ -3,8 +3,6 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>A key among a command's arguments.</summary>
-/// <param name="Position">The index of the argument.</param>
-/// <param name="Flags">How the command accesses the key.</param>
 internal readonly record struct KeyPosition(int Position, KeyFlags Flags);
 
 /// <summary>Finds the keys of a command by its key specifications (Redis's getKeysUsingKeySpecs).</summary>
@@ -15,7 +13,7 @@ internal static class KeyFinder
     /// <summary>
     /// Adds the command's keys to <paramref name="keys"/>. Returns false if the arguments do not fit the
     /// specifications. Older releases find some keys differently. A caller that affects replicated state must therefore
-    /// pass as <paramref name="version"/> the feature level that all members support.
+    /// pass the group version.
     /// </summary>
     public static bool TryFind(Command command, CommandArgs args, List<KeyPosition> keys,
         int version = GroupVersion.Newest)

@@ -77,7 +77,6 @@ internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
     /// <summary>For <see cref="BeginSearch.Keyword"/>: the keyword that precedes the first key.</summary>
     public string Word { get; init; } = "";
 
-    /// <summary><see cref="Word"/> as ASCII bytes.</summary>
     public byte[] WordBytes => field ??= System.Text.Encoding.ASCII.GetBytes(Word);
 
     /// <summary>
@@ -91,7 +90,6 @@ internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
     /// </summary>
     public int LastKey { get; init; }
 
-    /// <summary>Distance from key to key.</summary>
     public int Step { get; init; } = 1;
 
     /// <summary>
@@ -107,10 +105,8 @@ internal sealed record KeySpec(KeyFlags Flags, BeginSearch Begin, FindKeys Find)
     public int FirstKey { get; init; }
 }
 
-/// <summary>Factory methods for key specifications.</summary>
 internal static class Keys
 {
-    /// <summary>One key at <paramref name="position"/>.</summary>
     public static KeySpec At(int position, KeyFlags flags) =>
         new(flags, BeginSearch.Index, FindKeys.Range) { Position = position };
 
