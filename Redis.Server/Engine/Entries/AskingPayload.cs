@@ -8,7 +8,6 @@ internal static class AskingPayload
 {
     public static byte[] Wrap(ReadOnlySpan<byte> payload) => [EntryPayload.Asking, .. payload];
 
-    /// <summary>Strips the ASKING marker, and returns whether it was present.</summary>
     public static bool Take(ref ReadOnlySpan<byte> payload)
     {
         bool isAsking = payload[0] == EntryPayload.Asking;

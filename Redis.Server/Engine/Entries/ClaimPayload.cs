@@ -4,9 +4,9 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// The log entry that completes or undoes the pops of blocked commands (waiters), such as BLPOP. Only a client's own
-/// node knows whether the client is still connected, so a popped element is at first only reserved. With this entry,
-/// that node claims the element, and the client gets its reply, or releases it, and it returns to its key.
+/// The log entry that completes or undoes the pops of waiters. Only a client's own node knows whether the client is
+/// still connected, so a popped element is at first only reserved. With this entry, that node claims the element, and
+/// the client gets its reply, or releases it, and it returns to its key.
 /// </summary>
 /// <remarks>
 /// Layout: kind (1 byte), the term in which the node checked its clients (8), and for each reservation the term and

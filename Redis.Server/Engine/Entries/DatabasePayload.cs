@@ -23,10 +23,8 @@ internal static class DatabasePayload
     // The offset of the inner payload's length, which is written in decimal digits.
     private static int LengthAt => Begin.Length + sizeof(int) + Middle.Length;
 
-    /// <summary>Whether a payload names its database.</summary>
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
 
-    /// <summary>The length of a payload after wrapping.</summary>
     public static int LengthOf(int payload)
     {
         Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];

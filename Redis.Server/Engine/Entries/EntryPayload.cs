@@ -2,8 +2,7 @@ namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// The kinds of log entry payloads, stored in the first byte. A single command is its unmodified RESP frame, which
-/// begins with '*'. The values are part of the disk and wire formats and must never change. A kind that "wraps" a
-/// payload is a header in front of another payload.
+/// begins with '*'. The values are part of the disk and wire formats and must never change.
 /// </summary>
 internal static class EntryPayload
 {
@@ -19,10 +18,7 @@ internal static class EntryPayload
     /// </summary>
     public const byte Pipeline = 52;
 
-    /// <summary>
-    /// An empty entry. Cluster time is the timestamp of the last applied entry, so ticks keep it advancing while no
-    /// client is writing.
-    /// </summary>
+    /// <summary>An empty entry. Ticks keep cluster time advancing while no client is writing.</summary>
     public const byte Tick = 2;
 
     /// <summary>Unblocks a client after a timeout, CLIENT UNBLOCK or a disconnect.</summary>
@@ -72,10 +68,10 @@ internal static class EntryPayload
     public const byte Skip = 68;
 
     /// <summary>
-    /// Raises the group version, the feature level that all members support (<see cref="Formats.GroupVersion"/>, one
-    /// byte). A node of release 0.1.0 does not know this kind and stops, so it cannot misapply later entries.
-    /// From version 5 one more byte follows, which only release 0.4.0 reads. From version 6, the leader's memory
-    /// follows as in <see cref="MemberMemory"/>, so that no write is applied without a limit.
+    /// Raises the group version (<see cref="Formats.GroupVersion"/>, one byte). A node of release 0.1.0 does not know
+    /// this kind and stops, so it cannot misapply later entries. From version 5 one more byte follows, which only
+    /// release 0.4.0 reads. From version 6, the leader's memory follows as in <see cref="MemberMemory"/>, so that no
+    /// write is applied without a limit.
     /// </summary>
     public const byte Version = 20;
 
@@ -131,9 +127,7 @@ internal static class EntryPayload
     /// <summary>Wraps the payload of a new, unauthenticated connection (<see cref="UserPayload"/>).</summary>
     public const byte Anonymous = 32;
 
-    /// <summary>
-    /// Like <see cref="Resumed"/>, for a command with an idempotency token (RAFT.ONCE token command …).
-    /// </summary>
+    /// <summary>Like <see cref="Resumed"/>, for a command with a token.</summary>
     public const byte ResumedWithToken = 33;
 
     /// <summary>
@@ -147,7 +141,6 @@ internal static class EntryPayload
 
     private const int CrLfLength = 2;
 
-    /// <summary>The complete payload of a <see cref="Tick"/> entry.</summary>
     public static readonly byte[] TickBytes = [Tick];
 
     /// <summary>

@@ -20,10 +20,7 @@ internal readonly ref struct Envelope
 
     public readonly RequestUser User;
 
-    /// <summary>
-    /// Whether the request is a pop, such as LPOP, whose client speaks RESP3. Other nodes build and keep the reply to a
-    /// pop, in case the client's node receives the entry only as part of a snapshot.
-    /// </summary>
+    /// <summary>Whether the request is a pop, such as LPOP, whose client speaks RESP3.</summary>
     public readonly bool IsResp3;
 
     /// <summary>
@@ -37,7 +34,6 @@ internal readonly ref struct Envelope
 
     public readonly int Database;
 
-    /// <summary>Whether the client sent ASKING before the request.</summary>
     public readonly bool IsAsking;
 
     public readonly ScriptLimits Limits;

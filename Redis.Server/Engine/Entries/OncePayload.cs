@@ -3,10 +3,10 @@ using System.Buffers.Text;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// Wraps the log payload of a RAFT.ONCE request, which runs at most once per idempotency token. The wrapper is the RESP
-/// request <c>RAFT.ANSWER version token payload</c>, where version is the RESP version of the reply. The token field is
-/// filled only for transactions, because a single command already contains its token (RAFT.ONCE token …). A single
-/// command from a RESP2 client therefore needs no wrapper.
+/// Wraps the log payload of a RAFT.ONCE request. The wrapper is the RESP request <c>RAFT.ANSWER version token
+/// payload</c>, where version is the RESP version of the reply. The token field is filled only for transactions,
+/// because a single command already contains its token (RAFT.ONCE token …). A single command from a RESP2 client
+/// therefore needs no wrapper.
 /// </summary>
 /// <remarks>
 /// The wrapper is a RESP request so that it is safe in a cluster whose members run different releases. An older release

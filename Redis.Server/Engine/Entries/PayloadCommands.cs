@@ -6,7 +6,7 @@ namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Inspects the client commands in a log entry's payload, which holds one command or a transaction, without running
-/// them. A command may be prefixed with "RAFT.ONCE token", which makes its retries idempotent. Not thread-safe.
+/// them. Not thread-safe.
 /// </summary>
 internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
 {
@@ -68,7 +68,6 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
         return database;
     }
 
-    /// <summary>Whether any command in the payload matches the predicate.</summary>
     public bool Any(ReadOnlySpan<byte> payload, Predicate<Command> predicate, bool unwrapsOnce = true)
     {
         payload = FramesIn(payload);
@@ -82,8 +81,8 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     }
 
     /// <summary>
-    /// Whether the request is or contains a pop: a call whose reply may be the only copy of what it removes. A request
-    /// with an idempotency token never counts, because a retry gets the stored reply.
+    /// Whether the request is or contains a pop. A request with an idempotency token never counts, because a retry gets
+    /// the stored reply.
     /// </summary>
     public bool Pops(ReadOnlySpan<byte> payload)
     {

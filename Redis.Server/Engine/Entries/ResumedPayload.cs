@@ -11,9 +11,9 @@ namespace Redis.Server.Engine.Entries;
 /// follows the headers for the proposal id and the ACL user.
 /// </summary>
 /// <remarks>
-/// From <see cref="GroupVersion.StrictTokens"/> on, a command with an idempotency token also carries the fingerprint
-/// (hash) of the original request (8 bytes) after the deadline. The fingerprint cannot be recomputed, because the
-/// arguments may have been rewritten when the command blocked (XREAD replaces <c>$</c> with an id).
+/// From <see cref="GroupVersion.StrictTokens"/> on, a command with a token also carries the fingerprint of the original
+/// request (8 bytes) after the deadline. The fingerprint cannot be recomputed, because the arguments may have been
+/// rewritten when the command blocked (XREAD replaces <c>$</c> with an id).
 /// </remarks>
 internal static class ResumedPayload
 {

@@ -3,10 +3,9 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// A log entry that removes the blocked commands (BLPOP, …) of a node that has left or restarted, since their clients
-/// are gone. Layout: kind (1 byte), node id (4), session id (8). A session is one run of the node's process, and the
-/// entry names the node's current session. That session's commands stay blocked, and the node's other blocked commands
-/// are removed. A session id of 0 removes all of the node's blocked commands. Used only once all members support
+/// A log entry that removes the waiters of a node that has left or restarted, since their clients are gone. Layout:
+/// kind (1 byte), node id (4), session id (8). The waiters of that session, the node's current one, stay, and its
+/// others are removed. A session id of 0 removes all of the node's blocked commands. Used only once all members support
 /// <see cref="GroupVersion.ProposalIds"/>.
 /// <para>
 /// After an election, blocked commands are suspended until their node confirms that the clients still wait

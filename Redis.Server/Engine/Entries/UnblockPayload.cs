@@ -5,9 +5,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// The log entry that unblocks a waiter, that is, a blocked command such as BLPOP. A waiter is identified by the log
-/// entry that contained its command. Layout: the entry kind (1 byte), the term and index of the waiter's entry (8 bytes
-/// each, little-endian), the reason (1 byte). For <see cref="UnblockReason.Refused"/> the error text follows.
+/// The log entry that unblocks a waiter. Layout: the entry kind (1 byte), the term and index of the waiter's entry (8
+/// bytes each, little-endian), the reason (1 byte). For <see cref="UnblockReason.Refused"/> the error text follows.
 /// </summary>
 internal static class UnblockPayload
 {

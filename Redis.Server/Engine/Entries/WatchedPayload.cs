@@ -22,10 +22,9 @@ internal static class WatchedPayload
     private const int KeysLengthAt = IndexAt + 8 + 8;
     private const int KeysAt = KeysLengthAt + 4;
 
-    /// <summary>Builds the header of the first attempt.</summary>
-    /// <param name="watches">The client's watched keys.</param>
-    /// <param name="applied">A log index up to which no watched key has changed.</param>
-    /// <param name="capacityBits">See <see cref="WatchClause.CapacityBits"/>.</param>
+    /// <summary>
+    /// Builds the header of the first attempt. No watched key has changed up to the index <paramref name="applied"/>.
+    /// </summary>
     public static byte[] Header(WatchSet watches, long applied, byte? capacityBits)
     {
         byte[] keys = watches.EncodeKeys();
