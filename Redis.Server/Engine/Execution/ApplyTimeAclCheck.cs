@@ -6,9 +6,8 @@ namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// Checks a request's ACL permissions again when it is applied, if the replicated ACL users have changed since the
-/// receiving node checked the request. Suppose a user's rights were revoked, but the receiving node has not applied the
-/// change yet. Without the second check, the user could go on reading and writing through that node. The check uses
-/// only replicated state, so all nodes agree. Apply thread only.
+/// receiving node checked the request. Otherwise a user whose rights were revoked could go on working through a lagging
+/// node. The check uses only replicated state, so all nodes agree. Apply thread only.
 /// </summary>
 internal sealed class ApplyTimeAclCheck(CommandContext context)
 {
@@ -77,7 +76,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         AclDenial denial = user.Rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)
         {
-            // RAFT.ONCE (an idempotent request) wraps another command, which must be allowed too.
+            // RAFT.ONCE wraps another command, which must be allowed too.
             return OnceCommand.WrapsCommand(command, args)
                 ? RefusalOf(OnceCommand.Unwrap(command, args), isTransaction, user) : null;
         }

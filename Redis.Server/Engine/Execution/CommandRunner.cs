@@ -17,10 +17,7 @@ namespace Redis.Server.Engine.Execution;
 /// </summary>
 /// <remarks>
 /// A payload is one command, a transaction, or an internal entry. A prepared request has a <c>Command</c> only in the
-/// first case, and only if decoding has accepted it. <c>IsQuick</c> tells the caller that it is cheap enough to run on
-/// a network thread. In the context, <c>Step.IsApplying</c> distinguishes an entry from a read,
-/// <c>Step.WillRunAgain</c> marks a read whose reply will be discarded, and <c>State.Slots</c> is null without
-/// sharding.
+/// first case, and only if decoding has accepted it.
 /// </remarks>
 internal sealed class CommandRunner
 {
@@ -70,10 +67,8 @@ internal sealed class CommandRunner
     /// <summary>This node's subscribers, client tracking and statistics, which are not replicated.</summary>
     public LocalObservers Observers { get; }
 
-    /// <summary>The replicated state.</summary>
     public CommandContext Context => _context;
 
-    /// <summary>Prefetches the keys of the next requests.</summary>
     public KeyPrefetcher Prefetcher { get; }
 
     /// <summary>
@@ -107,18 +102,16 @@ internal sealed class CommandRunner
     public bool IsWritingFunction(in PreparedRequest request) =>
         request.Command is ScriptCommand { IsReadStateDependent: true } call && !call.IsRead(_scripts, request.Args);
 
-    /// <summary>Decodes the next payload to be run.</summary>
     public PreparedRequest Prepare(ReadOnlyMemory<byte> payload)
     {
         Prepare(payload, command: null, ranges: default, out PreparedRequest request);
         return request;
     }
 
-    /// <summary>Decodes the next payload in place, which saves a copy of the large result.</summary>
-    /// <param name="payload">The payload of a log entry or of a read.</param>
-    /// <param name="command">Its command, if <paramref name="ranges"/> is given.</param>
-    /// <param name="ranges">Its arguments, if they are known (<see cref="ParsedCommand"/>).</param>
-    /// <param name="request">The result.</param>
+    /// <summary>
+    /// Decodes the next payload in place, which saves a copy of the large result. Its command and ranges are given if
+    /// they are known (<see cref="ParsedCommand"/>).
+    /// </summary>
     public void Prepare(ReadOnlyMemory<byte> payload, Command? command, scoped ReadOnlySpan<ArgRange> ranges,
         out PreparedRequest request)
     {
@@ -200,8 +193,7 @@ internal sealed class CommandRunner
 
     /// <summary>
     /// Applies an entry without a request, such as a leader's no-op or a membership change. Such an entry advances
-    /// cluster time (the leader's timestamp in the last applied entry). A leader's first entry also suspends the
-    /// blocked commands until their nodes confirm that the clients are still waiting.
+    /// cluster time.
     /// </summary>
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
@@ -486,10 +478,7 @@ internal sealed class CommandRunner
         _once.End(once);
     }
 
-    /// <summary>
-    /// Describes a request with a token for the duplicate check. Its fingerprint is a hash of the request, which tells
-    /// a retry from another request that reuses the token.
-    /// </summary>
+    /// <summary>Describes a request with a token for the duplicate check.</summary>
     private OnceRequest OnceRequestOf(in PreparedRequest request)
     {
         const int NoSlot = -1;

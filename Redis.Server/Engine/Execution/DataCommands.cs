@@ -4,7 +4,6 @@ using Redis.Server.Engine.Types;
 
 namespace Redis.Server.Engine.Execution;
 
-/// <summary>Lists the data commands. Register each new command family here.</summary>
 internal static class DataCommands
 {
     public static IEnumerable<Command> Rows =>

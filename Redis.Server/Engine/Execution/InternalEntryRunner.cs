@@ -8,8 +8,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Execution;
 
 /// <summary>
-/// Applies the log entries that the servers propose themselves, as opposed to clients' commands and transactions. They
-/// settle blocked commands, change options, or raise the group version, the feature level that all members support. The
+/// Applies the log entries that the servers propose themselves, as opposed to clients' commands and transactions. The
 /// first byte of a payload gives its kind, and modules can register further kinds.
 /// </summary>
 internal sealed class InternalEntryRunner(CommandContext context, CommandRunner runner)
@@ -61,7 +60,7 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
             context.State.Waiting.Unblock(waiter, reason);
     }
 
-    /// <summary>Drops the blocked commands of a node's earlier sessions. A session is one run of its process.</summary>
+    /// <summary>Drops the blocked commands of a node's earlier sessions.</summary>
     private void ApplySessionEnded(ReadOnlySpan<byte> payload)
     {
         (int node, long currentSession) = SessionEndedPayload.Read(payload);

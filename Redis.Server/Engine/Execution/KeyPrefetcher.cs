@@ -7,9 +7,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Execution;
 
 /// <summary>
-/// Before a batch of requests runs, loads the hash table slots of their keys and idempotency tokens (RAFT.ONCE) into
-/// the processor's cache. A lookup spends most of its time on cache misses, and prefetching overlaps the misses of
-/// several lookups. Call Note for each read and NoteEntry for each log entry of the batch, and then Fetch once.
+/// Before a batch of requests runs, loads the hash table slots of their keys and tokens into the processor's cache. A
+/// lookup spends most of its time on cache misses, and prefetching overlaps the misses of several lookups. Call Note
+/// for each read and NoteEntry for each log entry of the batch, and then Fetch once.
 /// </summary>
 internal sealed class KeyPrefetcher(CommandContext context)
 {
@@ -31,9 +31,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
     /// </summary>
     public static bool IsWorthwhile(int requests) => requests >= 4 && Prefetch.IsSupported;
 
-    /// <summary>
-    /// Returns the hash of an entry's idempotency token, reusing the one from <see cref="Note"/> if possible.
-    /// </summary>
+    /// <summary>Returns the hash of an entry's token, reusing the one from <see cref="Note"/> if possible.</summary>
     public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry)
     {
         (EntryPosition Entry, ulong Hash) known = _tokensOfEntries[entry.Index % Capacity];
@@ -74,7 +72,6 @@ internal sealed class KeyPrefetcher(CommandContext context)
         _tokensOfEntries[entry.Index % Capacity] = (entry, tokenHash);
     }
 
-    /// <summary>Calls <see cref="Note"/> for each request of an entry.</summary>
     public void NoteEntry(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
         // The cache holds one hash for an entry, so it must not be used for an entry with several tokens.

@@ -7,8 +7,6 @@ namespace Redis.Server.Engine.Execution;
 
 /// <summary>
 /// Passes the events of running commands to this node's subscribers, client tracking, statistics and memory management.
-/// Commands see only the base class, whose methods return nothing, so this node-local state cannot influence the
-/// replicated data.
 /// </summary>
 internal sealed class LocalObservers(CommandContext context) : NodeObservers
 {

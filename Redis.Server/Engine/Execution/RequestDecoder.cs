@@ -27,9 +27,7 @@ internal ref struct PreparedRequest
 
 /// <summary>Decodes the payloads of entries and reads, and writes the error for one that cannot run.</summary>
 /// <remarks>
-/// A payload has optional headers (its "envelope"), such as the user, the database and the watched keys. Then comes a
-/// RESP command, a transaction, or an internal entry such as a change of options. The first byte of each part gives its
-/// kind. An idempotency token is either in a header, or in the command itself: RAFT.ONCE token SET key value.
+/// An idempotency token is either in a header, or in the command itself: RAFT.ONCE token SET key value.
 /// </remarks>
 internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck rights)
 {
@@ -50,7 +48,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
     {
         ReadOnlySpan<byte> bytes = payload.Span;
-        // Skip a header that only names the default user. Revision counts the changes of the ACL users.
+        // Skip a header that only names the default user.
         int headerLength = UserPayload.LengthIfDefault(bytes[0]);
         if (headerLength > 0 && _users.Revision == 0)
         {
@@ -155,9 +153,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
 
         if (database > 0 && (context.Version < GroupVersion.Databases || context.State.Slots is not null))
         {
-            // A sharded cluster has only database 0. So does a cluster whose group version (the feature level that all
-            // members support) is too low. In that case, older members change nothing for this entry, so this member
-            // must change nothing either.
+            // A sharded cluster has only database 0. So does a cluster whose group version is too low. In that case,
+            // older members change nothing for this entry, so this member must change nothing either.
             context.Reply.Error(context.State.Slots is null ? Errors.OnlyFirstDatabase : Errors.NoSelectInCluster);
             return EntryPayload.TickBytes;
         }

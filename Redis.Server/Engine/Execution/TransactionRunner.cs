@@ -37,8 +37,8 @@ internal sealed class TransactionRunner(
         // that its arguments do not make the transaction fail halfway.
         if (!context.Budget.TryAdmit(payload, _commands, out long admittedBytes))
         {
-            // A plain OOM error is not stored for an idempotency token, so a retry can succeed. A request with a token
-            // therefore gets the error without the EXECABORT prefix.
+            // A plain OOM error is not stored for a token, so a retry can succeed. A request with a token therefore
+            // gets the error without the EXECABORT prefix.
             ReadOnlySpan<byte> prefix = context.State.Once.IsRecording ? [] : AbortPrefix;
             context.Reply.Error([.. prefix, .. Errors.OverHardLimit(context.Version)]);
             return;
