@@ -26,7 +26,6 @@ internal static class Crc64
     // polynomial. A carry-less product of bit-reflected values gains a factor of x, so each exponent here is one lower.
     private static readonly Vector128<ulong> Factors = Vector128.Create(PowerOfX(64 + 127), PowerOfX(127));
 
-    /// <summary>Extends the checksum <paramref name="crc"/> with <paramref name="data"/>.</summary>
     public static ulong Update(ulong crc, ReadOnlySpan<byte> data)
     {
         if (!Pclmulqdq.IsSupported || data.Length < 4 * Lane)

@@ -6,9 +6,8 @@ namespace Redis.Server.Engine.Formats;
 /// <remarks>
 /// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
 /// disabled until every member has reported support for it (<see cref="Commands.Command.Since"/>). The version is
-/// raised by a log entry, and never decreases. Except for Oldest, OldestPeer and Newest, each constant is the first
-/// version with the behavior that its comment describes. Code tests it as in <c>context.Version &gt;= Streams</c>, and
-/// keeps the earlier behavior for lower versions, so that old logs replay with their original results.
+/// raised by a log entry, and never decreases. Code tests it as in <c>context.Version &gt;= Streams</c>, and keeps the
+/// earlier behavior for lower versions, so that old logs replay with their original results.
 /// </remarks>
 internal static class GroupVersion
 {
@@ -349,7 +348,7 @@ internal static class GroupVersion
     /// <summary>Key events can be appended to a stream (<see cref="Commands.ChangeStream"/>).</summary>
     public const int ChangeStream = 9;
 
-    /// <summary>Members exchange probe messages ("echoes"), to find a member that is slow.</summary>
+    /// <summary>Members exchange echoes, to find a member that is slow.</summary>
     public const int Echoes = 9;
 
     /// <summary>

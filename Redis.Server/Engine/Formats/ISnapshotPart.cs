@@ -21,8 +21,7 @@ internal interface ISnapshotPart
 
     /// <summary>
     /// Adds the state that must be byte for byte identical on all members, whether they replayed the log or loaded a
-    /// snapshot. Members compare digests (hashes) of that state, and a member whose digest differs is taken out of
-    /// service (<see cref="Store.DigestView"/>).
+    /// snapshot.
     /// </summary>
     void SaveForDigest(RdbExtras extras) => Save(extras);
 

@@ -3,7 +3,6 @@ namespace Redis.Server.Engine.Formats;
 /// <summary>Hash slots of Redis Cluster: CRC16 (XMODEM) of the key or of its hash tag, modulo 16384.</summary>
 internal static class KeySlot
 {
-    /// <summary>Number of slots.</summary>
     public const int Count = 16384;
 
     private const int Polynomial = 0x1021;
@@ -13,7 +12,6 @@ internal static class KeySlot
 
     private static readonly ushort[] Table = BuildTable();
 
-    /// <summary>Returns the hash slot of a key.</summary>
     public static int Of(ReadOnlySpan<byte> key)
     {
         int open = key.IndexOf((byte)'{');

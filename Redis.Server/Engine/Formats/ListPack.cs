@@ -50,7 +50,6 @@ internal struct ListPack
     /// <summary>The listpack's bytes, as Redis stores them.</summary>
     public readonly ReadOnlySpan<byte> Bytes => _array.AsSpan(_start, Size);
 
-    /// <summary>The bytes allocated for the listpack.</summary>
     public readonly int Capacity => _capacity;
 
     public readonly bool IsEmpty => Size == EmptySize;
@@ -248,7 +247,6 @@ internal struct ListPack
         Storage[position..TerminatorAt].Reverse();
     }
 
-    /// <summary>Adds all elements of <paramref name="other"/> at the end.</summary>
     public void AppendAll(in ListPack other)
     {
         int count = Math.Min(Count + other.Count, CountUnknown);

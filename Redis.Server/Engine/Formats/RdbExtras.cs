@@ -11,16 +11,11 @@ internal sealed class RdbExtras : IEnumerable<KeyValuePair<byte[], byte[]>>
 {
     private readonly List<KeyValuePair<byte[], byte[]>> _fields = [];
 
-    /// <summary>The source of each function library.</summary>
     public List<byte[]> Functions { get; } = [];
 
     public void Add(KeyValuePair<byte[], byte[]> field) => _fields.Add(field);
 
-    /// <summary>Adds an auxiliary field.</summary>
-    /// <param name="name">
-    /// The field's name. It starts with "raft-", so that it cannot clash with Redis's.
-    /// </param>
-    /// <param name="value">The field's content.</param>
+    /// <summary>Adds an auxiliary field. Its name starts with "raft-", so that it cannot clash with Redis's.</summary>
     public void Add(string name, byte[] value) => Add(new(Encoding.ASCII.GetBytes(name), value));
 
     /// <summary>The value of a field, or null when there is none.</summary>

@@ -110,7 +110,6 @@ internal enum RdbType : byte
     LastHashTemplate = 32,
 }
 
-/// <summary>Constants of the RDB format.</summary>
 internal static class RdbFormat
 {
     /// <summary>The RDB version that this server writes: that of Redis 7.0.</summary>
@@ -134,10 +133,7 @@ internal static class RdbFormat
     /// </summary>
     public const int Valkey = 80;
 
-    /// <summary>
-    /// Whether all members of a Raft group can read this RDB version. <paramref name="groupVersion"/> is the feature
-    /// level that they all support, which lags during a rolling upgrade.
-    /// </summary>
+    /// <summary>Whether all members of a Raft group can read this RDB version.</summary>
     public static bool IsKnown(int version, int groupVersion) => version == Valkey
         || (version >= 1 && version <= NewestOf(groupVersion));
 

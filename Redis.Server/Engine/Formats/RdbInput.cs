@@ -28,7 +28,6 @@ internal sealed class RdbInput
     private long _bufferOffset;
     private ulong _checksum;
 
-    /// <summary>Reads a stream from its present position.</summary>
     public RdbInput(Stream source)
     {
         _source = source;

@@ -80,7 +80,6 @@ internal sealed class RdbOutput : IDisposable
         Checksum();
     }
 
-    /// <summary>Passes a partly filled chunk to the sink.</summary>
     public void Flush()
     {
         if (_sink is not null && _length > 0)

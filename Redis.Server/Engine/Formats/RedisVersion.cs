@@ -11,15 +11,13 @@ internal static class RedisVersion
     private const string Redis70Text = "7.0.15";
 
     /// <summary>
-    /// The version reported to clients. <paramref name="groupVersion"/> is the feature level that all members support,
-    /// which lags during a rolling upgrade. Until it includes the commands of Redis 8.8, clients are told 7.4.1, so
-    /// that they do not use those commands early.
+    /// The version reported to clients. Until the group version includes the commands of Redis 8.8, clients are told
+    /// 7.4.1, so that they do not use those commands early.
     /// </summary>
     public static string ForClients(int groupVersion) => groupVersion < GroupVersion.Redis88 ? "7.4.1" : Text;
 
     /// <summary>
-    /// The version reported to scripts. It depends only on the replicated feature level, so it is the same on all
-    /// members.
+    /// The version reported to scripts. It depends only on the group version, so it is the same on all members.
     /// </summary>
     public static string ForScripts(int groupVersion) =>
         groupVersion < GroupVersion.NewerScriptReplies ? Redis70Text : ForClients(groupVersion);
