@@ -6,9 +6,9 @@ namespace Redis.Server.Engine.Memory;
 
 /// <summary>
 /// Records the heap size of each member as replicated state, so that all nodes derive the same
-/// <see cref="MemoryBudget"/> from one "effective" size. That is the size which a majority of the voters has: 4 GB for
-/// voters with 8, 4 and 1 GB. The small member may then run out of memory, but does not lower the group's limits.
-/// Before GroupVersion.MajorityMemory, the smallest member decides instead.
+/// <see cref="MemoryBudget"/> from one effective size, which is the size that a majority of the voters has. A smaller
+/// member may then run out of memory, but does not lower the group's limits. Before GroupVersion.MajorityMemory, the
+/// smallest member decides instead.
 /// </summary>
 /// <remarks>
 /// A new member is assumed to have the effective memory, and proposes an entry if its real memory differs. The

@@ -42,11 +42,10 @@ internal sealed class LocalAllocator(CommandContext context)
         _unannouncedBytes = 0;
     }
 
-    /// <summary>Changes a string's length, and moves it to a larger buffer if necessary.</summary>
-    /// <param name="value">The string, or none to create one.</param>
-    /// <param name="length">The new length.</param>
-    /// <param name="newBufferBytes">The size to announce if the present buffer is too small.</param>
-    /// <param name="maxPreparedBytes">The limit for a buffer that is prepared in advance.</param>
+    /// <summary>
+    /// Changes a string's length, and moves it to a larger buffer if necessary, for which it announces
+    /// <paramref name="newBufferBytes"/>. Creates the string if there is none.
+    /// </summary>
     public RedisValue ResizeString(in RedisValue value, int length, long newBufferBytes, long maxPreparedBytes)
     {
         // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node. Such

@@ -23,9 +23,8 @@ namespace Redis.Server.Engine.Memory;
 /// </list>
 /// <para>
 /// Run gives each command two allowances: the heap that it may allocate, and the part of that which may remain as data.
-/// To "charge" is to deduct from them, and to throw if they do not suffice, which Run turns into an OOM reply. Run
-/// itself charges for the arguments. A handler that may need more, such as that of COPY, calls <see cref="Charge"/>
-/// before it allocates or changes anything, because a refusal unwinds the handler.
+/// A handler that may need more than its arguments, such as that of COPY, calls <see cref="Charge"/> before it
+/// allocates or changes anything, because a refusal throws, and Run turns that into an OOM reply.
 /// </para>
 /// </remarks>
 internal sealed class MemoryBudget(CommandContext context)

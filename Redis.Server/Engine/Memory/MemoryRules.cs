@@ -10,13 +10,11 @@ namespace Redis.Server.Engine.Memory;
 /// <remarks>
 /// <para>
 /// There are three limits, in rising order. Above <c>MaxMemory</c>, a request that adds data does not begin,
-/// except in a cache, which evicts keys instead. <c>HardLimit</c> stops a request that has begun, and
-/// <c>UsableHeap</c> bounds data and buffers together. For a heap of 1,024 MB they are about 651, 732 and 896 MB at
-/// group versions 6 and 7, and 704, 756 and 896 MB from version 8 on.
+/// except in a cache, which evicts keys instead. <c>HardLimit</c> stops a request that has begun, and <c>UsableHeap</c>
+/// bounds data and buffers together.
 /// </para>
 /// <para>
-/// Throughout, "heap" is the heap size that all members assume, and "used" is the data's counted size (used_memory). A
-/// "charge" is the memory that a request is assumed to need, and a "cache" is a group with an eviction policy.
+/// Throughout, "heap" is the heap size that all members assume, and "used" is the data's counted size (used_memory).
 /// </para>
 /// <para>
 /// These rules and <see cref="CountedSize"/> decide whether a logged write runs, so they are a format. Never change a
@@ -87,7 +85,6 @@ internal class MemoryRules
     /// <summary>Whether the arguments of a transaction are judged together, before its first command.</summary>
     public virtual bool AdmitsTransactionsWhole => false;
 
-    /// <summary>The rules of a group version.</summary>
     public static MemoryRules Of(int version) =>
         version >= GroupVersion.LargerShares ? OfVersion8
         : version >= GroupVersion.TemporaryMemory ? OfVersion7
@@ -133,17 +130,13 @@ internal class MemoryRules
     }
 
     /// <summary>The size down to which a cache must evict its data before this request runs.</summary>
-    /// <remarks>
-    /// At version 8, with a heap of 1,024 MB and a maxmemory of 704 MB, this is about 715 MB for a short SET, and 621
-    /// MB for a SET of 50 MB. One of 200 MB would leave only 96 MB of the cache, so the result is 715 MB again.
-    /// </remarks>
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
 
         // This bound applies to every request, however short. MemoryBudget deducts one BytesPerWrite from a write's
         // allowance, so subtracting two leaves the write the whole reserve and one BytesPerWrite more. It gets less if
-        // UsedWithoutWaiting is higher, as in the example above.
+        // UsedWithoutWaiting is higher.
         long forShortRequests = Math.Max(UsedWithoutWaiting(maxMemory),
             hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 

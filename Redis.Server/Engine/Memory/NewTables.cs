@@ -6,9 +6,8 @@ namespace Redis.Server.Engine.Memory;
 
 /// <summary>
 /// Estimates the fixed memory cost of the hash tables and trees that a transaction creates, so that it can be refused
-/// before it begins. For example, a ZADD of one 100-byte member to a new key is too long for a listpack by default, and
-/// creates a table of 1,600 bytes. Only tables that are evident from the arguments and the existing keys count, because
-/// too high an estimate would refuse a transaction that fits.
+/// before it begins. Only tables that are evident from the arguments and the existing keys count, because too high an
+/// estimate would refuse a transaction that fits.
 /// </summary>
 internal sealed class NewTables(CommandContext context)
 {

@@ -8,11 +8,9 @@ namespace Redis.Server.Engine.Memory;
 /// </summary>
 /// <remarks>
 /// The budget has two allowances: heapLeft is what may still be allocated, and dataLeft is how much of that may remain
-/// as data below the hard limit. BytesPerWrite is what any write may add beyond its arguments.
-/// A command's "charge" is the heap that it needs while it runs, including temporary copies. FreeHeap is the heap that
-/// remains beside a given amount of data, regardless of the hard limit. heapLeft is FreeHeap capped at the size of that
-/// limit, or the space below the limit if that is more, less BytesPerWrite and the buffers of a RAFT.ONCE reply. So
-/// either of the two may be the larger. Near the hard limit, TryAdmit requires:
+/// as data below the hard limit. FreeHeap is the heap that remains beside a given amount of data, regardless of the
+/// hard limit. heapLeft is FreeHeap capped at the size of that limit, or the space below the limit if that is more,
+/// less BytesPerWrite and the buffers of a RAFT.ONCE reply. Near the hard limit, TryAdmit requires:
 /// <code>
 /// this                   must fit into
 /// the largest charge     heapLeft
@@ -63,8 +61,7 @@ internal sealed class TransactionAdmission(CommandContext context)
         dataLeft += admittedBytes;
 
         // The command may store its own arguments even above the hard limit, but no more. That ends when the free heap
-        // falls below half of admittedBytes. For 10 MB of arguments, TryAdmit requires 20 MB, and storing them takes
-        // 12.5 MB of FreeHeap. That leaves 7.5 MB: less than admittedBytes, but more than half of it.
+        // falls below half of admittedBytes, which the admitted arguments alone do not cause.
         bool hasHeapToGoOn = FreeHeap(Budget.UsedBytes) >= admittedBytes / 2;
         if (hasHeapToGoOn)
             dataLeft = Math.Max(dataLeft, (long)MemoryRules.BytesPerWrite + args.TotalLength);
