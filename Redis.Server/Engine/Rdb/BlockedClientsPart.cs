@@ -8,9 +8,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
-/// Saves the blocked commands such as BLPOP ("waiters") in auxiliary RDB fields of a snapshot, and restores them. The
-/// main field lists the waiters in order of arrival. Each attribute that a later release added has a separate field, so
-/// that older releases can ignore it. Such a field has one item per waiter, in the same order.
+/// Saves the waiters in auxiliary RDB fields of a snapshot, and restores them. The main field lists the waiters in
+/// order of arrival. Each attribute that a later release added has a separate field, so that older releases can ignore
+/// it. Such a field has one item per waiter, in the same order.
 /// </summary>
 internal sealed class BlockedClientsPart(CommandContext context) : ISnapshotPart
 {
@@ -23,16 +23,14 @@ internal sealed class BlockedClientsPart(CommandContext context) : ISnapshotPart
     // Omitted if there are none.
     private const string ErrorsField = "raft-blocked-refusals";
 
-    // For requests sent with an idempotency token (RAFT.ONCE): each waiter's RESP version, hash slot, request
-    // fingerprint and length-prefixed token. A waiter without a token has zeros. Omitted if no waiter has a token.
+    // For requests sent with a token: each waiter's RESP version, hash slot, request fingerprint and length-prefixed
+    // token. A waiter without a token has zeros. Omitted if no waiter has a token.
     private const string TokensField = "raft-blocked-tokens";
 
-    // For each waiter, the 8-byte id of the server process that its client is connected to. The id changes at every
-    // restart. Omitted if no id is known.
+    // For each waiter, the 8-byte session id of its client's node. Omitted if no id is known.
     private const string IncarnationsField = "raft-blocked-runs";
 
-    // One byte per waiter: 1 if it is suspended. After an election, a waiter is suspended until its node confirms that
-    // the client is still connected. Omitted if no waiter is suspended.
+    // One byte per waiter: 1 if it is suspended. Omitted if no waiter is suspended.
     private const string SuspendedField = "raft-blocked-suspended";
 
     // The name of each waiter's user, length-prefixed. Omitted if none is known.

@@ -6,9 +6,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
-/// Encodes <see cref="DataOptions"/> (the settings that must be equal on all replicas) for log entries and snapshots,
-/// as 8-byte little-endian values in a fixed order. New options are appended. Options that are missing from older data
-/// get their defaults. The options of the stream of changes come last, because they include texts.
+/// Encodes <see cref="DataOptions"/> for log entries and snapshots, as 8-byte little-endian values in a fixed order.
+/// New options are appended. Options that are missing from older data get their defaults. The options of the stream of
+/// changes come last, because they include texts.
 /// </summary>
 internal static class DataOptionsCodec
 {

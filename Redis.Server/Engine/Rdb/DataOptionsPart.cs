@@ -4,10 +4,7 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
 
-/// <summary>
-/// Saves and restores <see cref="DataOptions"/> (settings such as hash-max-listpack-entries, which must be equal on all
-/// replicas) as an extra field of a snapshot's RDB file.
-/// </summary>
+/// <summary>Saves and restores <see cref="DataOptions"/> as an extra field of a snapshot's RDB file.</summary>
 internal sealed class DataOptionsPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-data-options";

@@ -22,10 +22,7 @@ internal sealed class DumpPayload : IDisposable
         return _output.Written;
     }
 
-    /// <summary>
-    /// Whether a payload has a valid checksum and an RDB version that all members can read.
-    /// <paramref name="groupVersion"/> is the feature level that all members support.
-    /// </summary>
+    /// <summary>Whether a payload has a valid checksum and an RDB version that all members can read.</summary>
     public static bool IsIntact(ReadOnlySpan<byte> payload, DataOptions options, int groupVersion)
     {
         if (payload.Length < RdbFormat.DumpFooterLength)

@@ -5,8 +5,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
-/// Saves the group version, the feature level that all members support, in an auxiliary field of snapshots. A release
-/// that does not support the version refuses to load them. A file without the field has the oldest version.
+/// Saves the group version in an auxiliary field of snapshots. A release that does not support the version refuses to
+/// load them. A file without the field has the oldest version.
 /// </summary>
 internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
 {

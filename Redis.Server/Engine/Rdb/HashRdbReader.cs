@@ -3,7 +3,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
 
-/// <summary>Reads a hash in any of its RDB encodings.</summary>
 internal sealed class HashRdbReader(DataOptions options)
 {
     // A length that exceeds every listpack limit. Passing it as a size forces the hash table encoding.

@@ -17,6 +17,5 @@ internal interface ISnapshotSink : IRdbChunkSink
     /// <summary>Signals that everything except the checksum has been added.</summary>
     void Complete();
 
-    /// <summary>Abandons the snapshot.</summary>
     void Abort();
 }

@@ -3,7 +3,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
 
-/// <summary>Reads a list in any of its RDB encodings.</summary>
 internal sealed class ListRdbReader(DataOptions options)
 {
     private readonly ZipListReader _zipList = new();

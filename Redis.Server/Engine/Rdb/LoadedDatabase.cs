@@ -5,9 +5,7 @@ namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
 /// A database that is being loaded from an RDB file. Every key must get back its original index in the keyspace, so
-/// that key order is the same on all replicas. A snapshot normally writes keys in index order. But if a command is
-/// about to change a key, the snapshot writes that key early, together with its index. This class collects those
-/// indexes, and restores the order after loading.
+/// that key order is the same on all replicas. A key that the snapshot has saved early comes with its index.
 /// </summary>
 internal sealed class LoadedDatabase(Keyspace keyspace)
 {

@@ -55,10 +55,7 @@ internal sealed class RdbReader
     /// <summary>Called after each key is read.</summary>
     public Action? KeyRead { get; init; }
 
-    /// <summary>
-    /// The feature level that all members of the Raft group support. It limits the accepted formats, so that old and
-    /// new members read a file alike.
-    /// </summary>
+    /// <summary>The group version limits the accepted formats, so that old and new members read a file alike.</summary>
     public int GroupVersion
     {
         get => _values.GroupVersion;
@@ -336,7 +333,6 @@ internal sealed class RdbReader
             throw new RdbUnsupportedException($"It has data of the module '{module}' besides its keys, and this server has no modules");
     }
 
-    /// <summary>Creates the error for a duplicate key.</summary>
     internal static RdbFormatException DuplicateKeyError(byte[] key, int database) =>
         new($"Key '{Printable(key)}' is there twice") { BadKey = new(key, database, "It is there twice") };
 
@@ -509,7 +505,6 @@ internal sealed class RdbReader
         OpenSelectedDatabase().Reserve(keys);
     }
 
-    /// <summary>The database that the file has selected.</summary>
     private LoadedDatabase OpenSelectedDatabase()
     {
         if (_databaseNumber >= (ulong)DatabaseLimit)

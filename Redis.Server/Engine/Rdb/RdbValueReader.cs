@@ -29,15 +29,13 @@ internal sealed class RdbValueReader(DataOptions options)
     private readonly HashRdbReader _hashes = new(options);
     private readonly SortedSetRdbReader _sortedSets = new(options);
 
-    /// <summary>Where the values come from.</summary>
     public RdbOrigin Origin { get; set; }
 
     /// <summary>The RDB version in which the values were written.</summary>
     public int Version { get; set; } = RdbFormat.Version;
 
     /// <summary>
-    /// The feature level that all members of the Raft group support. It limits the accepted formats, so that old and
-    /// new members read a value alike.
+    /// The group version limits the accepted formats, so that old and new members read a value alike.
     /// </summary>
     public int GroupVersion { get; set; } = Formats.GroupVersion.Newest;
 
@@ -47,7 +45,6 @@ internal sealed class RdbValueReader(DataOptions options)
     /// <summary>Receives a description of each repair of the value that is being read.</summary>
     public Action<string>? Repaired { get; set; }
 
-    /// <summary>Reads a value of this type.</summary>
     public RedisValue Read(RdbInput input, RdbType type) => type switch
     {
         // From type 22 on, Valkey's type numbers differ in meaning from Redis's.

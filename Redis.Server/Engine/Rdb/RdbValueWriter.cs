@@ -14,11 +14,9 @@ internal sealed class RdbValueWriter(RdbDialect dialect)
     /// <summary>Whether a large value is partly written.</summary>
     public bool IsUnfinished => _parts is not null;
 
-    /// <summary>The type byte of a value.</summary>
     public RdbType TypeOf(in RedisValue value) =>
         value.Object is { } collection ? collection.Serializer.RdbTypeOf(collection, dialect) : RdbType.String;
 
-    /// <summary>Writes a whole value.</summary>
     public void Write(in RedisValue value, RdbOutput output)
     {
         Begin(value, output);

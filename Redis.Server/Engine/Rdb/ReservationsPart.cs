@@ -7,8 +7,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
-/// Saves the <see cref="Reservations"/> in snapshots, newest first. A reservation holds the elements that were popped
-/// for a blocked command (its waiter), until the client's node claims them. Without reservations, nothing is saved.
+/// Saves the <see cref="Reservations"/> in snapshots, newest first. Without reservations, nothing is saved.
 /// </summary>
 internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
 {
@@ -16,7 +15,7 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
 
     // The field is a format byte followed by the reservations. Each has its waiter, the reply to store for RAFT.ONCE,
     // and the elements taken from each key. The second format adds each key's database, which MOVE or SWAPDB may have
-    // changed since the pop. A "word" is a length-prefixed byte string.
+    // changed since the pop.
     private const byte FirstFormat = 1, FormatWithDatabases = 2;
 
     private Reservations Reservations => context.Databases.Blocked.Reservations;

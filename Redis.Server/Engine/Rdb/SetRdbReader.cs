@@ -3,7 +3,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
 
-/// <summary>Reads a set in any of its RDB encodings.</summary>
 internal sealed class SetRdbReader(DataOptions options)
 {
     private readonly ListPackReader _listPack = new();

@@ -48,7 +48,7 @@ internal sealed class SnapshotView : IDisposable
     private readonly Queue<FrozenKey> _frozenKeys = new();
     private readonly FrozenStrings _frozenStrings = new();
 
-    // The replies kept for retries of idempotent requests (RAFT.ONCE). They are written after the keys.
+    // The replies stored for RAFT.ONCE. They are written after the keys.
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _sectionIndex;
     private int _defaultListFill; // list-max-listpack-size; a list that was created with another value records its own
@@ -85,21 +85,15 @@ internal sealed class SnapshotView : IDisposable
     /// <summary>Whether large values wait to be written, whose old contents may take memory of their own.</summary>
     public bool HoldsFrozenValues => IsWritingLargeValue || _frozenKeys.Count > 0;
 
-    /// <summary>Keys saved so far.</summary>
     public int KeysSaved { get; private set; }
 
-    /// <summary>Bytes written so far.</summary>
     public long BytesWritten => _output.Count;
 
-    /// <summary>Begins a snapshot of the databases' current state. Only one may be in progress.</summary>
-    /// <param name="databases">The databases to save.</param>
-    /// <param name="extras">What the file holds besides keys.</param>
-    /// <param name="sink">Receives the file's bytes.</param>
-    /// <param name="compress">rdbcompression: whether long strings are compressed.</param>
-    /// <param name="isForOldVersions">
-    /// Whether old nodes, which speak version 1 of the peer protocol, must be able to load the snapshot. Hashes with
+    /// <summary>
+    /// Begins a snapshot of the databases' current state. Only one may be in progress. With
+    /// <paramref name="isForOldVersions"/>, nodes that speak version 1 of the peer protocol can load it. Hashes with
     /// expiring fields then use a format that redis-server 7.0 rejects.
-    /// </param>
+    /// </summary>
     public static SnapshotView Begin(
         Databases databases, RdbExtras extras, ISnapshotSink sink, bool compress, bool isForOldVersions = false)
     {
@@ -218,7 +212,6 @@ internal sealed class SnapshotView : IDisposable
             ContinueLargeValue(limit: _output.Count + (keyBytes * CatchUpFactor));
     }
 
-    /// <summary>Selects a database in the file, unless it is already selected.</summary>
     private void SelectDatabase(SnapshotSection section, RdbOutput output)
     {
         if (_selectedSection == section)

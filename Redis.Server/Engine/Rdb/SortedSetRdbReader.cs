@@ -3,7 +3,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
 
-/// <summary>Reads a sorted set in any of its RDB encodings.</summary>
 internal sealed class SortedSetRdbReader(DataOptions options)
 {
     // A set from this server's snapshot must keep its encoding. These thresholds prevent conversion to a listpack.

@@ -4,9 +4,9 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
-/// Restores from a snapshot the replies that are kept for retries of idempotent requests (RAFT.ONCE). The snapshot has
-/// one auxiliary RDB field per block of replies. <see cref="Save"/> is empty because the replies may take gigabytes:
-/// <see cref="SnapshotView"/> writes them incrementally after the keys instead.
+/// Restores from a snapshot the replies that are stored for RAFT.ONCE. The snapshot has one auxiliary RDB field per
+/// block of replies. <see cref="Save"/> is empty because the replies may take gigabytes: <see cref="SnapshotView"/>
+/// writes them incrementally after the keys instead.
 /// </summary>
 internal sealed class StoredRepliesPart(Databases databases) : ISnapshotPart
 {
