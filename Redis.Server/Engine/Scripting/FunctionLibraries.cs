@@ -34,7 +34,6 @@ internal sealed record FunctionLibrary(string Name, byte[] Code, int CodeStart,
 /// </summary>
 internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
 {
-    /// <summary>The estimated overhead per library or function.</summary>
     public const int EntryBytes = 200;
 
     // Shared code is compiled into every part that uses it, so the parts together can be much larger than the library.

@@ -7,7 +7,6 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Scripting;
 
-/// <summary>A script in the script cache.</summary>
 internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
 {
     private bool _isRemoved;

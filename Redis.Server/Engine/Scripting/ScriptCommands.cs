@@ -6,11 +6,9 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
 /// <remarks>
-/// A call runs as a read, without a log entry, in two cases. A declared read uses an _RO command or a script with the
-/// no-writes flag. An inferred read uses a script whose source calls only read commands.
 /// The script cache is replicated, so only a log entry (<c>IsApplying</c>) may change it. A read that needs such a
-/// change requests a write-back, which means that it runs again as an entry. Only its first run on the leader may do
-/// so (<c>MayWriteBack</c>). Any other read leaves the cache unchanged.
+/// change requests a write-back, which means that it runs again as an entry. Only its first run on the leader may do so
+/// (<c>MayWriteBack</c>). Any other read leaves the cache unchanged.
 /// </remarks>
 internal static class ScriptCommands
 {

@@ -9,14 +9,13 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>
 /// Compiles and runs scripts and functions in the node's single Lua state. Used only on the apply thread.
-/// <see cref="ScriptCache"/> and <see cref="FunctionLibraries"/> store the scripts and functions.
 /// </summary>
 /// <remarks>
 /// <para>
-/// Redis scripts are Lua 5.1, and are translated to run on Lua 5.4. The prelude (Prelude.lua) sets up their sandbox.
-/// A script must behave identically on all replicas, so three features depend on the group version, which all members
-/// support: "portable" math, which replaces the platform's C library; "details" in which Redis 8.8 differs; and
-/// "shortcuts", which are library functions that take fewer instructions.
+/// Redis scripts are Lua 5.1, and are translated to run on Lua 5.4. The prelude (Prelude.lua) sets up their sandbox. A
+/// script must behave identically on all replicas, so three features depend on the group version: "portable" math,
+/// which replaces the platform's C library; "details" in which Redis 8.8 differs; and "shortcuts", which are library
+/// functions that take fewer instructions.
 /// </para>
 /// <para>
 /// Before <see cref="GroupVersion.ScriptCosts"/>, the engine is "unmetered": it counts all Lua instructions alike, and
@@ -27,7 +26,7 @@ namespace Redis.Server.Engine.Scripting;
 /// The machine has two Lua threads: Main for compiling scripts, and Script for running code. To run code, push a
 /// function and its arguments on Script, call Run(argument count, instruction limit, memory limit), read the results,
 /// and call Reset. The outcome Failed is a Lua error. Stopped means that a limit has ended the script, or the monitor's
-/// "verdict", as after SCRIPT KILL. A method that Lua calls returns the number of its results.
+/// "verdict", as after SCRIPT KILL.
 /// </para>
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable

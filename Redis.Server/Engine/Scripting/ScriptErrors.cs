@@ -6,17 +6,16 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting;
 
 /// <summary>
-/// Rewrites the error messages of Lua 5.4, which this server embeds, to the wording of Lua 5.1, which Redis embeds. The
-/// "prelude" is the Lua code that this server loads before any script, to provide Lua 5.1's library functions.
+/// Rewrites the error messages of Lua 5.4, which this server embeds, to the wording of Lua 5.1, which Redis embeds.
 /// </summary>
 internal static partial class ScriptErrors
 {
     // Lua 5.1 formats numbers with %.14g.
     private const int SignificantDigits = 14;
 
-    /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
-    /// <param name="message">The message as Lua 5.4 raised it.</param>
-    /// <param name="scriptLocation">The script location that replaces a location inside the prelude.</param>
+    /// <summary>
+    /// Returns the message that Lua 5.1 would have raised. A location inside the prelude is replaced by the script's.
+    /// </summary>
     public static string ToLua51Message(string message, LuaLocation? scriptLocation)
     {
         Match preludeMatch = PreludeLocation().Match(message);

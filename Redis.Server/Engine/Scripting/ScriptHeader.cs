@@ -19,7 +19,6 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
         ("no-cluster", ScriptFlags.NoCluster), ("allow-cross-slot-keys", ScriptFlags.AllowCrossSlotKeys),
     ];
 
-    /// <summary>Whether the text starts with a shebang.</summary>
     public static bool HasShebang(ReadOnlySpan<byte> text) => text.StartsWith("#!"u8);
 
     /// <summary>
@@ -100,7 +99,6 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
     }
 }
 
-/// <summary>The flags that a script or function can declare.</summary>
 [Flags]
 internal enum ScriptFlags
 {

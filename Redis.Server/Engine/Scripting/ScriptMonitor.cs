@@ -3,7 +3,6 @@ using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Scripting;
 
-/// <summary>The decision on whether a paused script continues.</summary>
 internal enum ScriptVerdict
 {
     Continue,
@@ -68,7 +67,6 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// <summary>The BUSY error for other clients during a long script; otherwise null. Thread-safe.</summary>
     public byte[]? BusyError => _busyError;
 
-    /// <summary>Whether the running script is a library function.</summary>
     public bool IsFunction => _isFunction;
 
     /// <summary>The node that runs the scripts, or null if the engine runs without one.</summary>

@@ -14,7 +14,6 @@ internal sealed class Emitter
     private readonly List<(int Position, int Order, string Text)> _inserts = [];
     private int _line = 1;
 
-    /// <summary>The output position of the next token, for <see cref="InsertAt"/>.</summary>
     public int Position => _text.Length;
 
     /// <summary>Advances the output to <paramref name="line"/> and returns the position of the next token.</summary>

@@ -9,14 +9,6 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// '^' become function calls, and names that Lua 5.4 reserves are renamed. An operand is written before its operator
 /// is known, so it keeps its start in the output, where a call can be inserted later.
 /// </summary>
-/// <remarks>
-/// For example, with a local x, and readable names for the helper functions:
-/// <code>
-/// #x          (#x+0.0)
-/// "n" .. x    "n" .. format(x, "local 'x'")
-/// x % 2       (modulo(x, 2.0, "local 'x'", ""))
-/// </code>
-/// </remarks>
 /// <param name="tokens">The source. Each Parse method consumes tokens and writes their translation at once.</param>
 /// <param name="statements">Translates the bodies of function expressions.</param>
 /// <param name="isPortable">

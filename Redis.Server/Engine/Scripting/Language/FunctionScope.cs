@@ -14,7 +14,6 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
 
     public FunctionScope? Outer => outer;
 
-    /// <summary>Whether the function has a '...' parameter.</summary>
     public bool IsVariadic => isVariadic;
 
     /// <summary>Whether the body uses '...', in which case Lua 5.1 does not create the implicit 'arg' table.</summary>
@@ -23,7 +22,6 @@ internal sealed class FunctionScope(FunctionScope? outer, bool isVariadic)
     /// <summary>Whether the body refers to the implicit 'arg' table of Lua 5.1.</summary>
     public bool UsesArg { get; set; }
 
-    /// <summary>The loop nesting depth at the current position.</summary>
     public int LoopDepth { get; set; }
 
     /// <summary>Opens a block and returns the mark to pass to <see cref="CloseBlock"/>.</summary>

@@ -3,9 +3,9 @@ using System.Text;
 
 namespace Redis.Server.Engine.Scripting.Language;
 
-/// <summary>Splits Lua 5.1 source into tokens, with the same error messages as Lua's llex.c.</summary>
-/// <param name="source">The source, decoded as Latin-1.</param>
-/// <param name="chunk">The chunk name for error messages.</param>
+/// <summary>
+/// Splits Lua 5.1 source, decoded as Latin-1, into tokens, with the same error messages as Lua's llex.c.
+/// </summary>
 internal sealed class Lexer(string source, string chunk)
 {
     private static readonly HashSet<string> Reserved =
@@ -19,7 +19,6 @@ internal sealed class Lexer(string source, string chunk)
 
     private int _position;
 
-    /// <summary>The current line number.</summary>
     public int Line { get; private set; } = 1;
 
     /// <summary>The offset just past the last token.</summary>

@@ -16,7 +16,7 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// redis.register_function("a", f)     kept
 /// redis.register_function("b", g)     removed
 /// </code>
-/// There is no syntax tree. Code is passed as a range of token indexes, in which "last" is inclusive and "end" is not.
+/// Code is passed as a range of token indexes, in which "last" is inclusive and "end" is not.
 /// </remarks>
 internal sealed class LibraryPart
 {

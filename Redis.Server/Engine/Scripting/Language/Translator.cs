@@ -3,7 +3,7 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// <summary>
 /// Translates Lua 5.1, the language of Redis scripts, to Lua 5.4, which this server runs. It is a recursive-descent
 /// parser that copies tokens to the output, and inserts calls to helper functions where the two versions differ. Syntax
-/// errors are reported as in Lua 5.1. This class handles statements; <see cref="Expressions"/> handles expressions.
+/// errors are reported as in Lua 5.1.
 /// </summary>
 internal sealed class Translator
 {
@@ -45,13 +45,9 @@ internal sealed class Translator
     private FunctionScope Scope => _expressions.Scope;
 
     /// <summary>
-    /// Translates a script to a Lua 5.4 chunk. The chunk takes the helper functions (defined in Prelude.lua) as
-    /// arguments, and returns the script as a function.
+    /// Translates a script, decoded as Latin-1, to a Lua 5.4 chunk. The chunk takes the helper functions (defined in
+    /// Prelude.lua) as arguments, and returns the script as a function.
     /// </summary>
-    /// <param name="source">The Lua 5.1 source, decoded as Latin-1.</param>
-    /// <param name="chunk">The chunk name for error messages.</param>
-    /// <param name="isPortable">Whether '^' calls <see cref="PowerFunction"/> instead of the C library.</param>
-    /// <param name="version">The group version whose rules apply.</param>
     /// <exception cref="LuaSyntaxException">The source is not valid Lua 5.1.</exception>
     public static string Translate(string source, string chunk, bool isPortable, int version)
     {

@@ -19,8 +19,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 /// <remarks>
 /// The figures are in instructions, and a divisor is the number of bytes or elements for one instruction. They decide
-/// where a script stops, so a change needs a group version. <c>WorkCost</c> supplies OfValue (a pass over a whole
-/// value) and the named rates, such as SetElement (adding one to a set) and Registers (a pass over a HyperLogLog).
+/// where a script stops, so a change needs a group version.
 /// </remarks>
 internal sealed class CommandCost(CommandContext context)
 {

@@ -30,10 +30,8 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         return 1;
     }
 
-    /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int depth)
     {
-        // Spend is like Charge, but counts only from GroupVersion.ScriptCosts on.
         machine.Spend(LuaArguments.ValueCost);
         switch (lua.TypeOf(-1))
         {

@@ -22,15 +22,14 @@ internal static class LuaArguments
         lua.TryNumber(index, out double value) ? value : throw LuaErrorException.Type(lua, index, function, "number");
 
     /// <summary>
-    /// Called by an encoder for each table that it serializes. Counts the work against the script's instruction limit,
-    /// and throws if that limit is reached or the output so far (<paramref name="written"/> bytes) is too large.
-    /// Without these limits, a table with several references to itself could keep the encoder running indefinitely.
+    /// Counts the work of encoding a table against the script's instruction limit, and throws if that limit is reached
+    /// or the output so far (<paramref name="written"/> bytes) is too large. Without these limits, a table with several
+    /// references to itself could keep the encoder running indefinitely.
     /// </summary>
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {
         const int Cost = 20, Largest = 512 << 20;
-        // Iterating visits every slot of the table on top of the stack. Spend counts only from GroupVersion.ScriptCosts
-        // on, and Charge in all versions.
+        // Iterating visits every slot of the table on top of the stack.
         machine.Spend(lua.Capacity(-1) / 2);
         if (!machine.Charge(lua, Cost) || written > Largest)
             throw new LuaErrorException("the result is too large");

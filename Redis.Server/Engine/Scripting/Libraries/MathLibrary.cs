@@ -5,12 +5,12 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Redis scripts expect 5.1, but run on 5.4
-/// here. Random numbers come from the log entry's deterministic generator, so that all replicas draw the same ones.
+/// The Lua 5.1 math functions that Lua 5.4 lacks or implements differently. Random numbers come from the log entry's
+/// deterministic generator, so that all replicas draw the same ones.
 /// </summary>
 internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> entryRandom)
 {
-    // What an exponential or trigonometric function counts towards the script's instruction limit (machine.Spend).
+    // What an exponential or trigonometric function counts towards the script's instruction limit.
     private const int FunctionCost = 10;
 
     private readonly ScriptRandom _random = new(machine, entryRandom);

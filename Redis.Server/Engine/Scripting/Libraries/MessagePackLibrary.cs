@@ -5,8 +5,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
 /// The cmsgpack library, compatible with Redis's lua-cmsgpack 0.4.0. The hexadecimal constants are the format bytes of
-/// the MessagePack specification. <c>machine.Charge</c> counts work against the script's instruction limit, and
-/// <c>machine.Spend</c> does so only from GroupVersion.ScriptCosts on. <c>lua.TryReserve</c> reserves stack slots.
+/// the MessagePack specification.
 /// </summary>
 internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
@@ -39,7 +38,6 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         return 1;
     }
 
-    /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int depth)
     {
         machine.Spend(LuaArguments.ValueCost);
@@ -233,7 +231,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (offset > data.Length)
             throw new LuaErrorException($"Start offset {offset} greater than input length {data.Length}.");
 
-        // From GroupVersion.ScriptCosts on (a metered machine), PushNext charges for each decoded value instead.
+        // From GroupVersion.ScriptCosts on, PushNext charges for each decoded value instead.
         machine.Charge(lua, machine.IsMetered ? 0 : data.Length / 4);
         int position = (int)offset, count = 0;
         for (; position < data.Length && (isAll || count < limit); count++)

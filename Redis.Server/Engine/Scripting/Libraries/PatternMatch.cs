@@ -140,7 +140,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
 
     /// <summary>
     /// Consumes the first length of a repetition, and pushes a choice so that backtracking can try the other lengths,
-    /// up to the last. On the text "aaa", the pattern "a+" tries the lengths 3 down to 1, and the lazy "a-" 0 up to 3.
+    /// up to the last.
     /// </summary>
     private void PushChoice(in PatternItem item, scoped ref ChoiceStack choices, int first, int last)
     {

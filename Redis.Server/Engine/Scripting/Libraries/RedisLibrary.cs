@@ -9,10 +9,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>The managed functions of the Lua "redis" table, such as redis.call.</summary>
 /// <remarks>
 /// Each function returns the number of results that it has pushed. To raise a Lua error, it pushes two results:
-/// <see cref="LuaMachine.ErrorSentinel"/> and the error. Every replica runs the script and must get the same results,
-/// so newer behavior depends on <c>context.Version</c>, the feature level that all members support.
-/// <c>machine.Charge</c> counts work against the script's instruction limit, and <c>machine.Spend</c> does so only from
-/// GroupVersion.ScriptCosts on.
+/// <see cref="LuaMachine.ErrorSentinel"/> and the error.
 /// </remarks>
 internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
 {
@@ -45,10 +42,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>The RESP version in which the script receives replies (redis.setresp).</summary>
     public int Version { get; private set; } = 2;
 
-    /// <summary>The restrictions on the running script.</summary>
     public ScriptRun Run { get; private set; }
 
-    /// <summary>Resets the per-script state.</summary>
     public void Begin(ScriptRun run)
     {
         Run = run;

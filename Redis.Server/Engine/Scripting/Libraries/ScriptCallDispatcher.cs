@@ -5,10 +5,6 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>Finds, checks and runs the commands that a script calls with redis.call or redis.pcall.</summary>
-/// <remarks>
-/// Every replica runs the script and must get the same replies, so newer behavior depends on <c>context.Version</c>,
-/// the feature level that all members support.
-/// </remarks>
 internal sealed class ScriptCallDispatcher(CommandContext context)
 {
     // Waiting for the leader's reply takes a log entry, and counts as this many Lua instructions.

@@ -31,7 +31,6 @@ internal sealed class ScriptRandom(LuaMachine machine, Func<DeterministicRandom>
 
     public void DiscardSeed() => _generator = Generator.Entry;
 
-    /// <summary>Implements math.randomseed.</summary>
     public int Seed(LuaThread lua)
     {
         long seed = LuaNumbers.Truncate(lua.Number(1));

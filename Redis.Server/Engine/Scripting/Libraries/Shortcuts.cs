@@ -7,14 +7,12 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// Fast paths in C# for the usual cases of library functions. The complete functions are written in Lua, in the
-/// "prelude" (Prelude.lua). A shortcut either pushes its result, or returns Declined, and its wrapper in
-/// Shortcuts.lua then calls the prelude's function. For example, math.max(1, 2) is handled here, and math.max(1, 2, 3)
-/// is declined.
+/// Fast paths in C# for the usual cases of library functions. The complete functions are written in Lua, in
+/// Prelude.lua. A shortcut either pushes its result, or returns Declined, and its wrapper in Shortcuts.lua then calls
+/// the prelude's function.
 /// </summary>
 /// <remarks>
 /// Which cases take a fast path decides a script's instruction count, so a change needs a group version.
-/// <c>machine.Charge</c> adds to that count, and <c>machine.Spend</c> does so only from GroupVersion.ScriptCosts on.
 /// </remarks>
 internal sealed class Shortcuts(LuaMachine machine)
 {
@@ -56,8 +54,8 @@ internal sealed class Shortcuts(LuaMachine machine)
     ];
 
     /// <summary>
-    /// The shortcuts that are added from GroupVersion.ScriptCosts on (a "metered" machine). These functions are
-    /// typically called in loops over bytes and numbers.
+    /// The shortcuts that are added from GroupVersion.ScriptCosts on. These functions are typically called in loops
+    /// over bytes and numbers.
     /// </summary>
     public IEnumerable<(string Name, LuaFunction Function)> MeteredFunctions =>
     [

@@ -5,13 +5,7 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>The Lua 5.1 string functions that behave differently in Lua 5.4.</summary>
-/// <remarks>
-/// Scripts are written in Lua 5.1 but run on Lua 5.4. Prelude.lua, which sets up the scripts' environment, builds the
-/// string library from these functions. As in Lua's C API, each function returns the number of results that it pushed.
-/// <c>machine.Charge</c> counts work towards the script's instruction limit, and <c>machine.Spend</c> does so only from
-/// GroupVersion.ScriptCosts on. The divisor in such a call is the number of bytes that count as one instruction.
-/// <c>machine.Reserve</c> checks the memory for a string. A match "is aborted" at the instruction limit.
-/// </remarks>
+/// <remarks>The divisor in a charge is the number of bytes that count as one instruction.</remarks>
 internal sealed class StringLibrary(LuaMachine machine)
 {
     // The default of proto-max-bulk-len, which also limits the strings that commands produce.
@@ -83,8 +77,8 @@ internal sealed class StringLibrary(LuaMachine machine)
     }
 
     /// <summary>
-    /// Finds a substring. From GroupVersion.ScriptCosts on (a "metered" machine), the script is charged for the bytes
-    /// that are compared. Older log entries are charged for the whole text.
+    /// Finds a substring. From GroupVersion.ScriptCosts on, the script is charged for the bytes that are compared.
+    /// Older log entries are charged for the whole text.
     /// </summary>
     private int IndexOfAndCharge(LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> wanted)
     {

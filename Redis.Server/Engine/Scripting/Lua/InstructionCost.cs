@@ -7,8 +7,7 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </summary>
 /// <remarks>
 /// The estimate reads only the instruction's operands, so it is the same on every node. The opcodes and the placement
-/// of keys are those of lopcodes.h and ltable.c of Lua 5.4. A table has an array part for the keys from 1 up, and
-/// "nodes" for all others. Colliding nodes form a chain, which begins at the key's "main node".
+/// of keys are those of lopcodes.h and ltable.c of Lua 5.4.
 /// </remarks>
 internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlot, bool> isOwnString)
 {

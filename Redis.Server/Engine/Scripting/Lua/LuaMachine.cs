@@ -12,7 +12,6 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </summary>
 internal delegate int LuaFunction(LuaThread lua);
 
-/// <summary>How a script ended.</summary>
 internal enum LuaOutcome
 {
     /// <summary>The script returned. Its results are on the thread's stack.</summary>
@@ -39,12 +38,7 @@ internal enum LuaOutcome
 /// <para>
 /// From GroupVersion.ScriptCosts on, the machine is "metered": it leaves all counting to its <see cref="WorkMeter"/>.
 /// An "unmetered" machine serves older log entries. It has limits too, but uses the counters of this class, whose way
-/// of counting must not change. A managed function therefore has two ways to report its work:
-/// <code>
-/// method   counts in                if the script must stop
-/// Charge   both kinds of machine    returns false
-/// Spend    a metered machine only   throws
-/// </code>
+/// of counting must not change.
 /// </para>
 /// <para>
 /// A Lua error is a longjmp, which must not cross managed frames. A managed function that fails therefore returns two
@@ -225,7 +219,6 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public bool ChargesActualWork { get; set; }
 
-    /// <summary>Whether <see cref="MaxResultLength"/> is enforced.</summary>
     public bool LimitsResultLength { get; set; } = true;
 
     /// <summary>
@@ -316,10 +309,10 @@ internal sealed unsafe class LuaMachine : IDisposable
             throw new NodeFaultException("Objects of scripts that have ended are still in use.");
     }
 
-    /// <summary>Calls the function that lies below its arguments on the script thread's stack.</summary>
-    /// <param name="arguments">The number of arguments.</param>
-    /// <param name="instructions">The approximate instruction limit.</param>
-    /// <param name="memory">The number of bytes by which the script may grow the heap.</param>
+    /// <summary>
+    /// Calls the function that lies below its arguments on the script thread's stack. The instruction limit is
+    /// approximate, and <paramref name="memory"/> is the number of bytes by which the script may grow the heap.
+    /// </summary>
     public LuaOutcome Run(int arguments, long instructions, long memory)
     {
         _instructionsLeft = _instructionLimit = instructions;

@@ -54,7 +54,6 @@ internal readonly unsafe struct LuaThread(nint handle)
         return slot != null && slot->Type == LuaType.String ? slot->Text : default;
     }
 
-    /// <summary>Address of the light userdata at <paramref name="index"/>.</summary>
     public nint Pointer(int index) => LuaApi.lua_touserdata(handle, index);
 
     public long RawLength(int index) => (long)LuaApi.lua_rawlen(handle, index);
@@ -79,7 +78,6 @@ internal readonly unsafe struct LuaThread(nint handle)
 
     public void PushPointer(nint value) => LuaApi.lua_pushlightuserdata(handle, value);
 
-    /// <summary>Pushes a copy of the value at <paramref name="index"/>.</summary>
     public void PushCopy(int index) => LuaApi.lua_pushvalue(handle, index);
 
     public void Pop(int count = 1) => State->Free -= count;

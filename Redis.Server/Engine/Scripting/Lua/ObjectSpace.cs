@@ -158,13 +158,11 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         DoNotNeed = 4,
     }
 
-    /// <summary>A 4 GiB range of addresses.</summary>
     private sealed class Window
     {
         /// <summary>Offset of the next object.</summary>
         public long Next { get; set; }
 
-        /// <summary>The number of live objects in the window.</summary>
         public int LiveObjects { get; set; }
 
         /// <summary>The number of live objects in each chunk that has been used.</summary>

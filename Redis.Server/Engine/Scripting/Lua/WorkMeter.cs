@@ -320,8 +320,7 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     /// <summary>
     /// Schedules the first hook of a coroutine. Each coroutine has its own countdown, so a short one would never be
-    /// charged. Its first hook therefore comes at a random point of the interval, but charges all of it. For example,
-    /// with an interval of 1,000, one in ten coroutines of 100 instructions is charged 1,000.
+    /// charged. Its first hook therefore comes at a random point of the interval, but charges all of it.
     /// </summary>
     public void OnNewCoroutine(LuaStack* thread)
     {
