@@ -6,9 +6,7 @@ namespace Redis.Server.Engine.Store;
 
 /// <summary>A waiter: a blocked command, such as BLPOP, that waits for data at one of its keys.</summary>
 /// <param name="Id">The id of the command's log entry, which identifies the waiter.</param>
-/// <param name="Deadline">
-/// When it times out, in cluster time (the leader's timestamp in the last applied entry); long.MaxValue for never.
-/// </param>
+/// <param name="Deadline">When it times out, in cluster time; long.MaxValue for never.</param>
 /// <param name="Type">The type that it waits for. A key of another type leaves it blocked.</param>
 /// <param name="Keys">The keys, in the order of the arguments.</param>
 /// <param name="Frame">The command, to be run again when one of the keys appears.</param>

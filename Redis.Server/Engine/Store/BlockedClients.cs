@@ -5,12 +5,12 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// The blocked commands, or "waiters". They are replicated state: only log entries add or remove them (by a push, a
-/// timeout or an UNBLOCK), so every replica serves the same waiter with the same element.
+/// The waiters. They are replicated state: only log entries add or remove them (by a push, a timeout or an UNBLOCK), so
+/// every replica serves the same waiter with the same element.
 /// </summary>
 /// <remarks>
 /// A waiter needs attention in three cases: one of its keys becomes "ready", because it has changed; its deadline
-/// passes; or its wake timer fires (BlockedClient.HasWakeTimer). BlockingCommands acts on all three.
+/// passes; or its wake timer fires (BlockedClient.HasWakeTimer).
 /// </remarks>
 internal sealed class BlockedClients
 {
@@ -83,7 +83,6 @@ internal sealed class BlockedClients
         _byToken[SipHash.Hash(once.Token)] = _byId[id];
     }
 
-    /// <summary>Adds a waiter after the existing ones on each of its keys.</summary>
     public void Add(BlockedClient client)
     {
         _byId.Add(client.Id, client);

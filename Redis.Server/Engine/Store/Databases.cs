@@ -17,13 +17,11 @@ namespace Redis.Server.Engine.Store;
 /// Clock          the leader's clock, in a read   TTL and access times
 /// RerunCutoff    Clock, in a read's first run    deciding that the read must run again
 /// </code>
-/// For example, at Now = 100 and Clock = 130, a read finds a key that expires at 120, and sets SawExpiredKey. Its reply
-/// is discarded, a new entry advances Now, and the second run finds the key absent.
 /// </remarks>
 internal sealed class Databases
 {
-    // Keys and small values are packed into "records" in large blocks, and freed records are reused only after
-    // EndEntry. A script or transaction may leave this much garbage until then. More would trigger defragmentation.
+    // Freed records are reused only after EndEntry. A script or transaction may leave this much garbage until then.
+    // More would trigger defragmentation.
     private const int MaxGarbageBytes = 256 * 1024;
 
     private const int DefragmentStepBytes = 64 * 1024;
@@ -170,16 +168,12 @@ internal sealed class Databases
     /// </summary>
     public bool ShrinksValues { get; set; }
 
-    /// <summary>The observer of all key changes, or null if there is none.</summary>
     public IKeyspaceObserver? Observer { get; private set; }
 
-    /// <summary>The commands that wait for keys.</summary>
     public BlockedClients Blocked { get; } = new();
 
-    /// <summary>The stored replies to requests with an idempotency token.</summary>
     public StoredReplies StoredReplies { get; } = new();
 
-    /// <summary>The keys that the latest entries have modified, for WATCH.</summary>
     public RecentChanges RecentChanges { get; } = new();
 
     /// <summary>A counter that is incremented for every modification of a key.</summary>
@@ -193,7 +187,7 @@ internal sealed class Databases
 
     /// <summary>
     /// Copy-on-write views of the long strings that the digest in progress has yet to hash; null if no digest is in
-    /// progress. The digest is the hash by which replicas compare their states.
+    /// progress.
     /// </summary>
     public FrozenStrings? FrozenDigestStrings { get; set; }
 
@@ -278,13 +272,11 @@ internal sealed class Databases
         return count;
     }
 
-    /// <summary>Subscribes an observer to key changes.</summary>
     public void AddObserver(IKeyspaceObserver observer) =>
         Observer = Observer == null
             ? observer
             : new KeyspaceObservers([.. Observers.Where(other => other != observer), observer]);
 
-    /// <summary>Unsubscribes an observer.</summary>
     public void RemoveObserver(IKeyspaceObserver observer)
     {
         IKeyspaceObserver[] remaining = [.. Observers.Where(other => other != observer)];
@@ -443,8 +435,7 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Removes all watches of a set. The set belongs either to a client of this node (IsLocal) or to the replicated
-    /// state, by which all nodes decide an EXEC. Only the first kind counts among the Watchers.
+    /// Removes all watches of a set. Only a set of a client of this node (IsLocal) counts among the Watchers.
     /// </summary>
     public void Unwatch(WatchSet watches)
     {

@@ -8,7 +8,6 @@ internal sealed class DeterministicRandom
 {
     private ulong _s0, _s1, _s2, _s3;
 
-    /// <summary>Starts the sequence of the entry (term, index).</summary>
     public void Seed(long term, long index)
     {
         ulong state = (ulong)term * 0xD1342543DE82EF95 + (ulong)index;
@@ -31,7 +30,6 @@ internal sealed class DeterministicRandom
         return random;
     }
 
-    /// <summary>The next 64 random bits.</summary>
     public ulong NextBits()
     {
         ulong result = ulong.RotateLeft(_s1 * 5, 7) * 9;

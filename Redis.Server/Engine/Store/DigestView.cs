@@ -7,9 +7,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// A point-in-time digest (hash) of all replicated state, which replicas compare to detect divergence. It is computed
-/// in steps between log entries. It is used only on the apply thread, and may run at the same time as a
-/// <see cref="Rdb.SnapshotView"/>.
+/// A point-in-time digest of all replicated state. It is computed in steps between log entries. It is used only on the
+/// apply thread, and may run at the same time as a <see cref="Rdb.SnapshotView"/>.
 /// </summary>
 /// <remarks>
 /// The digest is a sum over the keys, so their order does not matter. <see cref="Step"/> walks the keys by index. A key
@@ -31,10 +30,10 @@ internal sealed class DigestView
     private readonly FrozenStrings _frozenStrings = new();
     private Digest _sum;
 
-    /// <summary>Captures the state. Only one view may exist at a time.</summary>
-    /// <param name="databases">The keys, and the replies that are stored for retries of idempotent requests.</param>
-    /// <param name="parts">All other replicated state.</param>
-    /// <param name="now">The time of the last applied entry.</param>
+    /// <summary>
+    /// Captures the state at <paramref name="now"/>, the time of the last applied entry. Only one view may exist at a
+    /// time.
+    /// </summary>
     public DigestView(Databases databases, IEnumerable<ISnapshotPart> parts, long now)
     {
         _databases = databases;
@@ -227,7 +226,6 @@ internal sealed class DigestSection(DigestView view, int database, KeyTable keys
 {
     private readonly BitArray _isHashed = new(keys.Count);
 
-    /// <summary>The number of keys when the digest began.</summary>
     public int Count => _isHashed.Length;
 
     /// <summary>The index of the next key to visit.</summary>

@@ -31,13 +31,11 @@ internal sealed class ExpiryHeap
 
     public ExpiryHeap(KeyTable keys) => _keys = keys;
 
-    /// <summary>Number of expiring keys.</summary>
     public int Count { get; private set; }
 
     /// <summary>When the soonest key expires; long.MaxValue when none does.</summary>
     public long EarliestTime => Count == 0 ? long.MaxValue : ItemAt(0).At;
 
-    /// <summary>The index of the key that expires first.</summary>
     public int EarliestKeyIndex => ItemAt(0).Entry;
 
     /// <summary>The mean remaining time to live at <paramref name="now"/> (INFO's avg_ttl).</summary>

@@ -1,10 +1,6 @@
 namespace Redis.Server.Engine.Store;
 
-/// <summary>
-/// The 12-byte table entry of one key. A small value is packed together with the key's name into a record, a slice of
-/// the large blocks of the <see cref="Values.RecordArena"/>. A large or growing value is held in a separate
-/// <see cref="OutOfLineValue"/> (see <see cref="KeyTable"/>).
-/// </summary>
+/// <summary>The 12-byte table entry of one key (see <see cref="KeyTable"/>).</summary>
 internal struct KeyEntry
 {
     private const uint OutOfLineFlag = 1u << 31;

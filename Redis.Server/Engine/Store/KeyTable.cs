@@ -17,8 +17,7 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <remarks>
 /// <para>
-/// After each log entry, call RepackModified and then EndEntry. For example, HSET on a small hash gives it a slot
-/// (ValueForWrite), RepackModified packs it into a larger record, and EndEntry makes the old record reusable.
+/// After each log entry, call RepackModified and then EndEntry.
 /// </para>
 /// <para>
 /// A key has two sizes. Its "counted" size is for the memory limits, and is the same in all three forms. Its "nominal"
@@ -111,16 +110,15 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>The key's part of <see cref="DataBytes"/>.</summary>
     public long CountedBytesAt(int index) => CountedBytesOf(in EntryAt(index));
 
-    /// <summary>Returns the table entry of the key at an index.</summary>
     public ref KeyEntry EntryAt(int index) => ref At(index).Item;
 
     /// <summary>Returns the name of the key at an index. It is valid until <see cref="EndEntry"/>.</summary>
     public ReadOnlySpan<byte> KeyAt(int index) => NameOf(in EntryAt(index));
 
-    /// <summary>Returns the key's index, adding the key without a value if it is absent.</summary>
-    /// <param name="key">The key's name.</param>
-    /// <param name="existed">Whether the key already existed.</param>
-    /// <param name="valueSizeHint">The expected size of a new key's value, to reserve in its record.</param>
+    /// <summary>
+    /// Returns the key's index, adding the key without a value if it is absent. A new key's record reserves
+    /// <paramref name="valueSizeHint"/> bytes for the value.
+    /// </summary>
     public int GetOrAdd(ReadOnlySpan<byte> key, out bool existed, int valueSizeHint = 0)
     {
         uint hash = HashOf(key);

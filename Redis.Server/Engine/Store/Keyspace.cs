@@ -9,24 +9,11 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <remarks>
 /// A write calls FindForWrite, Set or Remove, which let a snapshot or digest in progress see the old value first
-/// (BeforeModify). The command must then call SignalModified itself, for WATCH and client tracking. After each log
-/// entry, Databases calls RepackModified and then EndEntry.
+/// (BeforeModify). The command must then call SignalModified itself, for WATCH and client tracking.
 /// <para>
 /// A key's index is its position in the KeyTable. Its ExpirySlot is its position in the heap of expiries, or 0 if it
-/// has no expiry. Its usage is the time of its last access, or its LFU counter, and is local to this node.
+/// has no expiry.
 /// </para>
-/// <para>
-/// A small value is packed with its key into a "record", a slice of a shared block of memory. Large values, streams and
-/// hashes with expiring fields are separate objects. Code that looks only for these uses OutOfLineValueAt.
-/// </para>
-/// <para>
-/// Expiry involves three times, which are properties of Databases:
-/// </para>
-/// <code>
-/// Now            cluster time: the leader's timestamp in the current or last log entry
-/// ExpiryCutoff   keys that expire earlier are absent; Now, but long.MinValue for a command of an upstream Redis
-/// RerunCutoff    the leader's present time during the first run of a read, otherwise 0; see CheckExpired
-/// </code>
 /// </remarks>
 internal sealed class Keyspace : IFieldExpiryObserver
 {
@@ -62,10 +49,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>The number of keys, including expired ones that are not yet removed (DBSIZE).</summary>
     public int Count => _keys.Count;
 
-    /// <summary>Number of keys with an expiry.</summary>
     public int ExpiringCount => _expiries.Count;
 
-    /// <summary>Number of hashes whose fields expire.</summary>
     public int HashesWithExpiry => _expiringHashes.Count;
 
     /// <summary>The earliest expiry of a key or hash field; long.MaxValue if there is none.</summary>
@@ -251,10 +236,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     /// <summary>
     /// Removes a key. Returns false if it is absent or expired; an expired key is still removed, but statistics and
-    /// notifications report it as expired, not deleted.
+    /// notifications report it as expired, not deleted. With <paramref name="isLazy"/>, a large value counts as freed
+    /// in the background.
     /// </summary>
-    /// <param name="key">The key's name.</param>
-    /// <param name="isLazy">Whether a large value counts as freed in the background (UNLINK).</param>
     public bool Remove(ReadOnlySpan<byte> key, bool isLazy = false)
     {
         const int lazyFreeThreshold = 64; // Redis's LAZYFREE_THRESHOLD
@@ -347,7 +331,6 @@ internal sealed class Keyspace : IFieldExpiryObserver
         Clear();
     }
 
-    /// <summary>Enables or disables the <see cref="Slots"/> index.</summary>
     public void IndexSlots(bool isEnabled)
     {
         if (isEnabled)
@@ -356,7 +339,6 @@ internal sealed class Keyspace : IFieldExpiryObserver
             Slots = null;
     }
 
-    /// <summary>Presizes an empty keyspace for a number of keys.</summary>
     public void Reserve(int keys) => _keys.Reserve(keys);
 
     /// <summary>
@@ -509,7 +491,6 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public ReadOnlySpan<byte> KeyAt(int index) => _keys.KeyAt(index);
 
-    /// <summary>Returns the value of the key at an index.</summary>
     public RedisValue ValueAt(int index) => _keys.ValueAt(index);
 
     /// <summary>The collection at an index, or null if the value is a string or lies in its key's record.</summary>
@@ -689,12 +670,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
         section.Begin(_keys, _expiries, SnapshotEpoch);
     }
 
-    /// <summary>Ends copy-on-write for the snapshot.</summary>
     public void EndSnapshot() => _snapshot = null;
 
     /// <summary>
-    /// Starts computing a digest (a hash of the data, for comparing replicas). A key that is not hashed yet is added to
-    /// the digest before its first modification.
+    /// Starts computing a digest. A key that is not hashed yet is added to the digest before its first modification.
     /// </summary>
     public DigestSection BeginDigest(DigestView view) => _digest = new DigestSection(view, Number, _keys, _expiries);
 

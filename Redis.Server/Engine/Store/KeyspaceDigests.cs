@@ -25,7 +25,7 @@ internal static class KeyspaceDigests
                 all.AddUnordered(one);
             }
 
-            // The replies that are kept for idempotent retries (RAFT.ONCE) are replicated state too.
+            // The replies that are stored for RAFT.ONCE are replicated state too.
             databases.StoredReplies.AddTo(ref all, databases.Now);
             return all;
         }

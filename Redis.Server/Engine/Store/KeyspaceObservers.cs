@@ -7,7 +7,6 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 internal sealed class KeyspaceObservers(IKeyspaceObserver[] observers) : IKeyspaceObserver
 {
-    /// <summary>The subscribed observers.</summary>
     public IReadOnlyList<IKeyspaceObserver> Observers => observers;
 
     public void OnModified(ReadOnlySpan<byte> key)

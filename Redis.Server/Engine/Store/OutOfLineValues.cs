@@ -3,8 +3,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// A key's value that is kept as a separate object because it is large, can grow, or is being modified. Other values
-/// are packed with their key's name into a "record" in the shared blocks of the <see cref="RecordArena"/>.
+/// A key's value that is kept as a separate object because it is large, can grow, or is being modified.
 /// </summary>
 internal struct OutOfLineValue
 {

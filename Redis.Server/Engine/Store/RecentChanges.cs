@@ -10,13 +10,9 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <remarks>
 /// <para>
-/// For example, the client's node has seen no change up to log index 100, and the transaction becomes entry 105. It
-/// runs if none of its watched keys has a hash that was recorded for the entries 101 to 104.
-/// </para>
-/// <para>
-/// The proof also fails for unchanged keys if hashes collide, or if the changes of those entries are forgotten. A
-/// failure therefore aborts nothing: the client's node proposes the transaction again, unless it has seen a change.
-/// Expired keys are not recorded, because the transaction's entry carries the earliest expiry of its keys.
+/// The proof can also fail for unchanged keys if hashes collide, or if changes are forgotten. A failure therefore
+/// aborts nothing: the client's node proposes the transaction again, unless it has seen a change. Expired keys are not
+/// recorded, because the transaction's entry carries the earliest expiry of its keys.
 /// </para>
 /// <para>
 /// This is replicated state: changing the hash function, or when changes are forgotten, would change the results of
@@ -131,9 +127,10 @@ internal sealed class RecentChanges : ISnapshotPart
             ForgetThrough(_currentIndex);
     }
 
-    /// <summary>Whether it is certain that no entry after <paramref name="index"/> has modified the keys.</summary>
-    /// <param name="keys">The keys, encoded by <see cref="WatchSet.EncodeKeys"/>.</param>
-    /// <param name="index">A log index.</param>
+    /// <summary>
+    /// Whether it is certain that no entry after <paramref name="index"/> has modified the keys, which
+    /// <see cref="WatchSet.EncodeKeys"/> has encoded.
+    /// </summary>
     public bool ProvesUnchanged(ReadOnlySpan<byte> keys, long index)
     {
         if (!IsRecording || index < _forgottenThrough)
@@ -172,8 +169,8 @@ internal sealed class RecentChanges : ISnapshotPart
     }
 
     /// <summary>
-    /// Like Save, for the hash by which nodes compare their states. It saves only a sum of the changes, so that their
-    /// order within an entry does not matter.
+    /// Like Save, for the digest. It saves only a sum of the changes, so that their order within an entry does not
+    /// matter.
     /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {

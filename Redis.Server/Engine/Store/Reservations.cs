@@ -5,9 +5,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// The elements that a blocked command (the waiter) has taken from its keys, but that its client has not received yet.
-/// The client's node claims the reservation with a log entry, and replies when that entry is applied. If the client or
-/// the node is gone, the elements are put back.
+/// The elements that a waiter has taken from its keys, but that its client has not received yet. The client's node
+/// claims the reservation with a log entry, and replies when that entry is applied. If the client or the node is gone,
+/// the elements are put back.
 /// </summary>
 internal sealed class Reservation(BlockedClient waiter)
 {
@@ -17,8 +17,8 @@ internal sealed class Reservation(BlockedClient waiter)
     public List<TakenElements> Taken { get; } = new(1);
 
     /// <summary>
-    /// The command's reply, if it was sent with an idempotency token (RAFT.ONCE, in Waiter.Once); otherwise empty. When
-    /// the reservation is claimed, this reply is stored for retries with that token.
+    /// The command's reply, if it was sent with a token; otherwise empty. When the reservation is claimed, this reply
+    /// is stored for retries with that token.
     /// </summary>
     public byte[] TokenReply { get; set; } = [];
 
@@ -26,10 +26,7 @@ internal sealed class Reservation(BlockedClient waiter)
     public long Sequence { get; set; }
 }
 
-/// <summary>
-/// The reservations of all nodes' clients, which are replicated state. A waiter's id is the position of the log entry
-/// in which its command blocked.
-/// </summary>
+/// <summary>The reservations of all nodes' clients, which are replicated state.</summary>
 internal sealed class Reservations
 {
     private readonly Dictionary<EntryPosition, Reservation> _byWaiter = [];
@@ -100,10 +97,7 @@ internal sealed class Reservations
             Update(reservation, database: null, key: default, change);
     }
 
-    /// <summary>
-    /// The same for the elements of one key. For example, RENAME changes the key to which they would be put back, and
-    /// DEL returns null.
-    /// </summary>
+    /// <summary>The same for the elements of one key.</summary>
     public void Update(int database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byKey.GetValueOrDefault(SipHash.Hash(key))?.ToArray() ?? [])

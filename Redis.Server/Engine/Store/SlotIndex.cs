@@ -30,7 +30,6 @@ internal sealed class SlotIndex(KeyTable keys)
         public int Previous;
     }
 
-    /// <summary>Whether all keys are indexed.</summary>
     public bool IsComplete => _indexedCount == keys.Count;
 
     /// <summary>
@@ -54,8 +53,6 @@ internal sealed class SlotIndex(KeyTable keys)
     /// <summary>
     /// Indexes a key that was appended to the table, unless the incremental build will reach it later.
     /// </summary>
-    /// <param name="keyIndex">The key's index.</param>
-    /// <param name="key">The key's name.</param>
     public void OnKeyAdded(int keyIndex, ReadOnlySpan<byte> key)
     {
         if (keyIndex == _indexedCount)
@@ -97,7 +94,6 @@ internal sealed class SlotIndex(KeyTable keys)
             yield return link - 1;
     }
 
-    /// <summary>All keys of a slot.</summary>
     public IEnumerable<int> KeysOf(int slot) => EnumerateOldest(slot, _counts[slot]);
 
     private void Link(int keyIndex) => Link(keyIndex, KeySlot.Of(keys.KeyAt(keyIndex)));

@@ -8,9 +8,8 @@ namespace Redis.Server.Engine.Store;
 /// key table by index while writes continue. A key that is about to change before the walk reaches it is saved early.
 /// </summary>
 /// <remarks>
-/// All nodes must keep their keys in the same order, so the file records where an early key belongs. For example, the
-/// table holds A, B, C, and C changes after the walk has saved A. The file then holds A, C, B, and the pair (1, 2): the
-/// key at position 1 belongs at index 2.
+/// All nodes must keep their keys in the same order, so the file records where an early key belongs, as a pair of its
+/// position in the file and its index.
 /// </remarks>
 /// <param name="number">The database's number when the snapshot began.</param>
 /// <param name="saveEarly">

@@ -10,8 +10,7 @@ namespace Redis.Server.Engine.Store;
 /// </remarks>
 /// <param name="onChange">
 /// Called whenever a watched key changes. Null if the set belongs to a client of this node. Non-null if the set is a
-/// replicated watch (<see cref="Commands.ReplicatedWatches"/>). In a replicated watch, all nodes track a transaction's
-/// keys, so that they agree on whether EXEC runs.
+/// replicated watch (<see cref="Commands.ReplicatedWatches"/>).
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
@@ -27,13 +26,11 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>Whether the set belongs to a local client rather than to the replicated state.</summary>
     public bool IsLocal => onChange is null;
 
-    /// <summary>Number of keys.</summary>
     public int Count { get; private set; }
 
     /// <summary>The approximate memory of the watches. Other threads may read it as an estimate.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>The keys by database.</summary>
     public IReadOnlyList<WatchedKeys> Databases => _databases;
 
     /// <summary>Whether an applied log entry has modified a watched key.</summary>
@@ -53,7 +50,6 @@ internal sealed class WatchSet(Action? onChange = null)
     /// </summary>
     public long EarliestExpiry { get; private set; } = long.MaxValue;
 
-    /// <summary>Records that a watched key has changed.</summary>
     public void MarkDirty()
     {
         _isDirty = true;

@@ -42,7 +42,6 @@ internal sealed class WatchTable(int database)
         }
     }
 
-    /// <summary>Marks all watches dirty.</summary>
     public void Invalidate()
     {
         for (int index = 0; index < _watchers.Count; index++)
