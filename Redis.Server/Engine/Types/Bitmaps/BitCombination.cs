@@ -13,8 +13,7 @@ internal static class BitCombination
     private const int FirstSource = 3;
 
     /// <summary>
-    /// Parses an operation's name. Returns false if it is unknown, or newer than <paramref name="groupVersion"/>, the
-    /// feature level that all nodes of the Raft group support.
+    /// Parses an operation's name. Returns false if it is unknown, or newer than <paramref name="groupVersion"/>.
     /// </summary>
     public static bool TryParse(ReadOnlySpan<byte> name, int groupVersion, out BitOperation operation)
     {

@@ -1,6 +1,5 @@
 namespace Redis.Server.Engine.Types;
 
-/// <summary>What BITFIELD does when a result does not fit its type.</summary>
 internal enum BitFieldOverflow
 {
     Wrap,

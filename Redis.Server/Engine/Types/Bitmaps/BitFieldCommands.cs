@@ -49,8 +49,7 @@ internal static class BitFieldCommands
 
     /// <summary>
     /// Validates all operations before any is executed. Returns false after replying with an error.
-    /// <paramref name="count"/> is the number of operations. <paramref name="lastWritten"/> is the offset of the
-    /// highest bit that they write, or -1 if none writes.
+    /// <paramref name="lastWritten"/> is the offset of the highest bit that they write, or -1 if none writes.
     /// </summary>
     private static bool TryCheck(CommandContext context, CommandArgs args, out int count, out long lastWritten)
     {

@@ -3,7 +3,6 @@ using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>The kind of a BITFIELD operation.</summary>
 internal enum BitFieldAction
 {
     Get,

@@ -37,7 +37,6 @@ internal static class Bitmap
         return count;
     }
 
-    /// <summary>Counts the set bits.</summary>
     public static long Count(ReadOnlySpan<byte> bytes)
     {
         // Four independent sums hide the three-cycle latency of popcount.
@@ -126,7 +125,6 @@ internal static class Bitmap
         }
     }
 
-    /// <summary>Inverts every bit.</summary>
     public static void Invert(Span<byte> bytes)
     {
         int i = 0;
@@ -170,7 +168,6 @@ internal static class Bitmap
         BitOperations.LeadingZeroCount((uint)(value ? b : (byte)~b)) - 24;
 }
 
-/// <summary>How BITOP combines strings.</summary>
 internal enum BitOperation
 {
     And,

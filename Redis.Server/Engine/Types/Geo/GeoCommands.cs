@@ -6,8 +6,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>
-/// GEOADD, GEODIST, GEOHASH and GEOPOS. A point is a sorted set member whose score is its geohash. The searches are in
-/// <see cref="GeoSearchCommands"/>. See https://redis.io/docs/latest/commands/?group=geo.
+/// GEOADD, GEODIST, GEOHASH and GEOPOS. A point is a sorted set member whose score is its geohash. See
+/// https://redis.io/docs/latest/commands/?group=geo.
 /// </summary>
 internal static class GeoCommands
 {

@@ -26,7 +26,6 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
 {
     public const int MaxStep = 26;
 
-    /// <summary>Bytes that <see cref="WriteText"/> writes.</summary>
     public const int TextLength = 11;
 
     private const ulong LatitudeBits = 0x5555555555555555;
@@ -72,7 +71,6 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
         text[TextLength - 1] = Alphabet[0];
     }
 
-    /// <summary>The rectangle this cell covers.</summary>
     public GeoBox Box()
     {
         uint latitude = Deinterleave(Bits);

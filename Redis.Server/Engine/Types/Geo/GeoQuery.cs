@@ -5,7 +5,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>The variant of GEOSEARCH or GEORADIUS that is being executed.</summary>
 internal enum GeoQueryKind
 {
     Radius,

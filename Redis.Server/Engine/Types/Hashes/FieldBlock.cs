@@ -10,9 +10,9 @@ namespace Redis.Server.Engine.Types;
 /// </summary>
 internal static class FieldBlock
 {
-    /// <summary>Wraps a handler so that it gets the options before the block.</summary>
-    /// <param name="handler">The command's handler.</param>
-    /// <param name="wordsPerField">1, or 2 where each field has a value.</param>
+    /// <summary>
+    /// Wraps a handler so that it gets the options before the block, in which each field has 1 or 2 words.
+    /// </summary>
     public static CommandHandler WithOptionsFirst(CommandHandler handler, int wordsPerField) => (context, args) =>
     {
         if (context.Version < GroupVersion.Redis88Details

@@ -10,10 +10,7 @@ namespace Redis.Server.Engine.Types;
 /// first removes a bounded number of expired fields, and also any expired field among its arguments. The background
 /// expiry cycle removes the rest.
 /// </summary>
-/// <remarks>
-/// context.Version is the group version: the feature level at which all nodes apply the current log entry. An entry
-/// must keep its result when it is replayed, so the rules of older versions remain.
-/// </remarks>
+/// <remarks>An entry must keep its result when it is replayed, so the rules of older versions remain.</remarks>
 internal static class HashAccess
 {
     /// <summary>The most expired fields that a write removes in addition to the fields among its arguments.</summary>

@@ -5,11 +5,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>HEXPIRE, HTTL and the other commands of Redis 7.4 for the expiry of individual hash fields.</summary>
-/// <remarks>
-/// Fields expire by cluster time (context.Now), the leader's timestamp in the log entry, so that all nodes agree. A
-/// field whose time lies before context.ExpiryCutoff is absent. That cutoff is normally Now, but is long.MinValue for a
-/// command replicated from an upstream Redis, which sends its own deletions.
-/// </remarks>
+/// <remarks>Fields expire by cluster time, so that all nodes agree.</remarks>
 internal static class HashExpiryCommands
 {
     /// <summary>The latest time a field may expire, in milliseconds (Redis's HFE_MAX_ABS_TIME_MSEC).</summary>
@@ -58,7 +54,7 @@ internal static class HashExpiryCommands
     /// <summary>
     /// The command table's row for a command that sets expiry times. These take memory, so the command is refused at
     /// the server's hard memory limit (MayGrow). Before the group version Redis88Details, it is also refused above
-    /// maxmemory. Effect says how it is rewritten for Redis replicas.
+    /// maxmemory.
     /// </summary>
     private static Command ExpireRow(string name, CommandHandler handler) =>
         new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,

@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Types;
 /// <summary>HRANDFIELD and HSCAN.</summary>
 /// <remarks>
 /// A read cannot remove expired fields, so it must skip them. A hash's Count and FieldAt include them, whereas CountAt
-/// and EnumerateFields see only the unexpired ("live") fields. Packed is null unless the hash is a listpack.
+/// and EnumerateFields see only the unexpired ("live") fields.
 /// </remarks>
 internal static class HashIteration
 {
@@ -160,14 +160,10 @@ internal static class HashIteration
         }
     }
 
-    /// <summary>Picks a random unexpired field.</summary>
-    /// <param name="context">The command's context.</param>
-    /// <param name="hash">A hash with at least one unexpired field.</param>
-    /// <param name="random">The random number generator.</param>
-    /// <param name="firstLive">
-    /// All fields before this index have expired. The caller keeps it between calls, so that the fallback scan does not
-    /// start over.
-    /// </param>
+    /// <summary>
+    /// Picks a random unexpired field, of which there must be one. All fields before <paramref name="firstLive"/> have
+    /// expired. The caller keeps it between calls, so that the fallback scan does not start over.
+    /// </summary>
     private static HashField RandomField(
         CommandContext context, HashValue hash, DeterministicRandom random, ref int firstLive)
     {

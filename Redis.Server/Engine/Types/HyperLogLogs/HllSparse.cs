@@ -205,7 +205,6 @@ internal static class HllSparse
     }
 }
 
-/// <summary>The result of raising a register.</summary>
 internal enum HllChange
 {
     /// <summary>The register was already at least that high.</summary>
@@ -216,6 +215,5 @@ internal enum HllChange
     /// <summary>The sparse encoding cannot hold the value, or would become too long.</summary>
     NeedsDense,
 
-    /// <summary>The registers are corrupt.</summary>
     Corrupt,
 }

@@ -4,8 +4,7 @@ namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// A HyperLogLog in a string, in Redis's format: "HYLL", encoding, three unused bytes, cached cardinality (8 bytes,
-/// little-endian; the highest bit means stale), registers. <see cref="HllDense"/> and <see cref="HllSparse"/> implement
-/// the two register encodings.
+/// little-endian; the highest bit means stale), registers.
 /// </summary>
 internal static class HyperLogLog
 {
@@ -50,7 +49,6 @@ internal static class HyperLogLog
 
     public static bool IsSparse(ReadOnlySpan<byte> value) => value[EncodingOffset] == Sparse;
 
-    /// <summary>Marks the cached cardinality as stale.</summary>
     public static void Invalidate(Span<byte> value) => value[CardinalityOffset + 7] |= Stale;
 
     /// <summary>The cached cardinality, unless it is stale.</summary>
@@ -60,7 +58,6 @@ internal static class HyperLogLog
         return (value[CardinalityOffset + 7] & Stale) == 0;
     }
 
-    /// <summary>Stores the cardinality.</summary>
     public static void Cache(Span<byte> value, ulong cardinality) =>
         BinaryPrimitives.WriteUInt64LittleEndian(value[CardinalityOffset..], cardinality);
 

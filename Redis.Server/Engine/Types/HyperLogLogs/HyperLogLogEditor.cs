@@ -18,7 +18,6 @@ internal ref struct HyperLogLogEditor
         _maxSparse = maxSparse;
     }
 
-    /// <summary>The current bytes of the HyperLogLog.</summary>
     public readonly Span<byte> Value => _value;
 
     /// <summary>The new array if the value had to be copied; otherwise null.</summary>

@@ -6,10 +6,8 @@ namespace Redis.Server.Engine.Types;
 
 /// <summary>List commands that wait for an element: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BLMPOP.</summary>
 /// <remarks>
-/// If no list has an element, <c>TryWait</c> blocks the command, which is run again when one of its lists gets an
-/// element. Inside MULTI and scripts <c>TryWait</c> returns false, and the command replies as on a timeout.
-/// <c>MayTake</c> is false only in log entries of release 0.1.0. In that release, a woken command may
-/// pop only from the key that woke it.
+/// <c>MayTake</c> is false only in log entries of release 0.1.0. In that release, a woken command may pop only from the
+/// key that woke it.
 /// </remarks>
 internal static class BlockingListCommands
 {

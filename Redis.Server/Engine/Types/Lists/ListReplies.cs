@@ -2,7 +2,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>Resolves list ranges and writes them as replies.</summary>
 internal static class ListReplies
 {
     /// <summary>

@@ -6,7 +6,6 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>SINTER, SUNION, SDIFF, and the forms that store or count the result.</summary>
-/// <remarks>Request.Work counts towards the instruction limit of a calling script, and Budget limits memory.</remarks>
 internal static class SetAlgebra
 {
     public static void SInter(CommandContext context, CommandArgs args)

@@ -26,8 +26,7 @@ internal static class SetCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Effect = EffectForm.PoppedMembers },
         new("srandmember", -2, CommandFlags.ReadOnly, AclCategories.Set, SetRandom.SRandMember,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
-        // With these key flags, a command counts as a pop, whose reply is protected in an outage because it is the only
-        // copy of the removed data. SMOVE keeps the member in another set, hence PopsIf = null.
+        // With these key flags, a command counts as a pop. SMOVE keeps the member in another set, hence PopsIf = null.
         new("smove", 4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Set, SMove,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, PopsIf = null },
@@ -63,7 +62,6 @@ internal static class SetCommands
         context.Keyspace.SignalModified(key);
     }
 
-    /// <summary>Replies with all members.</summary>
     public static void ReplyAll(RespWriter reply, SetValue? set)
     {
         int count = set?.Count ?? 0;

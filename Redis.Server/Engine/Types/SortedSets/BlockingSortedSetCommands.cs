@@ -9,9 +9,6 @@ internal static class BlockingSortedSetCommands
 {
     private const KeyFlags SourceKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
-    /// <summary>
-    /// The command table's rows. InScriptsSince is the group version from which scripts may call the command.
-    /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("bzpopmin", -3, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.Fast, AclCategories.SortedSet,

@@ -3,7 +3,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>How ZRANGE and its variants select members.</summary>
 internal enum RangeKind
 {
     /// <summary>Not given: by rank, unless BYSCORE or BYLEX follows.</summary>
@@ -44,15 +43,10 @@ internal ref struct RangeQuery
 
     public bool IsReverse { get; private set; }
 
-    /// <summary>Parses a command of the ZRANGE family.</summary>
-    /// <param name="context">The command's context, which receives any error reply.</param>
-    /// <param name="args">The command.</param>
-    /// <param name="key">The index of the source key among the arguments.</param>
-    /// <param name="kind">The kind of range that the command's name implies.</param>
-    /// <param name="isReverse">The direction that the command's name implies, or null if REV decides.</param>
-    /// <param name="isStored">ZRANGESTORE, which has no WITHSCORES.</param>
-    /// <param name="query">The parsed query.</param>
-    /// <returns>False after an error reply.</returns>
+    /// <summary>
+    /// Parses a command of the ZRANGE family, whose source key is the argument at <paramref name="key"/>. Returns false
+    /// after an error reply. <paramref name="isReverse"/> is null if REV decides.
+    /// </summary>
     public static bool TryParse(
         CommandContext context, CommandArgs args, int key, RangeKind kind, bool? isReverse, bool isStored,
         out RangeQuery query)

@@ -6,7 +6,6 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>ZUNION, ZINTER, ZDIFF, and the forms that store or count the result.</summary>
-/// <remarks>Request.Work counts towards the instruction limit of a calling script, and Budget limits memory.</remarks>
 internal static class SortedSetAlgebra
 {
     private delegate SortedSetTable Operation(SortedSetAlgebraQuery query, CommandContext context);

@@ -17,10 +17,8 @@ internal ref struct ProducerArguments
 
     private bool _isAutomatic;
 
-    /// <summary>Whether either option was given.</summary>
     public bool IsSpecified { get; private set; }
 
-    /// <summary>The producer's name.</summary>
     public ReadOnlySpan<byte> Name { get; private set; }
 
     /// <summary>The producer's idempotency id for the entry. With IDMPAUTO, it is empty until Complete.</summary>

@@ -4,13 +4,9 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>
-/// XADD. An auto-generated id uses cluster time (the leader's timestamp in the log entry), so that it is the same on
-/// every node. "Producer" refers to the IDMP and IDMPAUTO options, which make a retried XADD idempotent.
-/// </summary>
+/// <summary>XADD. An auto-generated id uses cluster time, so that it is the same on every node.</summary>
 internal static class StreamAdd
 {
-    /// <summary>How much of the new entry's id the client gave.</summary>
     private enum IdForm
     {
         /// <summary>"*": the whole id is generated.</summary>

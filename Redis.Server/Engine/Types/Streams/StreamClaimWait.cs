@@ -11,9 +11,8 @@ internal static class StreamClaimWait
 {
     /// <summary>
     /// Returns the earliest time at which a pending entry can be claimed, or long.MaxValue if the command has no CLAIM.
-    /// For example, with CLAIM 500 and an oldest delivery at time 1000, it returns 1500. A later XCLAIM with IDLE or
-    /// TIME can make an entry claimable sooner, which this cannot foresee. If an entry can be claimed now,
-    /// <paramref name="key"/> is the key of its stream; otherwise it is empty. Has no side effects.
+    /// A later XCLAIM with IDLE or TIME can make an entry claimable sooner, which this cannot foresee. If an entry can
+    /// be claimed now, <paramref name="key"/> is the key of its stream; otherwise it is empty. Has no side effects.
     /// </summary>
     public static long NextTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key)
     {

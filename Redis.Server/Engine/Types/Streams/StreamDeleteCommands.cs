@@ -52,16 +52,10 @@ internal static class StreamDeleteCommands
             reply.Integer(NotFound);
     }
 
-    /// <summary>Deletes the entries and replies with a status for each.</summary>
-    /// <param name="context">The command's context.</param>
-    /// <param name="args">The command's arguments.</param>
-    /// <param name="stream">The stream.</param>
-    /// <param name="group">The group that acknowledges the entries first (XACKDEL), or null.</param>
-    /// <param name="first">The index of the first id among the arguments.</param>
-    /// <param name="count">The number of ids.</param>
-    /// <param name="references">
-    /// The option KEEPREF, DELREF or ACKED: what to do if the entry is pending in a consumer group.
-    /// </param>
+    /// <summary>
+    /// Deletes the entries and replies with a status for each. For XACKDEL, <paramref name="group"/> acknowledges them
+    /// first.
+    /// </summary>
     private static void Delete(CommandContext context, CommandArgs args, StreamValue stream, StreamGroup? group,
         int first, int count, StreamReferences references)
     {

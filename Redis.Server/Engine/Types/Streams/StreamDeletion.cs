@@ -5,8 +5,7 @@ namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// Deletes stream entries that may still be pending in consumer groups. KEEPREF leaves them in the pending lists,
-/// DELREF removes them there too, and ACKED deletes only entries that all groups have read and acknowledged. Changes
-/// are reported to <c>context.Step.Effects</c>, which propagates them to Redis replicas if there are any.
+/// DELREF removes them there too, and ACKED deletes only entries that all groups have read and acknowledged.
 /// </summary>
 internal static class StreamDeletion
 {

@@ -4,10 +4,7 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>
-/// Delivers the entries of one stream to a consumer of a group (XREADGROUP). Each change is also reported to
-/// <c>context.Step.Effects</c>, which records it for Redis replicas and slot migration.
-/// </summary>
+/// <summary>Delivers the entries of one stream to a consumer of a group (XREADGROUP).</summary>
 internal static class StreamDelivery
 {
     /// <summary>
@@ -25,7 +22,6 @@ internal static class StreamDelivery
             return false;
         StreamReadCommands.BeginKey(context.Reply, key);
 
-        // The array's length is not known yet; EndDeferred fills it in.
         int headerOffset = context.Reply.BeginDeferred();
         int count = claimed.Count;
         foreach (StreamId id in claimed)

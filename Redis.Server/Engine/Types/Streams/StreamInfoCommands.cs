@@ -121,7 +121,6 @@ internal static class StreamInfoCommands
         WriteNextEntry(reply, "last-entry"u8, stream.ReverseRange(StreamId.Min, StreamId.Max));
     }
 
-    /// <summary>Writes the settings and counters of idempotent producers.</summary>
     private static void WriteProducers(RespWriter reply, StreamProducers producers, long now)
     {
         (int producerCount, int ids) = producers.CountAt(now);

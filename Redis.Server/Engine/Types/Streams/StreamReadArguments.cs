@@ -68,7 +68,6 @@ internal struct StreamReadArguments
         return count > 0;
     }
 
-    /// <summary>Whether the command is called with BLOCK.</summary>
     public static bool HasBlock(CommandArgs args) => IndexOfOption(args, "block"u8) > 0;
 
     /// <summary>Whether the command reads only a few entries of one stream, and so takes microseconds.</summary>

@@ -9,7 +9,6 @@ internal static class StreamReadCommands
 {
     // "limit: 2" means that only the first half of the arguments after STREAMS are keys. The others are their ids.
     // PopsIf protects the reply of XREADGROUP in an outage like that of LPOP, because a retry would get other entries.
-    // EffectForm.None means that StreamDelivery reports each change for Redis replicas, in place of the command.
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xread", -4, CommandFlags.ReadOnly | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.Stream,

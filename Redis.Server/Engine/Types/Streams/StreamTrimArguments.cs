@@ -28,7 +28,6 @@ internal struct StreamTrimArguments
         MinId,
     }
 
-    /// <summary>Whether there is MAXLEN or MINID.</summary>
     public readonly bool IsSpecified => _strategy != Strategy.None;
 
     /// <summary>Parses the option at <paramref name="index"/>, and advances past it.</summary>
@@ -71,9 +70,8 @@ internal struct StreamTrimArguments
             return false;
         }
 
-        // An upstream Redis master (the "source" that this cluster replicates from) rewrites an approximate trim as an
-        // exact one ("="), but leaves LIMIT in the command. The rewritten threshold already reflects that limit, so
-        // LIMIT is accepted and ignored.
+        // An upstream Redis master rewrites an approximate trim as an exact one ("="), but leaves LIMIT in the command.
+        // The rewritten threshold already reflects that limit, so LIMIT is accepted and ignored.
         if (_hasLimit && !_isApproximate && !context.Request.IsFromSource)
         {
             context.Reply.Error("ERR syntax error, LIMIT cannot be used without the special ~ option"u8);

@@ -8,8 +8,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>
-/// Conditional writes and deletes of strings: MSETEX, DELEX and DIGEST (Redis 8.4) and DELIFEQ (Valkey 9). SET is in
-/// <see cref="StringCommands"/>.
+/// Conditional writes and deletes of strings: MSETEX, DELEX and DIGEST (Redis 8.4) and DELIFEQ (Valkey 9).
 /// </summary>
 internal static class ConditionalCommands
 {

@@ -29,7 +29,6 @@ internal static class SubstringCommands
             return;
         int length = suffix.Length;
 
-        // The index is negative if the key does not exist.
         if (keyIndex < 0)
         {
             context.Keyspace.Set(key, RedisValue.FromString(suffix));

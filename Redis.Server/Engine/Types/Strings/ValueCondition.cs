@@ -8,7 +8,6 @@ namespace Redis.Server.Engine.Types;
 /// <summary>The condition that the current value must meet for SET or DELEX to take effect.</summary>
 internal enum ComparisonKind
 {
-    /// <summary>No condition.</summary>
     None,
 
     /// <summary>IFEQ: the value equals the operand.</summary>
