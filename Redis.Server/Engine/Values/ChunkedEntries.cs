@@ -39,7 +39,6 @@ internal abstract class ChunkedEntries<TItem>
         public int Next;
     }
 
-    /// <summary>Number of entries.</summary>
     public int Count { get; protected set; }
 
     /// <summary>The smallest power of two that is at least Count, and at least 4.</summary>
@@ -48,10 +47,8 @@ internal abstract class ChunkedEntries<TItem>
     // The entries by which the last chunk grows.
     private int GrowthStep => Count == 0 ? MinCapacity : Math.Max(2 * MinCapacity, Count / 16);
 
-    /// <summary>Prefetches the entry at an index.</summary>
     public void PrefetchEntry(int index) => Prefetch.Struct(ref At(index));
 
-    /// <summary>Returns the entry at an index.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     protected ref Entry At(int index) => ref _chunks[index >> ChunkBits][index & (ChunkSize - 1)];
 
@@ -75,10 +72,7 @@ internal abstract class ChunkedEntries<TItem>
             Array.Resize(ref _chunks[chunk], Math.Min(ChunkSize, _chunks[chunk].Length + GrowthStep));
     }
 
-    /// <summary>
-    /// Shortens the arrays of the chunks that are not full. The number of chunks stays. HashTable.TrimExcess calls this
-    /// after a value was modified or loaded, or keys were deleted, from GroupVersion.MemoryBudget on.
-    /// </summary>
+    /// <summary>Shortens the arrays of the chunks that are not full. The number of chunks stays.</summary>
     protected void TrimChunks()
     {
         // A chunk with more than one and a half growth steps to spare keeps half a step.

@@ -25,10 +25,7 @@ internal static class CountedSize
     /// <summary>A pending entry of a stream's group, in the tables of the group and its consumer.</summary>
     public const int PendingEntry = 72;
 
-    /// <summary>
-    /// The heap objects of a value that is too large for its key's "record", the slice of a shared array that holds a
-    /// header, the key's name and a small value.
-    /// </summary>
+    /// <summary>The heap objects of a value that is too large for its key's record.</summary>
     public const int OutOfLine = 160;
 
     /// <summary>A key whose value counts <paramref name="valueBytes"/>, without its table entry.</summary>

@@ -67,7 +67,7 @@ internal sealed record DataOptions
     public int Databases { get; init; } = 16;
 
     /// <summary>
-    /// once-retention: how long the reply to a request with an idempotency token is kept for retries, in milliseconds.
+    /// once-retention: how long the reply to a request with a token is kept for retries, in milliseconds.
     /// </summary>
     public long OnceRetention { get; init; } = 600_000;
 

@@ -25,7 +25,6 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
         return ref index < 0 ? ref Unsafe.NullRef<TValue>() : ref ValueAt(index);
     }
 
-    /// <summary>Whether the key exists.</summary>
     public bool Contains(ReadOnlySpan<byte> key) => IndexOf(key) >= 0;
 
     /// <summary>
@@ -43,7 +42,6 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
         return existed ? index : Add(new KeyedValue<TValue> { Key = key.ToArray() }, hash);
     }
 
-    /// <summary>The key of entry <paramref name="index"/>.</summary>
     public ReadOnlySpan<byte> KeyAt(int index) => At(index).Item.Key;
 
     /// <summary>
@@ -51,7 +49,6 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
     /// </summary>
     public byte[] KeyArrayAt(int index) => At(index).Item.Key;
 
-    /// <summary>The value of entry <paramref name="index"/>.</summary>
     public ref TValue ValueAt(int index) => ref At(index).Item.Value;
 
     /// <summary>Removes the key; false when it is absent.</summary>
@@ -64,7 +61,6 @@ internal sealed class Dict<TValue> : HashTable<KeyedValue<TValue>>
         return true;
     }
 
-    /// <summary>Walks the bucket's chain. A link is an entry's index + 1, and 0 ends the chain.</summary>
     private int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);

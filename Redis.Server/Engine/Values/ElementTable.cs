@@ -188,7 +188,6 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         Blocks.Free(former);
     }
 
-    /// <summary>Walks the bucket's chain. A link is an entry's index + 1, and 0 ends the chain.</summary>
     private int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// Expiry times by name, indexed both by name and by time. It has two uses. In a hash, the names are the fields that
-/// expire (HEXPIRE). In a database, the names are the keys of the hashes that have such fields.
+/// Expiry times by name, indexed both by name and by time. The names are the fields of a hash, or the keys of the
+/// hashes with expiring fields.
 /// </summary>
 internal sealed class ExpiryTable
 {
@@ -35,7 +35,6 @@ internal sealed class ExpiryTable
     /// <summary>The size that MEMORY USAGE reports, which assumes 40 bytes for each name.</summary>
     public long MemoryBytes => _times.NominalBytes + _order.MemoryBytes + Count * 40L;
 
-    /// <summary>The size that counts towards maxmemory.</summary>
     public long CountedBytes =>
         CountedSize.OrderedTable + _times.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
 

@@ -23,10 +23,8 @@ internal sealed class FrozenString(byte[] bytes, int length)
 
     public int Length => length;
 
-    /// <summary>Whether all pieces have been taken.</summary>
     public bool IsFinished => (long)_nextPiece * PieceLength >= length;
 
-    /// <summary>Whether this view shares the given buffer.</summary>
     public bool SharesBuffer(Span<byte> buffer) => bytes.AsSpan() == buffer;
 
     /// <summary>

@@ -45,7 +45,6 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
     /// <summary>The average table overhead per entry: the entry itself and one to two buckets.</summary>
     public static int BytesPerEntry => Unsafe.SizeOf<Entry>() + AverageBucketBytesPerEntry;
 
-    /// <summary>Whether an incremental rehash is in progress.</summary>
     public bool IsRehashing => _newBuckets != null;
 
     public bool IsShrinking => _newBuckets != null && _newBuckets.Length < _buckets.Length;
@@ -166,8 +165,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
     }
 
     /// <summary>
-    /// Sets the reported capacity, the number of buckets and the progress of a rehash, and keeps the entries. A small
-    /// Redis hash calls this when it moves its fields into a table, so that its MEMORY USAGE stays the same.
+    /// Sets the reported capacity, the number of buckets and the progress of a rehash, and keeps the entries.
     /// </summary>
     public void Reshape(TableShape shape)
     {
@@ -193,7 +191,6 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
             _buckets = new int[(int)Math.Min(BitOperations.RoundUpToPowerOf2((uint)count), MaxBuckets)];
     }
 
-    /// <summary>Removes everything.</summary>
     public void Clear()
     {
         ReleaseAllChunks();

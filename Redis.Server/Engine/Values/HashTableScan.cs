@@ -4,9 +4,6 @@ namespace Redis.Server.Engine.Values;
 /// SCAN over a hash table, with the reverse binary iteration of Pieter Noordhuis (Redis's dictScan). Every entry that
 /// exists throughout a scan is returned at least once, even if the table is rehashed meanwhile.
 /// </summary>
-/// <remarks>
-/// A bucket holds a link to the first entry of its chain. A link is an entry's index + 1, and 0 ends the chain.
-/// </remarks>
 internal static class HashTableScan
 {
     /// <summary>
@@ -64,7 +61,6 @@ internal static class HashTableScan
 
     /// <summary>
     /// Collects the entries of a virtual bucket: those whose hash, under <paramref name="mask"/>, equals its number.
-    /// For example, virtual bucket 5 of 8 consists of the actual buckets 5 and 13 of 16, or is a part of bucket 1 of 4.
     /// </summary>
     private static void CollectVirtualBucket<TItem>(
         HashTable<TItem> table, ReadOnlySpan<int> buckets, ulong number, ulong mask, List<int> found)

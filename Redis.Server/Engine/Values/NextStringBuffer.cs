@@ -31,11 +31,10 @@ internal sealed class NextStringBuffer
 
     public bool IsHeld => _buffer is not null;
 
-    /// <summary>Called when a string grows within its buffer. If that is nearly full, prepares the next one.</summary>
-    /// <param name="length">The string's new length.</param>
-    /// <param name="growth">The bytes that it grows by.</param>
-    /// <param name="capacity">The length of its buffer.</param>
-    /// <param name="available">The most memory that may be taken.</param>
+    /// <summary>
+    /// Called when a string grows within its buffer. If that is nearly full, prepares the next one, within the
+    /// <paramref name="available"/> memory.
+    /// </summary>
     public void OnGrowing(int length, int growth, int capacity, long available)
     {
         if (length < MinLength || capacity - length > capacity / LastShare)

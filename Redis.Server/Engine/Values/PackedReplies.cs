@@ -2,10 +2,8 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Values;
 
-/// <summary>Writes collection elements as replies.</summary>
 internal static class PackedReplies
 {
-    /// <summary>Writes an element as a bulk string.</summary>
     public static void BulkString(this RespWriter reply, PackedElement element)
     {
         if (element.IsInteger)

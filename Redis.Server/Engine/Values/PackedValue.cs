@@ -5,8 +5,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// A small value, encoded as bytes for the <see cref="RecordArena"/>. The arena stores each key's name and value
-/// together, as a "record", in large shared blocks. The default instance means that the value cannot be packed.
+/// A small value, encoded as bytes for the <see cref="RecordArena"/>. The default instance means that the value cannot
+/// be packed.
 /// </summary>
 internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> bytes, byte tag = 0)
 {
@@ -50,8 +50,6 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     }
 
     /// <summary>Packs a string, as an integer if it is the canonical form of one (Redis's tryObjectEncoding).</summary>
-    /// <param name="value">The string's bytes.</param>
-    /// <param name="scratch">A buffer for the packed integer.</param>
     public static PackedValue FromString(ReadOnlySpan<byte> value, Span<byte> scratch) =>
         Numbers.TryParseInteger(value, out long integer)
             ? FromInteger(integer, scratch) : new PackedValue(RecordKind.Text, value);
@@ -80,11 +78,6 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     }
 
     /// <summary>Returns a collection object that reads and modifies a record in place.</summary>
-    /// <param name="kind">The record's kind.</param>
-    /// <param name="tag">The record's tag.</param>
-    /// <param name="block">The arena block that contains the record.</param>
-    /// <param name="start">The offset of the value in the block.</param>
-    /// <param name="capacity">The bytes available for the value.</param>
     public static RedisObject Open(RecordKind kind, byte tag, byte[] block, int start, int capacity) => kind switch
     {
         RecordKind.Hash => HashValue.FromPack(new ListPack(block, start, capacity)),

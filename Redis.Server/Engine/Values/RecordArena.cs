@@ -91,7 +91,6 @@ internal sealed class RecordArena
     public bool IsSlightlyFragmented =>
         _freeUnits > DefragmentThresholdUnits && _freeUnits > _totalUnits / 10 && !IsEvacuating;
 
-    /// <summary>Whether an evacuation is in progress.</summary>
     public bool IsEvacuating => _blocksToEvacuate.Count > 0;
 
     /// <summary>Returns the block that contains a record, with its header and the offset of its value.</summary>
@@ -116,7 +115,6 @@ internal sealed class RecordArena
         MemoryMarshal.Write(block.AsSpan(offset), header.Bits);
     }
 
-    /// <summary>The name in a record.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ReadOnlySpan<byte> NameAt(uint address)
     {
@@ -124,14 +122,12 @@ internal sealed class RecordArena
         return block.AsSpan(end - header.NameLength, header.NameLength);
     }
 
-    /// <summary>The value in a record.</summary>
     public Span<byte> ValueAt(uint address)
     {
         byte[] block = Open(address, out RecordHeader header, out int start);
         return block.AsSpan(start, header.ValueLength);
     }
 
-    /// <summary>Prefetches the start of a record.</summary>
     public void PrefetchAt(uint address)
     {
         byte[] block = Locate(address, out int offset);

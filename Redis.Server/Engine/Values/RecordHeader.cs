@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>The encoding of the value in a record (a key's name and its small value, stored together).</summary>
+/// <summary>The encoding of the value in a record.</summary>
 internal enum RecordKind
 {
     /// <summary>A key without a value (yet).</summary>

@@ -57,8 +57,8 @@ internal abstract class RedisObject
     public virtual bool IsFullyExpiredAt(long now) => false;
 
     /// <summary>
-    /// Encodes a small value as bytes, to be stored inline with its key in a "record" (a slice of a large shared
-    /// block). Returns the default if the value is too large or its type is never stored that way.
+    /// Encodes a small value as bytes, to be stored inline with its key in a record. Returns the default if the value
+    /// is too large or its type is never stored that way.
     /// </summary>
     public virtual PackedValue Pack() => default;
 

@@ -5,8 +5,7 @@ namespace Redis.Server.Engine.Values;
 /// <see cref="RedisObject"/>. Strings need no wrapper object, and integers no object at all.
 /// </summary>
 /// <remarks>
-/// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a
-/// block). The bytes of a string lie in one of three places:
+/// The bytes of a string lie in one of three places:
 /// <code>
 /// place          RecordKind   length                spare capacity   raw flag
 /// short record   Text         up to 1,023 bytes     no               possible
@@ -51,7 +50,6 @@ internal readonly struct RedisValue
     {
     }
 
-    /// <summary>An integer-encoded string.</summary>
     public static RedisValue FromInteger(long value) => new(IntegerMark, value);
 
     /// <summary>
@@ -76,11 +74,7 @@ internal readonly struct RedisValue
     public static RedisValue FromArray(byte[] value) =>
         Numbers.TryParseInteger(value, out long integer) ? FromInteger(integer) : new(value, (uint)value.Length);
 
-    /// <summary>Creates a view of a string in a record.</summary>
-    /// <param name="block">The shared array that contains the record.</param>
-    /// <param name="start">The offset of the string in the block.</param>
-    /// <param name="length">The string's length.</param>
-    /// <param name="tag">The tag that <see cref="Pack"/> returned, which says whether the encoding is raw.</param>
+    /// <summary>Creates a view of a string in a record, with the tag that <see cref="Pack"/> returned.</summary>
     public static RedisValue InRecord(byte[] block, int start, int length, byte tag) =>
         new(block, (long)start << OffsetShift | (uint)length | (tag == RawTag ? RawFlag : 0));
 
@@ -97,7 +91,6 @@ internal readonly struct RedisValue
     /// Returns the value's encoding for a record; the caller must check FitsRecord. A long string with the raw flag
     /// would lose that flag in a record. It is therefore returned as Text, for which it is too long to pass that check.
     /// </summary>
-    /// <param name="scratch">A buffer for a packed integer.</param>
     public PackedValue Pack(Span<byte> scratch) => _data switch
     {
         null => default,
@@ -131,19 +124,15 @@ internal readonly struct RedisValue
 
     private int SpareBytesInRecord => (int)(_bits >>> SpareShift);
 
-    /// <summary>Whether there is no value.</summary>
     public bool IsNone => _data == null;
 
-    /// <summary>Whether this is a string.</summary>
     public bool IsString => _data == (object)IntegerMark || _data is byte[];
 
-    /// <summary>Whether this is an integer-encoded string.</summary>
     public bool IsInteger => _data == (object)IntegerMark;
 
     /// <summary>The list, hash, set, sorted set or stream; null for a string or no value.</summary>
     public RedisObject? Object => _data as RedisObject;
 
-    /// <summary>The value's type, or none.</summary>
     public RedisType Type => _data switch
     {
         null => RedisType.None,
@@ -190,7 +179,6 @@ internal readonly struct RedisValue
         ? scratch[..Numbers.FormatInteger(_bits, scratch)]
         : Bytes;
 
-    /// <summary>A copy of the string's bytes.</summary>
     public byte[] ToArray()
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
@@ -217,7 +205,6 @@ internal readonly struct RedisValue
     public FrozenString? FreezeString() =>
         _data is byte[] bytes && Length > FrozenString.MinLength ? new FrozenString(bytes, Length) : null;
 
-    /// <summary>Replies with the string.</summary>
     public void WriteTo(RespWriter reply)
     {
         if (IsInteger)
@@ -305,7 +292,6 @@ internal readonly struct RedisValue
     /// </summary>
     public static long CapacityFor(int length) => (long)length + (length / 8);
 
-    /// <summary>A deep copy.</summary>
     public RedisValue Clone() => _data switch
     {
         byte[] => new RedisValue(Bytes.ToArray(), _bits & ~OffsetAndSpareMask),

@@ -35,12 +35,6 @@ internal static class ValueCommands
     }
 
     /// <summary>Writes commands that add a collection's members, as many per command as fit in a piece.</summary>
-    /// <param name="key">The collection's key.</param>
-    /// <param name="command">The command that adds members.</param>
-    /// <param name="count">The number of members.</param>
-    /// <param name="argumentsPerMember">The number of arguments per member.</param>
-    /// <param name="write">Writes the arguments of the member at an index.</param>
-    /// <param name="output">Receives the commands.</param>
     public static IEnumerable<bool> WriteMembers(
         byte[] key, string command, int count, int argumentsPerMember, Action<int> write, RespWriter output)
     {

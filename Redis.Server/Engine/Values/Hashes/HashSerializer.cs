@@ -3,10 +3,7 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>Serializes hashes: in RDB format, as HSET commands, and into a Redis-compatible content digest.</summary>
-/// <remarks>
-/// A hash has one of three forms. A small one is a listpack, as in Redis, and only then is Packed set. A large one is a
-/// table. Between them, a flat hash is stored as a listpack, but serialized as a table.
-/// </remarks>
+/// <remarks>A flat hash is stored as a listpack, but serialized as a table.</remarks>
 internal sealed class HashSerializer : ValueSerializer<HashValue>
 {
     public static HashSerializer Instance { get; } = new();

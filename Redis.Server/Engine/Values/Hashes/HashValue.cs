@@ -13,9 +13,8 @@ namespace Redis.Server.Engine.Values;
 /// flat       _pack       hashtable         beyond them, up to 64 fields and 8 KB, without expiries
 /// table      _table      hashtable         otherwise
 /// </code>
-/// The flat form saves memory when, for example, three fields have values of 100 bytes. It is still a listpack, so it
-/// fits in the key's "record", the slice of a shared array that holds a key and its small value. But commands must not
-/// be able to tell it from a table, so it imitates a table's order of fields and its MEMORY USAGE.
+/// The flat form saves memory, because it fits in the key's record. But commands must not be able to tell it from a
+/// table, so it imitates a table's order of fields and its MEMORY USAGE.
 /// </remarks>
 internal sealed class HashValue : RedisObject
 {
@@ -204,7 +203,6 @@ internal sealed class HashValue : RedisObject
         return _table == null ? RemoveFromListPack(field) : RemoveFromTable(_table, field);
     }
 
-    /// <summary>Sets the expiry of an existing field.</summary>
     public void SetExpiry(ReadOnlySpan<byte> field, long time)
     {
         Unflatten(); // a record has no room for expiry times
@@ -318,7 +316,6 @@ internal sealed class HashValue : RedisObject
         return true;
     }
 
-    /// <summary>Whether the field has expired at <paramref name="now"/>.</summary>
     public bool IsExpired(ReadOnlySpan<byte> field, long now) => _expiry != null && _expiry.IsExpired(field, now);
 
     public override void TrimExcess()

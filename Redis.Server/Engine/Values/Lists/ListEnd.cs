@@ -1,6 +1,5 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>The end of a list that a command works at.</summary>
 internal enum ListEnd
 {
     /// <summary>LEFT: index 0.</summary>

@@ -3,10 +3,6 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>Serializes a list in the RDB format, as the RPUSH commands that rebuild it, or into a digest.</summary>
-/// <remarks>
-/// A long list is written incrementally: each step of a returned enumerable writes one piece, and the yielded value
-/// means nothing. A null result means that the list has been written in full.
-/// </remarks>
 internal sealed class ListSerializer : ValueSerializer<QuickList>
 {
     public static ListSerializer Instance { get; } = new();

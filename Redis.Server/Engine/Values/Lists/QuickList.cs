@@ -37,8 +37,7 @@ internal sealed class QuickList : RedisObject
     private long _totalCapacity;
     private long _totalSize;
 
-    // A small list is stored together with its key in one "record", inside a large shared block (RecordArena). This
-    // flag says whether a node's listpack may still point into that record instead of owning its memory.
+    // Whether a node's listpack may still point into the key's record instead of owning its memory.
     private bool _isInRecord;
 
     /// <summary>Creates an empty list.</summary>
@@ -124,9 +123,9 @@ internal sealed class QuickList : RedisObject
         _count += node.Count;
     }
 
-    /// <summary>Creates a list from one validated listpack.</summary>
-    /// <param name="pack">The elements.</param>
-    /// <param name="tag">The list's <see cref="Fill"/>, as <see cref="Pack"/> encoded it.</param>
+    /// <summary>
+    /// Creates a list from one validated listpack. The tag is its <see cref="Fill"/>, as <see cref="Pack"/> encoded it.
+    /// </summary>
     public static QuickList FromPack(ListPack pack, byte tag)
     {
         QuickList list = new(tag + MinFill) { _isInRecord = true };

@@ -3,8 +3,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// Points to one element of a <see cref="QuickList"/>, a linked list of listpacks. The default value points to no
-/// element. Any change to the list invalidates the cursor.
+/// Points to one element of a <see cref="QuickList"/>. The default value points to no element. Any change to the list
+/// invalidates the cursor.
 /// </summary>
 internal readonly struct QuickListCursor
 {

@@ -36,7 +36,6 @@ internal struct IntSet
     /// <summary>The set as Redis stores it.</summary>
     public readonly ReadOnlySpan<byte> Bytes => Storage[..(HeaderSize + Count * Width)];
 
-    /// <summary>The bytes allocated for the intset.</summary>
     public readonly int Capacity => _capacity;
 
     private readonly int Width => Storage[0];

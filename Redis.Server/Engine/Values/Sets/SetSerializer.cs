@@ -12,10 +12,6 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
     protected override RdbType TypeOf(SetValue value, RdbDialect dialect) =>
         value.Integers != null ? RdbType.SetIntSet : RdbType.Set;
 
-    /// <summary>
-    /// Writes a small set at once and returns null. For a large set, returns an enumeration that writes one member per
-    /// step, so that the caller can pause in between. The yielded values mean nothing.
-    /// </summary>
     protected override IEnumerable<bool>? Write(SetValue value, RdbDialect dialect, RdbOutput output)
     {
         if (value.Integers is { } integers)

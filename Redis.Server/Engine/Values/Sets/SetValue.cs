@@ -33,10 +33,8 @@ internal sealed class SetValue : RedisObject
         return CreateTable();
     }
 
-    /// <summary>An empty table.</summary>
     public static SetValue CreateTable() => new() { _table = new ElementTable<byte>() };
 
-    /// <summary>An empty set of integers.</summary>
     public static SetValue CreateIntegers() => new() { _integers = IntSet.Create() };
 
     /// <summary>Creates a set from a validated intset.</summary>
@@ -60,7 +58,6 @@ internal sealed class SetValue : RedisObject
     public override long MemoryBytes =>
         96 + (_table == null ? HeapSize.Array(CompactCapacity) : _table.NominalBytes + _memberBytes);
 
-    /// <summary>The size that counts towards maxmemory.</summary>
     public override long CountedBytes => _table == null
         ? CountedSize.OfPack(CompactSize)
         : CountedSize.Table + _table.Blocks.LiveBytes + ((long)_table.Count * CountedSize.TableEntry);
@@ -77,7 +74,6 @@ internal sealed class SetValue : RedisObject
 
     private int CompactSize => IsListPack ? _listPack.Pack.Size : _integers.Bytes.Length;
 
-    /// <summary>Whether the set has the listpack encoding.</summary>
     public bool IsListPack { get; private set; }
 
     /// <summary>The member at an index. Indexes change when a member is added or removed.</summary>
@@ -132,10 +128,7 @@ internal sealed class SetValue : RedisObject
             ConvertToTable();
     }
 
-    /// <summary>
-    /// Switches between the listpack and hash table encodings. Loading a snapshot uses this to restore the encoding
-    /// that the set had when it was saved.
-    /// </summary>
+    /// <summary>Switches between the listpack and hash table encodings.</summary>
     public void ToggleEncoding()
     {
         if (_table == null)
@@ -186,7 +179,6 @@ internal sealed class SetValue : RedisObject
         return Remove(member.AsText(scratch));
     }
 
-    /// <summary>Removes the member at an index.</summary>
     public void RemoveAt(int index)
     {
         if (_table != null)
@@ -251,8 +243,8 @@ internal sealed class SetValue : RedisObject
     public void MarkRead(int count) => _table?.MarkRead(count);
 
     /// <summary>
-    /// Returns the bytes to store inline in the key's record (the slice of a shared array that holds a key and its
-    /// small value). A hash table is never stored inline, and returns the default.
+    /// Returns the bytes to store inline in the key's record. A hash table is never stored inline, and returns the
+    /// default.
     /// </summary>
     public override PackedValue Pack()
     {

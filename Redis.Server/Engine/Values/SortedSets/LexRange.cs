@@ -9,10 +9,8 @@ internal readonly ref struct LexRange
         End = end;
     }
 
-    /// <summary>Where the range begins.</summary>
     public LexBound Start { get; }
 
-    /// <summary>Where the range ends.</summary>
     public LexBound End { get; }
 
     /// <summary>

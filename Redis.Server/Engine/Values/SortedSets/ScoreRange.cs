@@ -5,10 +5,8 @@ internal readonly record struct ScoreRange(double Min, bool IsMinExcluded, doubl
 {
     public bool IsEmpty => Min > Max || (Min == Max && (IsMinExcluded || IsMaxExcluded));
 
-    /// <summary>Where the range begins.</summary>
     public ScoreBound Start => new(Min, IsMinExcluded);
 
-    /// <summary>Where the range ends.</summary>
     public ScoreBound End => new(Max, !IsMaxExcluded);
 }
 

@@ -1,9 +1,8 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// An inner node of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set. For each child, the node stores
-/// the size and the lower bound of that child's subtree. Count is the number of children, and Size the number of
-/// entries in the subtree.
+/// An inner node of a <see cref="ScoreTree"/>. For each child, the node stores the size and the lower bound of that
+/// child's subtree. Count is the number of children, and Size the number of entries in the subtree.
 /// </summary>
 internal sealed class ScoreTreeBranch : ScoreTreeNode
 {

@@ -1,8 +1,7 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// A leaf of a <see cref="ScoreTree"/>, the B+ tree that orders a large sorted set. It holds sorted entries, and is
-/// linked to the neighbouring leaves.
+/// A leaf of a <see cref="ScoreTree"/>. It holds sorted entries, and is linked to the neighbouring leaves.
 /// </summary>
 internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
 {

@@ -1,8 +1,8 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// A leaf or branch of a <see cref="ScoreTree"/>, the B+ tree that orders a sorted set by score. Between operations,
-/// every leaf but the root is non-empty and every branch but the root has at least two children.
+/// A leaf or branch of a <see cref="ScoreTree"/>. Between operations, every leaf but the root is non-empty and every
+/// branch but the root has at least two children.
 /// </summary>
 internal abstract class ScoreTreeNode
 {

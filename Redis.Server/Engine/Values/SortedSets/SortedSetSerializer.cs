@@ -2,12 +2,10 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Values;
 
-/// <summary>Serializes sorted sets as RDB, as ZADD commands, and into a digest of the data set.</summary>
-/// <remarks>
-/// A large set is written incrementally: the methods return an iterator that writes a part per step, and whose bool
-/// values mean nothing. For a small set (a listpack) they return null: Write has then written all of it, whereas
-/// Rebuild has written nothing, and leaves the set to its caller.
-/// </remarks>
+/// <summary>
+/// Serializes sorted sets as RDB, as ZADD commands, and into a digest of the data set. For a listpack, Rebuild writes
+/// nothing, and leaves the set to its caller.
+/// </summary>
 internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
 {
     public static SortedSetSerializer Instance { get; } = new();

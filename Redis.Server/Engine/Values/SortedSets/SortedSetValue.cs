@@ -27,7 +27,6 @@ internal sealed class SortedSetValue : RedisObject
     // The size that MEMORY USAGE reports, in which 40 bytes stand for this object itself.
     public override long MemoryBytes => 40 + (_table?.MemoryBytes ?? HeapSize.Array(_pack.Pack.Capacity));
 
-    // The size that counts towards maxmemory.
     public override long CountedBytes => _table == null
         ? CountedSize.OfPack(_pack.Pack.Size)
         : CountedSize.OrderedTable + _table.Members.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
@@ -152,7 +151,6 @@ internal sealed class SortedSetValue : RedisObject
         return Within(range.Start, range.End);
     }
 
-    /// <summary>Returns a cursor at the member with the given rank.</summary>
     public SortedSetCursor Seek(int rank) => _table == null
         ? new SortedSetCursor(_pack, _pack.Seek(rank))
         : new SortedSetCursor(_table.Order.Seek(rank));
@@ -210,9 +208,9 @@ internal sealed class SortedSetValue : RedisObject
     }
 
     /// <summary>
-    /// Adds the members to the digest (the hash by which nodes compare their data), and yields the bytes hashed in each
-    /// step. The result is independent of order, because this may run on the copy-on-write copy from
-    /// <see cref="Freeze"/>, which has no tree and cannot be walked in score order.
+    /// Adds the members to the digest, and yields the bytes hashed in each step. The result is independent of order,
+    /// because this may run on the copy-on-write copy from <see cref="Freeze"/>, which has no tree and cannot be walked
+    /// in score order.
     /// </summary>
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {

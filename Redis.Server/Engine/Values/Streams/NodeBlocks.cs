@@ -81,8 +81,6 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     public long UnusedBytes { get; private set; }
 
     /// <summary>Allocates a new last node. Call <see cref="SealNode"/> on the previous last node first.</summary>
-    /// <param name="entryBytes">The size of the node's first entry.</param>
-    /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack AllocateNode(int entryBytes, long streamBytes)
     {
         // ListPack.Create gives the node an array of its own, which grows as needed.

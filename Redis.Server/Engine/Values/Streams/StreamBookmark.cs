@@ -1,9 +1,8 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// The saved position of an entry in a Redis stream. A stream stores its entries in nodes, each of which is a listpack.
-/// With a bookmark, the next entry is found without scanning its node from the start. A bookmark is valid until any
-/// node is removed from the stream.
+/// The saved position of an entry in a Redis stream. With a bookmark, the next entry is found without scanning its node
+/// from the start. A bookmark is valid until any node is removed from the stream.
 /// </summary>
 /// <param name="Id">The entry's id.</param>
 /// <param name="Node">The id of its node.</param>

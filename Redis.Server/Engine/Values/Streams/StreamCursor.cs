@@ -4,10 +4,7 @@ namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Walks the entries of a stream between two ids, forward or backward, and the fields of each entry. The stream must
-/// not change meanwhile. A stream is a sequence of nodes (<see cref="StreamNode"/>), and each node is a listpack. A
-/// node starts with a "master entry": the live count, the deleted count, the field count, field names that later
-/// entries can reuse, and a 0. Each later entry has flags, an id, its fields and values, and its element count for
-/// walking backward.
+/// not change meanwhile. <see cref="StreamNode"/> has the layout.
 /// </summary>
 internal ref struct StreamCursor
 {
@@ -41,9 +38,7 @@ internal ref struct StreamCursor
             _nodePosition = nodes.First;
     }
 
-    /// <summary>
-    /// Creates a forward cursor that resumes after a saved position (a bookmark), which must still be valid.
-    /// </summary>
+    /// <summary>Creates a forward cursor that resumes after a bookmark, which must still be valid.</summary>
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamBookmark before)
         : this(nodes, from, StreamId.Max, isReverse: false, before.NodePosition) => _bookmarkOffset = before.Offset;
 

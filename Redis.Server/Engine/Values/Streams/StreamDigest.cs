@@ -1,6 +1,6 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>Adds a stream to the digest, the hash by which replicas compare their data.</summary>
+/// <summary>Adds a stream to the digest.</summary>
 internal static class StreamDigest
 {
     /// <summary>

@@ -6,7 +6,6 @@ namespace Redis.Server.Engine.Values;
 /// </summary>
 internal sealed class StreamGroup : INamed
 {
-    /// <summary>The value of <see cref="EntriesRead"/> when it is unknown.</summary>
     public const long UnknownCount = -1;
 
     private const int OverheadBytes = 250;

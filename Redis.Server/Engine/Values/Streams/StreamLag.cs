@@ -19,13 +19,6 @@ internal static class StreamLag
     /// Returns how many entries were ever added up to and including this id, which is the entries-read of a group at
     /// that id; -1 if it is unknown.
     /// </summary>
-    /// <remarks>
-    /// For example, after the ids 1 to 10 are added and the first three are trimmed:
-    /// <code>
-    /// id       1 to 3   4 (FirstId)   5 to 9   10 (LastId)
-    /// result   3        4             -1       10
-    /// </code>
-    /// </remarks>
     public static long EntriesReadAt(this StreamValue stream, StreamId id)
     {
         if (stream.EntriesAdded == 0)
@@ -42,8 +35,7 @@ internal static class StreamLag
     }
 
     /// <summary>
-    /// Returns the number of entries that the consumer group has yet to read, or -1 if that would need a scan. The
-    /// groupVersion is the feature level of the Raft group, and has nothing to do with consumer groups.
+    /// Returns the number of entries that the consumer group has yet to read, or -1 if that would need a scan.
     /// </summary>
     public static long LagOf(this StreamValue stream, StreamGroup group, int groupVersion = GroupVersion.Newest)
     {

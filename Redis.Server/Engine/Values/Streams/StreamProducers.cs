@@ -232,8 +232,6 @@ internal sealed class StreamProducers
     }
 
     /// <summary>The producer and idempotency id of an entry.</summary>
-    /// <param name="Producer">The producer's name.</param>
-    /// <param name="Id">The idempotency id.</param>
     internal readonly record struct IdempotencyRecord(byte[] Producer, byte[] Id);
 
     private record struct Producer(Dict<StreamId> EntriesByIdempotencyId, Queue<StreamId> OldestFirst, StreamId Last);

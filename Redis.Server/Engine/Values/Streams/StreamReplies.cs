@@ -1,6 +1,5 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>Writes stream ids and entries as replies.</summary>
 internal static class StreamReplies
 {
     public static void StreamId(this RespWriter reply, StreamId id)

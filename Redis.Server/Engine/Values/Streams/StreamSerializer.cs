@@ -7,10 +7,6 @@ namespace Redis.Server.Engine.Values;
 /// <summary>
 /// Serializes a stream in three forms: as RDB, as the commands that rebuild it, and as input to a digest.
 /// </summary>
-/// <remarks>
-/// A large stream is written in pieces. The methods that return <c>IEnumerable&lt;bool&gt;</c> yield after each piece,
-/// so that the caller can drain the output; the yielded value means nothing.
-/// </remarks>
 internal sealed class StreamSerializer : ValueSerializer<StreamValue>
 {
     public static StreamSerializer Instance { get; } = new();

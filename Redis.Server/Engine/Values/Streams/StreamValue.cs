@@ -43,8 +43,7 @@ internal sealed class StreamValue : RedisObject
     // The ExcessBytes that the last TrimExcess could not free. It tries again only when the excess has grown.
     private long _unfreeableExcess;
 
-    // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
-    // unchanged.
+    // Counts the nodes removed so far. A bookmark is valid only while this count is unchanged.
     private long _removedNodeCount;
 
     public StreamValue()
