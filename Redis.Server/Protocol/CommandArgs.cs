@@ -37,7 +37,6 @@ internal readonly ref struct CommandArgs
     /// <summary>Number of arguments, the command's name included.</summary>
     public int Count => _ranges.Length;
 
-    /// <summary>The total length of the arguments in bytes.</summary>
     public int TotalLength
     {
         get
@@ -59,13 +58,9 @@ internal readonly ref struct CommandArgs
         }
     }
 
-    /// <summary>
-    /// Returns the arguments from <paramref name="first"/> on as a command. Used by commands that wrap another command
-    /// (RAFT, DEBUG EXEC, COMMAND GETKEYS).
-    /// </summary>
+    /// <summary>Returns the arguments from <paramref name="first"/> on as a command.</summary>
     public CommandArgs From(int first) => new(_frame, _ranges[first..], CoversFrame && first == 0);
 
-    /// <summary>Copies the arguments.</summary>
     public List<byte[]> ToList()
     {
         List<byte[]> words = new(Count);

@@ -41,13 +41,11 @@ internal readonly struct LongDouble
     /// <summary>The largest finite value.</summary>
     public static LongDouble MaxValue { get; } = new((BigInteger.One << MantissaBits) - 1, MaxExponent);
 
-    /// <summary>This value with the opposite sign.</summary>
     public LongDouble Negated => new(-_mantissa, _exponent, -_infinitySign);
 
     /// <summary>-1, 0 or 1.</summary>
     public int Sign => IsInfinite ? _infinitySign : _mantissa.Sign;
 
-    /// <summary>Whether this is positive or negative infinity.</summary>
     public bool IsInfinite => _infinitySign != 0;
 
     /// <summary>

@@ -42,8 +42,8 @@ internal sealed class Refusal
     private const RefusalTraits Unavailable = Resend | RefusalTraits.NodeUnavailable;
 
     // The arguments are the prefix by which a reply is recognized, the traits, and the rest of the text. A prefix that
-    // ends with \r matches only a reply whose text ends there: a bare TRYAGAIN is KeysMigrating, not Overloaded. Held
-    // comes from a node that is stuck at an entry which it cannot apply. After InDoubt, the outcome is unknown.
+    // ends with \r matches only a reply whose text ends there: a bare TRYAGAIN is KeysMigrating, not Overloaded. After
+    // InDoubt, the outcome is unknown.
     public static readonly Refusal Moved = new("MOVED ", Temporary | Resend | RefusalTraits.Redirects);
     public static readonly Refusal Ask =
         new("ASK ", RefusalTraits.Transient | RefusalTraits.Retryable | RefusalTraits.Redirects);

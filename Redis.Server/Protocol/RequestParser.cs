@@ -1,6 +1,5 @@
 namespace Redis.Server.Protocol;
 
-/// <summary>What <see cref="RequestParser.Parse"/> found.</summary>
 internal enum ParseStatus
 {
     /// <summary>
@@ -55,10 +54,8 @@ internal sealed class RequestParser
     /// <summary>After <see cref="ParseStatus.Incomplete"/>: the request has at least this many bytes.</summary>
     public int MinRequestLength { get; private set; }
 
-    /// <summary>Number of arguments of the complete request.</summary>
     public int Count => _count;
 
-    /// <summary>Whether the complete request came as an inline command.</summary>
     public bool WasInline => _inlineLength > 0;
 
     /// <summary>Where the arguments lie in <see cref="Frame"/>.</summary>

@@ -18,7 +18,6 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
     public Func<Task, TimeSpan, bool> TryWait { get; init; } =
         static (task, timeout) => Task.WaitAny([task], timeout) == 0;
 
-    /// <summary>Encodes a command.</summary>
     public static byte[] Request(params IReadOnlyList<string> words)
     {
         using RespWriter request = new();

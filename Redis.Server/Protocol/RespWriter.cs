@@ -183,7 +183,6 @@ internal sealed class RespWriter : IDisposable
     /// <summary>Discards the output, and returns its buffers to the pool. The writer may be used again.</summary>
     public void Dispose() => ReleaseBuffers();
 
-    /// <summary>Writes +OK.</summary>
     public void Ok() => Raw("+OK\r\n"u8);
 
     /// <summary>Writes a simple string, which must not contain CR or LF.</summary>
@@ -234,13 +233,11 @@ internal sealed class RespWriter : IDisposable
     /// <summary>Writes an error in Latin-1, one byte per char, so that quoted bytes are preserved.</summary>
     public void Error(string text) => Error(Encoding.Latin1.GetBytes(text));
 
-    /// <summary>Writes an integer.</summary>
     public void Integer(long value) => NumberLine((byte)':', value);
 
     /// <summary>Writes the integer 1 or 0 in both protocol versions, as most commands do for a boolean.</summary>
     public void Integer(bool value) => Integer(value ? 1 : 0);
 
-    /// <summary>Writes a bulk string.</summary>
     public void BulkString(ReadOnlySpan<byte> value)
     {
         if (IsMuted)
@@ -310,10 +307,8 @@ internal sealed class RespWriter : IDisposable
     /// <summary>Writes a null in place of an array: _ in RESP3, *-1 in RESP2.</summary>
     public void NullArray() => Raw(Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
 
-    /// <summary>The start of an array of <paramref name="count"/> elements.</summary>
     public void ArrayHeader(int count) => NumberLine((byte)'*', count);
 
-    /// <summary>An array without elements.</summary>
     public void EmptyArray() => Raw("*0\r\n"u8);
 
     /// <summary>

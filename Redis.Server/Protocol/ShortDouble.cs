@@ -5,12 +5,9 @@ namespace Redis.Server.Protocol;
 /// <summary>Formats a finite, non-zero double as fpconv_dtoa does, which Redis has used since 7.2.</summary>
 internal static class ShortDouble
 {
-    /// <summary>Writes the number; returns the length.</summary>
-    /// <param name="value">A finite, non-zero number.</param>
-    /// <param name="destination">Receives the text.</param>
-    /// <param name="useShortestDigits">
-    /// Whether to use the shortest digits instead of those of <see cref="Grisu"/>.
-    /// </param>
+    /// <summary>
+    /// Writes a finite, non-zero number, with the shortest digits or those of <see cref="Grisu"/>. Returns the length.
+    /// </summary>
     public static int Format(double value, Span<byte> destination, bool useShortestDigits = false)
     {
         (ulong digits, int exponent) = useShortestDigits ? Split(Math.Abs(value)) : Grisu.ToDecimal(Math.Abs(value));
