@@ -8,9 +8,7 @@ namespace Redis.Server.Engine.Arithmetic;
 /// <remarks>
 /// Exp, Log and Pow are computed to about 65 bits and rounded once, so they almost always equal glibc's. Log10 and the
 /// hyperbolic functions use the same identities as glibc, so that they too match glibc's results. Replicas of different
-/// releases must agree too, so changing any bit of a result needs a new feature level
-/// (<see cref="Formats.GroupVersion"/>). The extra precision comes from <see cref="DoubleDouble"/>, a number held as
-/// the sum of two doubles, High and Low.
+/// releases must agree too, so changing any bit of a result needs a new group version.
 /// </remarks>
 internal static class PortableExponentials
 {

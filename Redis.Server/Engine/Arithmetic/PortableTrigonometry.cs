@@ -4,9 +4,9 @@ namespace Redis.Server.Engine.Arithmetic;
 
 /// <summary>
 /// Trigonometric functions whose results are bit-identical on every processor and operating system, so that replicas
-/// compute the same values. They work with about 65 bits, using <see cref="DoubleDouble"/> (a number stored as the sum
-/// of two doubles, High and Low), and round once at the end, by taking High. Each function reduces its argument to a
-/// small range, looks up the nearest table entry, and corrects that value with a short Taylor series.
+/// compute the same values. They work with about 65 bits, using <see cref="DoubleDouble"/>, and round once at the end.
+/// Each function reduces its argument to a small range, looks up the nearest table entry, and corrects that value with
+/// a short Taylor series.
 /// </summary>
 internal static class PortableTrigonometry
 {
@@ -159,7 +159,6 @@ internal static class PortableTrigonometry
         return (quadrant & 2) == 0 ? result : -result;
     }
 
-    /// <summary>sqrt(1 - x^2).</summary>
     private static DoubleDouble SqrtOneMinusSquare(double x) => (DoubleDouble.Product(-x, x) + 1).Sqrt();
 
     /// <summary>

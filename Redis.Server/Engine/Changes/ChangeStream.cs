@@ -19,7 +19,6 @@ namespace Redis.Server.Engine.Changes;
 /// <para>
 /// An event arises in the middle of a command, which may hold positions in the key table, or be working on the stream
 /// itself. So events are collected, and appended at the end of the request, or between two commands if there are many.
-/// Changes to the stream are also reported to Step.Effects, which passes them on to Redis replicas.
 /// </para>
 /// </remarks>
 internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, ISnapshotPart

@@ -4,7 +4,7 @@ namespace Redis.Server.Engine.Changes;
 
 /// <summary>
 /// Buffers the keyspace events of a request until the <see cref="ChangeStream"/> appends them to its Redis stream. Each
-/// event is read as the fields and values of an XADD. A "reset" tells consumers that they may have missed changes:
+/// event is read as the fields and values of an XADD.
 /// <code>
 /// an ordinary event   db 0   key user:1   event set
 /// a reset             db -1  key ""       event reset   cause flush
@@ -34,7 +34,6 @@ internal sealed class PendingChanges
     private int _readAt = Names.Length;
     private int _end = Names.Length;
 
-    /// <summary>The size of the events in bytes.</summary>
     public int Length => _end - Names.Length;
 
     public bool HasReset { get; private set; }

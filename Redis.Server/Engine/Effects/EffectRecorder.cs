@@ -15,8 +15,7 @@ namespace Redis.Server.Engine.Effects;
 /// </summary>
 /// <remarks>
 /// While <see cref="Run"/> executes a command, the On… callbacks note what it changes. Afterwards the command's
-/// <see cref="EffectForm"/> selects how to record it: verbatim, or rewritten from the resulting data. Some output
-/// depends on the group version (<c>_context.Version</c>), the feature level that all Raft members support.
+/// <see cref="EffectForm"/> selects how to record it: verbatim, or rewritten from the resulting data.
 /// </remarks>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
@@ -51,7 +50,6 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void EndEntry() => _stream.EndEntry();
 
-    /// <summary>Executes a command and records its effects.</summary>
     public void Run(Command command, CommandArgs args)
     {
         int errors = _context.Reply.ErrorCount;
@@ -307,7 +305,6 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         Output.Count++;
     }
 
-    /// <summary>Records a string's current value and expiry.</summary>
     private void RecordString(ReadOnlySpan<byte> key)
     {
         RedisValue value = _context.Keyspace.Peek(key);

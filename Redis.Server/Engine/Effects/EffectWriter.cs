@@ -5,8 +5,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Effects;
 
 /// <summary>
-/// Buffers the RESP commands with which a Redis replica repeats one log entry (its effects). It inserts SELECT where
-/// the database changes. Write a command with Begin, followed by With for each argument.
+/// Buffers the RESP commands with which a Redis replica repeats one log entry. It inserts SELECT where the database
+/// changes. Write a command with Begin, followed by With for each argument.
 /// </summary>
 internal sealed class EffectWriter(CommandContext context, EffectStream stream)
 {

@@ -14,7 +14,6 @@ namespace Redis.Server.Engine.Effects;
 /// XADD s MAXLEN ~ 100 * f v   becomes   XADD s MAXLEN = 104 17-0 f v   if 104 entries remain
 /// XTRIM s MINID 9             becomes   XTRIM s MAXLEN = 3             if 3 entries remain
 /// </code>
-/// XADD IDMP names a producer and an idempotency id. The stream remembers them in Producers, to deduplicate retries.
 /// </remarks>
 internal sealed class StreamCommandEffects(CommandContext context, EffectWriter output)
 {

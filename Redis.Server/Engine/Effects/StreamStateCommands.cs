@@ -48,12 +48,9 @@ internal static class StreamStateCommands
         commands.StreamId(entry);
     }
 
-    /// <summary>Writes one command that releases pending stream entries.</summary>
-    /// <param name="commands">The output.</param>
-    /// <param name="key">The stream.</param>
-    /// <param name="group">The consumer group.</param>
-    /// <param name="ids">The ids of the entries to release.</param>
-    /// <param name="isLast">Whether this is the group's last batch of entries to release.</param>
+    /// <summary>
+    /// Writes one command that releases pending stream entries. <paramref name="isLast"/> marks the group's last batch.
+    /// </summary>
     public static void WriteReleased(
         RespWriter commands, ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<StreamId> ids, bool isLast)
     {

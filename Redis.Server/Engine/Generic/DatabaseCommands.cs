@@ -53,8 +53,7 @@ internal static class DatabaseCommands
         }
 
         // OnReplacing lets the copy reuse the old target's share of the limit for data, though both must fit into the
-        // heap at once. If the copy does not fit, Clone ends the command with OOM. Work counts toward the instruction
-        // limit of a calling script.
+        // heap at once.
         context.Budget.OnReplacing(to, target);
         RedisValue copy = context.Budget.Clone(value);
         context.Request.Work += WorkCost.OfCopy(value);
@@ -65,8 +64,7 @@ internal static class DatabaseCommands
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
 
-        // An element that is popped for a blocked client stays "reserved", and is put back if that client has left.
-        // Those of the old target must not be put back into the copy.
+        // The reserved elements of the old target must not be put back into the copy.
         ReservedKeys.Of(context)?.OnDeleted(database, target);
         to.SignalModified(target, EventClass.Generic, "copy_to"u8);
         to.NotifyReplaced(target, replaced, value.Type);
@@ -136,14 +134,11 @@ internal static class DatabaseCommands
         context.Reply.Ok();
     }
 
-    /// <summary>Parses a database number. Returns false after replying with an error.</summary>
-    /// <param name="context">The command's context.</param>
-    /// <param name="argument">The argument to parse.</param>
-    /// <param name="database">The database number.</param>
-    /// <param name="legacyError">
-    /// The error that earlier releases of this server give for a number that exceeds 32 bits. It is used while the
-    /// cluster has members of such a release, so that all replicas reply alike.
-    /// </param>
+    /// <summary>
+    /// Parses a database number. Returns false after replying with an error. A number that exceeds 32 bits gets
+    /// <paramref name="legacyError"/> while the cluster has members of earlier releases, so that all replicas reply
+    /// alike.
+    /// </summary>
     private static bool TryParseDatabase(
         CommandContext context, ReadOnlySpan<byte> argument, out int database, ReadOnlySpan<byte> legacyError)
     {

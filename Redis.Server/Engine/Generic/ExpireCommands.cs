@@ -9,12 +9,6 @@ namespace Redis.Server.Engine.Generic;
 /// time. TTL uses the leader's current time (<see cref="EngineStep.LeaderClockNow"/>), so that the result keeps
 /// falling while no entries are written.
 /// </summary>
-/// <remarks>
-/// An element that is popped for a blocked client, as in BLPOP, is "reserved" until that client's node confirms that
-/// the client still waits. Otherwise it is put back, which may create its key again. So it must follow changes of the
-/// key's expiry meanwhile. ReservedKeys does that. Its method Of returns null if nothing is reserved, and before
-/// GroupVersion.ReservedKeys.
-/// </remarks>
 internal static class ExpireCommands
 {
     private const long NoExpiry = -1;

@@ -4,10 +4,9 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Generic;
 
 /// <summary>
-/// Implements the internal command <c>RAFT.ANSWERS replies</c>, which imports serialized replies from another Raft
-/// group. RAFT.ONCE stores the reply to a request, so that a retry gets that reply instead of running again. When hash
-/// slots migrate, the source group sends the replies stored for these slots to the target group, so that the target
-/// recognizes retries too.
+/// Implements the internal command <c>RAFT.ANSWERS replies</c>, which imports the stored replies of RAFT.ONCE from
+/// another Raft group. When hash slots migrate, the source group sends the replies stored for these slots to the target
+/// group, so that the target recognizes retries too.
 /// </summary>
 internal static class ImportRepliesCommand
 {

@@ -22,8 +22,7 @@ internal static class KeyCommands
             Keys.Range(1, -1, KeyFlags.ReadOnly)),
         new("type", 2, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, Type,
             Keys.At(1, KeyFlags.ReadOnly)),
-        // By its key flags, a rename would count as a pop, whose reply is the only copy of what it removes. It is not
-        // one, hence PopsIf = null.
+        // By its key flags, a rename would count as a pop. It is not one, hence PopsIf = null.
         new("rename", 3, CommandFlags.Write, AclCategories.Keyspace, Rename,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.Overwrite | KeyFlags.Update))

@@ -13,8 +13,8 @@ internal static class ObjectCommands
     /// </summary>
     private const long SharedIntegers = 10_000;
 
-    // NodeLocalReply marks a reply that may differ between nodes. A script could store it, so scripts get the leader's
-    // reply instead, from the group version LeaderReplySince on.
+    // A script could store a reply that differs between nodes, so scripts get the leader's reply instead, from the
+    // group version LeaderReplySince on.
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("object", -2, CommandFlags.None, AclCategories.None,

@@ -14,7 +14,7 @@ internal static class SortCommands
     private const AclCategories Categories =
         AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
 
-    // Request.Work is what a calling script is charged, in Lua instructions. Memory is charged to context.Budget.
+    // Request.Work is what a calling script is charged, in Lua instructions.
     private const long WorkPerComparison = 3;
 
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;

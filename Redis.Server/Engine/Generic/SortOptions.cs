@@ -3,7 +3,6 @@ using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Generic;
 
-/// <summary>The options of SORT.</summary>
 internal sealed class SortOptions
 {
     /// <summary>The BY pattern, or null to sort by the elements themselves.</summary>

@@ -5,8 +5,8 @@ namespace Redis.Server.Engine.Once;
 /// the same on all nodes, whichever expired replies they or their snapshots still hold.
 /// </summary>
 /// <remarks>
-/// Times are in milliseconds, and sizes are grouped by second. A reply that expires at 5,700 is subtracted at 5,000.
-/// Rounding down ensures that an expired reply never counts.
+/// Times are in milliseconds, and sizes are grouped by second. Rounding down ensures that an expired reply never
+/// counts.
 /// </remarks>
 internal sealed class ExpiringBytes
 {

@@ -15,12 +15,7 @@ internal readonly record struct RequestFingerprint(ulong Value, ulong Legacy)
     public bool Matches(ulong stored) => stored == Value || stored == Legacy;
 }
 
-/// <summary>A request with an idempotency token (RAFT.ONCE).</summary>
-/// <param name="token">The token chosen by the client.</param>
-/// <param name="hash">The hash of the token.</param>
-/// <param name="fingerprint">The fingerprint of the request.</param>
-/// <param name="slot">The hash slot of the first key; -1 if there is none.</param>
-/// <param name="version">The RESP version of the reply.</param>
+/// <summary>A request with a token. Its slot is that of the first key, or -1, and its version is RESP's.</summary>
 internal readonly ref struct OnceRequest(ReadOnlySpan<byte> token, ulong hash, RequestFingerprint fingerprint, int slot,
     int version)
 {

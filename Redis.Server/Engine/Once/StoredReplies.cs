@@ -4,8 +4,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Once;
 
 /// <summary>
-/// Stores the replies to requests that carry an idempotency token (RAFT.ONCE), so that a retry gets the stored reply
-/// instead of running again. Each reply is kept until its expiry time.
+/// Stores the replies to requests that carry a token (RAFT.ONCE). Each reply is kept until its expiry time.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -22,7 +21,6 @@ namespace Redis.Server.Engine.Once;
 /// </remarks>
 internal sealed class StoredReplies
 {
-    /// <summary>The maximum length of a token.</summary>
     public const int MaxTokenBytes = byte.MaxValue;
 
     private const int FingerprintAt = 8;
@@ -163,7 +161,7 @@ internal sealed class StoredReplies
     /// <summary>Returns a point-in-time view of all records. Later appends do not affect it.</summary>
     public Queue<ReadOnlyMemory<byte>> Blocks() => new(_blocks.Select(static block => block.Records));
 
-    /// <summary>Adds the unexpired replies to the digest with which members compare their states.</summary>
+    /// <summary>Adds the unexpired replies to the digest.</summary>
     public void AddTo(ref Digest digest, long now)
     {
         // Only the newest record of each token counts.

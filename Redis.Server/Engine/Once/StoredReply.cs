@@ -2,14 +2,7 @@ using System.Buffers.Binary;
 
 namespace Redis.Server.Engine.Once;
 
-/// <summary>
-/// A view of one record in <see cref="StoredReplies"/>: the reply to a request with an idempotency token (RAFT.ONCE),
-/// kept so that a retry gets the same reply.
-/// </summary>
-/// <remarks>
-/// Layout (little-endian): expiry time (8 bytes), fingerprint (8), reply length (4), hash slot (2), RESP version (1),
-/// token length (1), token, reply, and padding to a multiple of 8 bytes.
-/// </remarks>
+/// <summary>A view of one record in <see cref="StoredReplies"/>, which has the layout.</summary>
 internal readonly ref struct StoredReply
 {
     private const int FingerprintAt = 8;

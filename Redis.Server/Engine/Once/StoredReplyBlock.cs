@@ -4,8 +4,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Once;
 
 /// <summary>
-/// An append-only block of the replies that <see cref="StoredReplies"/> keeps for retried requests (RAFT.ONCE). An
-/// open-addressing hash index finds a record by its request's idempotency token.
+/// An append-only block of the replies that <see cref="StoredReplies"/> keeps. An open-addressing hash index finds a
+/// record by its request's token.
 /// </summary>
 internal sealed class StoredReplyBlock
 {
@@ -14,7 +14,6 @@ internal sealed class StoredReplyBlock
     /// </summary>
     public const int MaxBytes = (1 << OffsetBits) * Alignment;
 
-    /// <summary>The alignment of records, in bytes.</summary>
     public const int Alignment = 8;
 
     // The index has one slot per this many bytes of the block. Most records are longer; if they are shorter, the index
@@ -38,7 +37,6 @@ internal sealed class StoredReplyBlock
     /// <summary>The number of bytes in use.</summary>
     public int Length { get; private set; }
 
-    /// <summary>The number of records.</summary>
     public int Count { get; private set; }
 
     /// <summary>The latest expiry time of any record in the block.</summary>

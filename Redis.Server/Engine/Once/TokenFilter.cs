@@ -31,7 +31,6 @@ internal sealed class TokenFilter
 
     public long MemoryBytes => HeapSize.ObjectOverhead + (long)_words.Length * sizeof(ulong);
 
-    /// <summary>Whether a token with this hash may have been added.</summary>
     public bool MayContain(ulong hash)
     {
         ulong bits = BitsOf(hash);

@@ -37,11 +37,9 @@ internal sealed class Channels
     /// <summary>The number of channels, patterns or shard channels that have subscribers.</summary>
     public int Count(SubscriptionKind kind) => _tables[(int)kind].Count;
 
-    /// <summary>The subscribed names of one kind.</summary>
     public IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
         Enumerable.Range(0, Count(kind)).Select(_tables[(int)kind].KeyArrayAt);
 
-    /// <summary>The number of subscribers of one channel or pattern.</summary>
     public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
         int index = _tables[(int)kind].IndexOf(name);
@@ -101,11 +99,8 @@ internal sealed class Channels
 
     /// <summary>
     /// Publishes a server event such as +switch-master. It is not delivered to patterns that begin with a wildcard,
-    /// because their subscribers expect only application messages.
+    /// because their subscribers expect only application messages. A null filter selects all receivers.
     /// </summary>
-    /// <param name="channel">The event name.</param>
-    /// <param name="message">The event details.</param>
-    /// <param name="filter">Selects the receivers; null selects all.</param>
     public void PublishServerEvent(
         ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter = null) =>
         Publish(channel, message, isServerEvent: true, filter);

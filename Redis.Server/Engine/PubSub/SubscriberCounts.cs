@@ -11,8 +11,8 @@ namespace Redis.Server.Engine.PubSub;
 /// (<see cref="SubscribersPayload"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A node numbers its reports within a session, which is one run of its process. A Complete report replaces all of its
-/// counts, and Changes replaces the listed ones. With Dropped, the leader removes the counts of a silent node.
+/// A node numbers its reports within a session. A Complete report replaces all of its counts, and Changes replaces the
+/// listed ones. With Dropped, the leader removes the counts of a silent node.
 /// </remarks>
 internal sealed class SubscriberCounts : ISnapshotPart
 {

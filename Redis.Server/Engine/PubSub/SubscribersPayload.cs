@@ -4,9 +4,6 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.PubSub;
 
 /// <summary>Identifies a node's report of its subscribers.</summary>
-/// <param name="Node">The node whose subscribers are counted.</param>
-/// <param name="Session">One run of the node's process.</param>
-/// <param name="Number">The report's sequence number within the session.</param>
 internal readonly record struct ReportId(int Node, long Session, long Number);
 
 /// <summary>What a <see cref="SubscribersPayload"/> does. The values are part of the log's format.</summary>

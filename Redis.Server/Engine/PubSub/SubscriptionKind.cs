@@ -2,7 +2,6 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.PubSub;
 
-/// <summary>The kind of a pub/sub subscription.</summary>
 internal enum SubscriptionKind
 {
     /// <summary>SUBSCRIBE: one channel.</summary>

@@ -28,7 +28,6 @@ internal sealed class Subscriptions
         ? Count(kind)
         : Count(SubscriptionKind.Channel) + Count(SubscriptionKind.Pattern);
 
-    /// <summary>The number of subscriptions of one kind.</summary>
     public int Count(SubscriptionKind kind) => _names[(int)kind]?.Count ?? 0;
 
     public bool Contains(Topic topic) => _names[(int)topic.Kind]?.Contains(topic.Name) == true;

@@ -24,7 +24,6 @@ internal sealed class BroadcastPrefixes
     /// <summary>Whether any invalidations are pending.</summary>
     public bool HasChanged { get; private set; }
 
-    // A TrackingSession is the tracking state of one client.
     public void Add(TrackingSession session, byte[] prefix)
     {
         session.Prefixes.Add(prefix);

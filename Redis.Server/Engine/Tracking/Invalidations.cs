@@ -10,8 +10,8 @@ namespace Redis.Server.Engine.Tracking;
 /// changes, expires or is deleted, or has to leave the table.
 /// </summary>
 /// <remarks>
-/// A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state. Its invalidations go to its "receiver": the
-/// client or its REDIRECT target. See https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// A session's invalidations go to its receiver: the client or its REDIRECT target. See
+/// https://redis.io/docs/latest/develop/reference/client-side-caching/
 /// <para>
 /// The table holds (key, session) pairs, called items. It is local to this node, and is used on the apply loop, which
 /// runs both writes and reads, so no change is missed. It has a guaranteed share of the heap, and may borrow memory
@@ -70,13 +70,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     private ISubscriber? CurrentClient => WokenClient ?? RunningClient;
 
-    /// <summary>The number of clients with tracking enabled.</summary>
     public int ClientCount => _sessions.Count;
 
-    /// <summary>Whether any client has tracking on.</summary>
     public bool IsActive => _sessions.Count > 0;
 
-    /// <summary>The number of tracked keys.</summary>
     public int KeyCount => _table.KeyCount;
 
     public long ItemCount => _table.ItemCount;
@@ -96,7 +93,6 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>Whether the table has items of clients that have left. Any thread may read it, as a hint.</summary>
     public bool HasStaleItems => _table.HasStaleItems;
 
-    /// <summary>The number of BCAST prefixes.</summary>
     public int PrefixCount => _prefixes.Count;
 
     /// <summary>Whether <see cref="FlushOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
@@ -240,7 +236,6 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         _deferred.ClearAndTrim();
     }
 
-    /// <summary>Sends the batched BCAST invalidations.</summary>
     public void Broadcast()
     {
         if (_prefixes.HasChanged)

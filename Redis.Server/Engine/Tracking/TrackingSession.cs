@@ -2,7 +2,6 @@ using Redis.Server.Engine.PubSub;
 
 namespace Redis.Server.Engine.Tracking;
 
-/// <summary>The options of CLIENT TRACKING.</summary>
 [Flags]
 internal enum TrackingModes
 {

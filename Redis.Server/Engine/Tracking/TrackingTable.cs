@@ -26,7 +26,7 @@ internal sealed class TrackingTable
     private readonly Dict<object> _keys = new();
 
     // The index of the next key to evict. The newest key fills the gap, and this index moves past it, so a full table
-    // evicts first in, first out: [A B C D] loses A and becomes [D B C], and B is next.
+    // evicts first in, first out.
     private int _nextToEvict;
 
     // The index of the last key that was swept. The sweep runs downwards, so that a removal cannot move an unswept key
