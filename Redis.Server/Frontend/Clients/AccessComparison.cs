@@ -32,8 +32,8 @@ internal sealed class AccessComparison(
     private Dictionary<int, string> _confirmedDifferences = [];
     private int[] _missedLastPoll = [];
 
-    // The peers that require a password, by node id, each with a digest (hash) of its users and passwords. Null if this
-    // node requires a password too, or if no peer does.
+    // The peers that require a password, by node id, each with a digest of its users and passwords. Null if this node
+    // requires a password too, or if no peer does.
     private volatile Dictionary<int, AuthConfigSummary>? _stricterPeers;
 
     private bool AreDifferencesConfirmed => _lastDifferences.Count == _confirmedDifferences.Count;

@@ -9,12 +9,6 @@ namespace Redis.Server.Frontend.Clients;
 /// <remarks>
 /// Credentials are checked against the ACL users, and also against the options raft.cluster-user and
 /// raft.cluster-password, with which the other nodes (peers) log in. A "peer user" may run only the nodes' commands.
-/// <code>
-/// the credentials match   session.User    session.PeerUser
-/// an ACL user             the ACL user    null
-/// the options             the peer user   the peer user
-/// both                    the ACL user    the peer user
-/// </code>
 /// </remarks>
 internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, UserDirectory users,
     NodeLogin peerCredentials, AccessComparison accessComparison, PeerRefusalLog refusalLog)
@@ -58,7 +52,7 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
 
     /// <summary>
     /// Gives the ACL user's permissions to a session whose credentials matched only the options at login, but now match
-    /// both. That happens if this node applies an ACL SETUSER late. Called before a request's permissions are checked.
+    /// both. That happens if this node applies an ACL SETUSER late.
     /// </summary>
     public void UpgradePeerToAclUser(ClientSession session)
     {

@@ -6,19 +6,8 @@ namespace Redis.Server.Frontend.Clients;
 /// Lets the requests in flight finish before this node stops (StopAsync) or is removed from its cluster (PauseAsync).
 /// </summary>
 /// <remarks>
-/// The other nodes apply whatever this one has proposed, so a pop whose reply is never sent loses its element. The same
-/// holds for a claim: a push only reserves an element for a blocked client, and the client's node pops it with a
-/// further entry, the claim. A stop has these steps, of which StopAsync repeats the first four:
-/// <code>
-/// 1. Pause all new requests.
-/// 2. End the connections that have been used, so that connection pools turn to another node.
-/// 3. Withdraw the blocked commands.
-/// 4. Check whether all requests are answered, and all replies sent.
-/// 5. If that takes long, the caller ends the connections whose next request is paused (ClosePaused).
-/// 6. Finally, the caller ends the remaining idle connections (CloseIdle).
-/// </code>
-/// Step 2 uses End, which waits until the client is owed no reply, and spares a paused client. Steps 5 and 6 use
-/// EndStream, which waits only until the replies that are already queued are sent.
+/// The other nodes apply whatever this one has proposed, so a pop or a claim whose reply is never sent loses its
+/// element.
 /// </remarks>
 internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clients, ModuleHooks hooks)
 {

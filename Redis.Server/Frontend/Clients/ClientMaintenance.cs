@@ -3,12 +3,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;
 
-/// <summary>
-/// Periodic maintenance of client connections. Ten times a second it enforces the limits on their memory, retries
-/// subscriptions that wait for a leader, updates the role (master or replica) that is reported to clients, and samples
-/// the rates that INFO reports. Once a second it closes connections that have exceeded the idle timeout or the soft
-/// output limit, and releases the spare buffers of inactive connections.
-/// </summary>
+/// <summary>Periodic maintenance of client connections.</summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates,
     ClientEviction eviction, Action checkTlsMemory, ClientEvents events, ServerOptions options)

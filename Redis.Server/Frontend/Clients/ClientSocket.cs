@@ -87,9 +87,8 @@ internal sealed class ClientSocket : ISendTarget
     public ValueTask YieldIfBusyAsync() => _input.YieldIfBusyAsync();
 
     /// <summary>
-    /// Waits for input, and returns the number of bytes received. The caller passes that number to
-    /// <see cref="TryAppendReceived"/>. The two steps are separate because an async method that did both would add a
-    /// state machine to every request.
+    /// Waits for input, and returns the number of bytes received. The two steps are separate because an async method
+    /// that did both would add a state machine to every request.
     /// </summary>
     /// <param name="needed">The minimum length of the incomplete request.</param>
     public ValueTask<int> ReceiveAsync(int needed) => _input.ReceiveAsync(needed);

@@ -9,15 +9,6 @@ namespace Redis.Server.Frontend.Clients;
 /// TRACKING … REDIRECT. That member sends them over one connection, called a feed. While a feed is silent, its targets
 /// are repeatedly told to clear their caches. Apply thread only, unless stated otherwise.
 /// </summary>
-/// <remarks>
-/// <see cref="InvalidationRelay"/> sends <c>INVALIDATE feed-id is-first</c>, followed by any number of
-/// <c>target count key…</c>. The reply lists the targets that have disconnected. For the target with id 7:
-/// <code>
-/// 7 2 a b    invalidates the keys a and b
-/// 7 0        only announces that this feed serves the target
-/// 7 -3       invalidates everything; the tracking client uses RESP3 (-2 for RESP2)
-/// </code>
-/// </remarks>
 internal sealed class InvalidationReceiver(ServerApplyLoop applyLoop, GroupClients group, IGroupView view,
     ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {

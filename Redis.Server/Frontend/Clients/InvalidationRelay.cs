@@ -11,8 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// <summary>
 /// Implements CLIENT TRACKING … REDIRECT when the client that gets the invalidations (the target) is connected to
 /// another member. The tracking client's node (the sender) passes them to the target's node (the receiver) over one
-/// connection for each receiver (a feed). This class is the sender, and owns the node's
-/// <see cref="InvalidationReceiver"/>. Apply thread only, unless stated otherwise.
+/// connection for each receiver (a feed). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
 /// A lost invalidation would leave a cache stale for ever, so both ends of a feed watch for failures. While the

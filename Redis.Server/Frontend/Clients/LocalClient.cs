@@ -9,12 +9,6 @@ namespace Redis.Server.Frontend.Clients;
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
 /// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
-/// <remarks>
-/// Requests.Head is the oldest unanswered request. An outage, in which the node cannot commit, expires after twice
-/// raft.proxy-response-timeout. It ends a connection in one of two ways. After Lifecycle.GiveUp, nothing more is
-/// proposed, but the client still gets replies. After Lifecycle.Abandon it gets no further reply either.
-/// OutageRules is the table that decides whether a request then keeps waiting, gets an error, or ends its connection.
-/// </remarks>
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private readonly OutputLimitTracker _outputLimitTracker = new();
@@ -165,8 +159,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     /// <summary>
     /// Disconnects the client if it has subscriptions, uses tracking or is blocked, so that it tries another node.
-    /// Called repeatedly in <see cref="OutageStage.Expired"/>. Proposals and relayed requests have their own deadlines,
-    /// and their errors are handled in <see cref="Respond"/>.
+    /// Called repeatedly in <see cref="OutageStage.Expired"/>.
     /// </summary>
     public void OnOutageExpired()
     {
@@ -186,14 +179,13 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
         && head.Policy != OutagePolicy.Plain;
 
-    // A pop that may still commit is the only request that the rules keep waiting after an outage has expired, because
-    // its reply is the only copy of the element.
+    // A pop that may still commit is the only request that the rules keep waiting after an outage has expired.
     private bool HasPopThatMayCommit() => OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
 
     /// <summary>
     /// A long script pauses until the leader's next entry tells it to continue or to end, and holds up the apply loop
     /// meanwhile. This is called for each client when that entry is overdue: with Timeout at first, and later with
-    /// Expiry. ScriptHost refuses the requests that have had no effect yet, with BUSY. This method handles the rest.
+    /// Expiry.
     /// </summary>
     public void OnScriptOverdue(OutageEvent what)
     {

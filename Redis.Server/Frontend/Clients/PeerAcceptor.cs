@@ -19,8 +19,7 @@ internal sealed record InboundPeer(
 
 /// <summary>
 /// Logs in and accepts a connection from another node. Nodes connect to the client port, and send AUTH if they have a
-/// password, followed by RAFT.PEER. The connection calls TryAnswerLogin for its first request, TryAccept for RAFT.PEER,
-/// and then RunAsync, which receives the peer's frames: Raft messages, or with PROXY, relayed client requests.
+/// password, followed by RAFT.PEER.
 /// </summary>
 internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INodeControl control, NodeStatus nodeStatus,
     ClusterMembership membership, UserDirectory users, PeerAuthenticator authenticator, ModuleHooks hooks,
@@ -33,7 +32,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
     private const int ToPosition = 4;
     private const int AddressPosition = 5;
 
-    // The position of the optional PROXY or LANE. A lane is a second connection, for large entries.
+    // The position of the optional PROXY or LANE.
     private const int PurposePosition = 6;
 
     private string WrongNodePrefix => $"this node is {group.Self.NodeId}, not ";

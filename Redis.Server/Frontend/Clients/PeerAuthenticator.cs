@@ -15,12 +15,6 @@ namespace Redis.Server.Frontend.Clients;
 /// While the password is being changed, it may send another, which is checked against the ACL users. If these are
 /// replicated and this node lags, it may accept a password that the cluster has already revoked. It cannot catch up
 /// first, because that may need this very link. VerifyLoginAsync therefore checks such a login again later.
-/// <code>
-/// password          next request    AUTH is answered    checked again
-/// this node's own   any             here                no
-/// another           RAFT.PEER       here                if users are replicated
-/// </code>
-/// Any other AUTH is handled as a client's login.
 /// </remarks>
 internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier readBarrier, ServerApplyLoop applyLoop,
     NodeStatus nodeStatus, UserDirectory users, Authenticator logins, CommandMeter meter)

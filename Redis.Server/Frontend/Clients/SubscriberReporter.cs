@@ -10,10 +10,10 @@ namespace Redis.Server.Frontend.Clients;
 /// those of silent nodes. Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A report is a log entry with this node's number of subscribers for each topic (a channel or pattern). It normally
-/// lists only the counts that have changed, and several reports may be in flight. Whenever the replicated counts may
-/// differ from what this node has proposed, the next report is a complete one. That rule covers a lost proposal, a
-/// restart, a snapshot, the end of an upgrade, and a leader that wrongly presumed this node dead.
+/// A report is a log entry with this node's number of subscribers for each topic. It normally lists only the counts
+/// that have changed, and several reports may be in flight. Whenever the replicated counts may differ from what this
+/// node has proposed, the next report is a complete one. That rule covers a lost proposal, a restart, a snapshot, the
+/// end of an upgrade, and a leader that wrongly presumed this node dead.
 /// </remarks>
 internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, NodeStatus nodeStatus, Channels channels,
     SubscriberCounts replicated, RaftSection options)

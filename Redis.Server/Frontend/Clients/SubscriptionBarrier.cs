@@ -37,12 +37,6 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// Until all members support such reports (Reporter.IsSupported), a change waits for a read barrier instead.
 /// A subscription that cannot be made gets no error: its connection ends. Apply thread only, unless stated otherwise.
 /// </summary>
-/// <remarks>
-/// Add queues a change, and Submit proposes one report for all queued changes. When that report is applied, the changes
-/// have passed the barrier, and Finish runs their requests. If it fails, the changes that subscribe are queued again,
-/// or their connections end if a snapshot has replaced the entry. Those that only unsubscribe finish anyway.
-/// EnforceDeadline limits the wait.
-/// </remarks>
 internal sealed class SubscriptionBarrier
 {
     private readonly ClientRegistry _clients;
@@ -54,7 +48,7 @@ internal sealed class SubscriptionBarrier
     private readonly Channels _channels;
     private readonly RaftSection _options;
 
-    // Measures for how long this node has been diverged, which means that its data differs from the majority's.
+    // Measures for how long this node has been diverged.
     private readonly StallTimer _divergedTimer = new(Platform.Time);
 
     // All waiting changes, and those among them for which Submit has yet to begin a report or a read barrier.

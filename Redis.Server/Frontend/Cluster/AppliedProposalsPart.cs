@@ -4,7 +4,7 @@ namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// The part of a snapshot that keeps a resent proposal from being applied twice. It holds the latest applied proposal
-/// of each session (one run of a node's process).
+/// of each session.
 /// </summary>
 internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapshotPart, IMemberRecords
 {
@@ -22,8 +22,8 @@ internal sealed class AppliedProposalsPart(AppliedProposals proposals) : ISnapsh
     }
 
     /// <summary>
-    /// Adds nothing to the digest, the hash that members compare to detect divergence. Release 0.2.0 saved fewer
-    /// sessions in its snapshots, so after an upgrade this state may legitimately differ between members.
+    /// Adds nothing to the digest. Release 0.2.0 saved fewer sessions in its snapshots, so after an upgrade this state
+    /// may legitimately differ between members.
     /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {

@@ -85,9 +85,8 @@ internal interface IGroupView
     bool ForwardsRequests { get; }
 
     /// <summary>
-    /// The group version: the feature level that all members support, which a log entry raises after an upgrade. On the
-    /// leader it includes an increase that is proposed but not yet applied, because every member applies the increase
-    /// before any entry that this leader appends later.
+    /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
+    /// member applies the increase before any entry that this leader appends later.
     /// </summary>
     int Version { get; }
 
@@ -104,7 +103,7 @@ internal interface IGroupView
     /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
     long Time { get; }
 
-    /// <summary>The clock of cluster time, which is the time that entries carry.</summary>
+    /// <summary>The clock of cluster time.</summary>
     ClusterClock Clock { get; }
 
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>

@@ -4,7 +4,7 @@ using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Cluster;
 
-/// <summary>What commands need from the host, which owns the node's files and life cycle.</summary>
+/// <summary>What commands need from the host.</summary>
 internal interface INodeControl
 {
     /// <summary>Progress of the current or last loading of a snapshot.</summary>
@@ -30,10 +30,7 @@ internal interface INodeControl
     /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>
     void AnnounceAddress();
 
-    /// <summary>
-    /// Serves a member's Raft connection after its handshake, until it ends. A lane is the additional connection for
-    /// large messages.
-    /// </summary>
+    /// <summary>Serves a member's Raft connection after its handshake, until it ends.</summary>
     Task ServePeerAsync(Transport transport, int from, string address, bool isLane, ILogger logger);
 
     /// <summary>The term of an entry; 0 if the log does not have it.</summary>

@@ -5,8 +5,8 @@ namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
 /// Stops a node that was downgraded after its group had moved to a newer release. Its log then has an entry that raises
-/// the group version (the feature level of all members) beyond what this release knows. Skipping that entry would not
-/// help: the later writes would be replayed by the older rules, with other results.
+/// the group version beyond what this release knows. Skipping that entry would not help: the later writes would be
+/// replayed by the older rules, with other results.
 /// </summary>
 internal static class NewerEntries
 {

@@ -14,7 +14,6 @@ internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> fi
     /// </summary>
     public int NodeId => files()?.Identity.NodeId is > 0 and int id ? id : options.Raft.Id;
 
-    /// <summary>The highest feature level that all members of the cluster support.</summary>
     public int GroupVersion => version();
 
     /// <summary>The identity and credentials for a peer handshake.</summary>

@@ -19,7 +19,7 @@ internal sealed record SlotBatch(int From, int To, IReadOnlyList<int> Slots)
 
 /// <summary>
 /// The reshard and backup tools' model of a sharded cluster: for each hash slot, the group that owns it and the group
-/// that it is migrating to, if any. The tools use it to plan migrations.
+/// that it is migrating to, if any.
 /// </summary>
 internal sealed class SlotPlan
 {

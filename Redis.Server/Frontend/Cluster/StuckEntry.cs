@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
-/// Describes a request that a node cannot apply (the node is then "held"), or that is taking a long time to apply. The
-/// arguments are left out, because monitoring shows this description to people who may not read the data.
+/// Describes a request that a node cannot apply, or that is taking a long time to apply. The arguments are left out,
+/// because monitoring shows this description to people who may not read the data.
 /// </summary>
 /// <param name="Index">The index of its entry.</param>
 /// <param name="Command">The name of its command, or the names of those in its transaction.</param>

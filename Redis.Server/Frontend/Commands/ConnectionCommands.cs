@@ -269,7 +269,6 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         {
             reply.BulkString("role"u8);
 
-            // State.IsReplica means that the whole group replicates an upstream Redis.
             bool isReplica = role.AppearsAsFollower(client.Session, RoleQuery.Routing)
                 || context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);

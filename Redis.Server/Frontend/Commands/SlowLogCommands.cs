@@ -11,7 +11,6 @@ internal sealed class SlowLogCommands(CommandMeter meter)
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        // The numbers are Redis's arities: they include the command name, and -n means at least n.
         new("slowlog", -2, CommandFlags.None, AclCategories.None,
         [
             new Local("get", -2, Admin, AclCategories.None, self => self.Get),

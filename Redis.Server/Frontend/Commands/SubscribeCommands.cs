@@ -9,15 +9,7 @@ namespace Redis.Server.Frontend.Commands;
 /// SUBSCRIBE, UNSUBSCRIBE and their variants, which work on any node.
 /// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
-/// <remarks>
-/// Pipelined requests wait together, as one SubscriptionChange. For "SUBSCRIBE a" followed by "SUBSCRIBE b":
-/// <code>
-/// 1. OnSubscribe(a)   PassedFor is null, so TryDefer queues one change for both requests. Nothing is sent yet.
-/// 2. the barrier      proposes an entry with the new numbers of subscribers, and waits until it is applied.
-/// 3. OnSubscribe(a)   runs again. PassedFor returns the change, so it subscribes and confirms.
-/// 4. OnSubscribe(b)   runs for the first time. PassedFor returns the same change, so it does not wait.
-/// </code>
-/// </remarks>
+/// <remarks>Pipelined requests wait together, as one SubscriptionChange.</remarks>
 internal sealed class SubscribeCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
     UserDirectory users, SubscriptionBarrier barrier)
 {

@@ -5,8 +5,7 @@ namespace Redis.Server.Frontend.Configuration;
 /// <summary>
 /// Tells an operator's edits of the configuration file from what CONFIG REWRITE writes, for the options that have one
 /// value in the whole group. An edit takes effect for the group when this node restarts, and is pending until then. A
-/// rewrite must neither undo a pending edit, nor be mistaken for one. For example, if the node started with maxmemory
-/// 1gb and the file now says 2gb, a rewrite keeps that line, although the running value is still 1gb.
+/// rewrite must neither undo a pending edit, nor be mistaken for one.
 /// </summary>
 /// <param name="table">The options, just loaded.</param>
 /// <param name="reload">Reads the configuration as the next start would.</param>

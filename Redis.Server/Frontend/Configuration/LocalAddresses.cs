@@ -40,10 +40,7 @@ internal static class LocalAddresses
     public static bool IsLoopback(string host) =>
         IPAddress.TryParse(host, out IPAddress? address) ? IPAddress.IsLoopback(address) : host == "localhost";
 
-    /// <summary>
-    /// Whether the bind option names this address, or all addresses of its family. As in Redis, "*" means all IPv4
-    /// addresses, "::*" means all IPv6 addresses, and a leading "-" marks an address as optional.
-    /// </summary>
+    /// <summary>Whether the bind option names this address, or all addresses of its family.</summary>
     public static bool IsListenedOn(IPAddress address, IEnumerable<string> bind) =>
         bind.Any(text => text.TrimStart('-') switch
     {

@@ -2,10 +2,7 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>
-/// The registry of all options and their current values; implements CONFIG GET and CONFIG SET.
-/// <see cref="ServerOptions"/> and its sections expose the same options as typed properties.
-/// </summary>
+/// <summary>The registry of all options and their current values; implements CONFIG GET and CONFIG SET.</summary>
 internal sealed class OptionTable
 {
     private readonly List<Option> _options = [];
@@ -42,7 +39,7 @@ internal sealed class OptionTable
 
     /// <summary>
     /// As <see cref="BeginSection"/>, but the new options are listed before the existing option
-    /// <paramref name="name"/>. Modules use this.
+    /// <paramref name="name"/>.
     /// </summary>
     public OptionTable BeginBefore(string name, OptionSection section)
     {

@@ -24,10 +24,6 @@ internal sealed class MaxClientsLimit
     // The highest maxclients that the descriptors allow.
     private readonly long _ceiling;
 
-    /// <param name="options">The options that hold maxclients.</param>
-    /// <param name="limit">The process's limit of open files.</param>
-    /// <param name="used">The descriptors that are open now.</param>
-    /// <param name="logger">Gets a warning if maxclients is lowered.</param>
     /// <exception cref="ConfigurationException">The limit leaves no descriptor for a client.</exception>
     public MaxClientsLimit(ServerOptions options, long limit, int used, ILogger logger)
     {

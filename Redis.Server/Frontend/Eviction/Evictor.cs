@@ -8,13 +8,12 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
-/// Implements maxmemory-policy. All nodes must evict the same keys, so the leader chooses them (the "victims") and
-/// proposes their deletion as a log entry. Until that is applied, the data may exceed maxmemory a little, and further
-/// writes then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
+/// Implements maxmemory-policy. All nodes must evict the same keys, so the leader chooses them and proposes their
+/// deletion as a log entry. Until that is applied, the data may exceed maxmemory a little, and further writes then wait
+/// (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// Eviction runs in rounds: BeginRound schedules RunRound, which proposes one entry, and OnResolved gets its outcome.
-/// There is only one round at a time, so that each choice of victims sees the earlier deletions.
+/// There is only one round of eviction at a time, so that each choice of victims sees the earlier deletions.
 /// </remarks>
 internal sealed class Evictor
 {

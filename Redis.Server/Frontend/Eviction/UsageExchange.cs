@@ -8,12 +8,12 @@ namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
 /// Lets reads at any member count for LRU and LFU eviction. The leader chooses the keys to evict, but sees only its own
-/// reads. So each node reports the keys that it has read to all other members, any of which may become the leader. This
-/// class also sets up the <see cref="KeyUsage"/> that collects the reports. Apply thread only, unless stated otherwise.
+/// reads. So each node reports the keys that it has read to all other members, any of which may become the leader.
+/// Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A "feed" is the connection to one member, with the reports queued for it. They are sent as the request
-/// <c>USED report</c> of <see cref="GroupClients"/>. Reports for a member that fails or lags are dropped.
+/// Reports are sent as the request <c>USED report</c> of <see cref="GroupClients"/>. Reports for a member that fails or
+/// lags are dropped.
 /// </remarks>
 internal sealed class UsageExchange
 {

@@ -16,8 +16,8 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Hosting;
 
 /// <summary>
-/// Creates everything between a node's sockets and Raft: the services for clients, the local commands, the
-/// modules and the listener. Each of them is created here, once, with the parts that it uses.
+/// Creates everything between a node's sockets and Raft: the services for clients, the local commands, the modules and
+/// the listener.
 /// </summary>
 internal sealed class NodeFrontend : IDisposable
 {
@@ -169,7 +169,7 @@ internal sealed class NodeFrontend : IDisposable
 
     public ClientDrain Drain { get; }
 
-    /// <summary>Caps maxclients by the limit of open files. The constructor of MaxClientsLimit does that.</summary>
+    /// <summary>Caps maxclients by the limit of open files.</summary>
     public void LimitClients() => _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
 
     /// <summary>Starts the background work, once the node listens.</summary>

@@ -31,9 +31,6 @@ namespace Redis.Server.Frontend.Memory;
 ///  57  writes that wait for a slow Redis replica                                  ReplicaLagDivisor
 ///      garbage, clients' buffers, and old values that a snapshot needs            no bound of their own
 /// </code>
-/// When the heap fills, <see cref="HeapPressure"/> takes back what has no bound. Scripts and many TLS connections need
-/// more native memory than its share, so <see cref="ResidentLimit"/> makes the heap return what it does not use. If
-/// that is not enough, <see cref="TlsMemory"/> limits the connections.
 /// </remarks>
 internal static class HeapBudget
 {
@@ -103,7 +100,7 @@ internal static class HeapBudget
     /// <summary>The most that the heap and native memory may take together.</summary>
     public static long ResidentFor(long container)
     {
-        // HeapFor deducts only the kernel's share. In a container below about 700 MB, the kernel needs more than that.
+        // In a container below about 700 MB, the kernel needs more than its share.
         long kernelShare = container / KernelDivisor;
         long kernelNeed = ProgramBytes + (container / KernelTablesDivisor);
         return container - Math.Max(kernelShare, kernelNeed);

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Memory;
 /// <summary>
 /// Keeps a node from running out of heap while it applies an entry, which must not fail. The replicated
 /// <see cref="MemoryBudget"/> cannot count memory that only this node holds, such as unsent replies, or old values that
-/// a snapshot has yet to write. The owners of such memory register here as "holders". When space is short, they must
+/// a snapshot has yet to write. The owners of such memory register here as holders. When space is short, they must
 /// release it, even if that ends a connection or a snapshot. If the heap stays full, DataLimit limits the data.
 /// </summary>
 /// <remarks>
@@ -15,10 +15,7 @@ namespace Redis.Server.Frontend.Memory;
 /// AllocationHeadroom below the runtime's limit. The runtime may refuse a large array rather than release those gaps,
 /// so this class compacts the heap itself. ResidentLimit is a separate limit, on the process with its native memory.
 /// </para>
-/// <para>
-/// The heap is "full" if its objects alone leave the collector too little space (FullAt). Measure then lowers
-/// DataLimit. SnapshotPaceFor tells a snapshot how fast it must be to end before the heap is full.
-/// </para>
+/// <para>The heap is "full" if its objects alone leave the collector too little space (FullAt).</para>
 /// </remarks>
 internal sealed class HeapPressure
 {
@@ -98,8 +95,7 @@ internal sealed class HeapPressure
 
     /// <summary>
     /// How many bytes a snapshot must save for each byte that commands allocate, so that it ends before the old values
-    /// that it keeps fill the heap. With 300 MB of data and 50 MB free, that is 6. It is 0 while the heap has ample
-    /// space. Thread-safe.
+    /// that it keeps fill the heap. It is 0 while the heap has ample space. Thread-safe.
     /// </summary>
     public static long SnapshotPaceFor(long data)
     {

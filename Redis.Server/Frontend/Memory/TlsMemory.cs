@@ -9,15 +9,7 @@ namespace Redis.Server.Frontend.Memory;
 /// </summary>
 /// <remarks>
 /// A connection takes between a half and all of ConnectionBytes, and the heap has slack of its own. So the measured
-/// size of the process decides when to act. To "measure" is to release all garbage, and then see how much is free. For
-/// example, a container of 512 MB always admits 256 TLS clients (the "guaranteed" ones). Beyond those, it acts as
-/// follows:
-/// <code>
-/// free memory below                     action                               see
-/// 28 MB                                 evict keys, if the policy allows it  _evictBelow, DataLimit
-/// 16 MB                                 refuse new TLS clients               _refuseBelow, IsExhausted
-/// 8 KB per client, but at most 8 MB     close TLS clients                    MustClose
-/// </code>
+/// size of the process decides when to act. To "measure" is to release all garbage, and then see how much is free.
 /// </remarks>
 /// <param name="resident">The limit of the whole process.</param>
 /// <param name="countClients">Returns the number of TLS clients.</param>
@@ -74,8 +66,8 @@ internal sealed class TlsMemory(
     /// <summary>Whether new TLS clients are refused.</summary>
     public bool IsExhausted => HasLessFreeThan(_refuseBelow) && countClients() >= _guaranteedClients;
 
-    // A "release" collects all garbage and returns the memory to the kernel. FreeNow counts garbage as used, whereas
-    // FreeAfterRelease is based on the smallest size of the process since the last release.
+    // FreeNow counts garbage as used, whereas FreeAfterRelease is based on the smallest size of the process since the
+    // last release.
     private long FreeNow => resident.FreeNow;
 
     private long FreeAfterRelease => resident.FreeAfterRelease;

@@ -24,7 +24,6 @@ internal enum PeerPurpose
 /// one port. The dialling node sends AUTH if it has a password, and <c>RAFT.PEER version cluster-id from to address
 /// [PROXY|LANE]</c>. The reply <c>+OK version</c> gives the negotiated version, and binary frames follow. The receiver
 /// checks the ids, so that a node never talks to an unrelated process that has taken over a member's old address.
-/// <see cref="Clients.PeerAcceptor"/> is the inbound side.
 /// </summary>
 /// <remarks>
 /// A version of the peer protocol is a <see cref="GroupVersion"/>. A node offers the newest that it supports. A peer

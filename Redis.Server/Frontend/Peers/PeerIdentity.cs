@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Peers;
 /// How long the handshake may take. After the handshake, it limits how long sent data may stay unacknowledged.
 /// </param>
 /// <param name="GroupVersion">
-/// The feature level at which the Raft group runs. A peer must support at least this version.
+/// The group version. A peer must support at least this version.
 /// </param>
 /// <param name="FallbackLogin">The credentials to try if the peer refuses the first ones, or null.</param>
 internal sealed record PeerIdentity(string ClusterId, int NodeId, string Address,

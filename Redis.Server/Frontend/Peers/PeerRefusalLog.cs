@@ -16,9 +16,6 @@ internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, IL
     private readonly ConcurrentDictionary<string, long> _loggedAt = new();
 
     /// <summary>Logs a refused peer handshake.</summary>
-    /// <param name="address">The connection's remote address.</param>
-    /// <param name="reason">The error that the peer was sent.</param>
-    /// <param name="node">The peer's announced address, if it has authenticated.</param>
     public void LogHandshake(string address, string reason, string? node = null)
     {
         if (ShouldLog(node ?? HostOf(address)))

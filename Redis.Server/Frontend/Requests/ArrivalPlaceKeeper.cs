@@ -5,16 +5,8 @@ namespace Redis.Server.Frontend.Requests;
 /// overtaking it while it waits. Network thread only.
 /// </summary>
 /// <remarks>
-/// A connection is either outside the queue, or has a place in it (IsQueued) in one of three states:
-/// <code>
-/// state          waits for                           entered by
-/// parked         CLIENT PAUSE or an election to end  QueueForPause
-/// awaiting turn  earlier requests of other clients   TryTakeTurn, if it fails
-/// holding        its own replies, or a read barrier  OnBatchSubmitted or OnReadAhead
-/// </code>
-/// It leaves the queue in OnBatchSubmitted, once none of these applies. It holds a place only for certain requests. For
-/// example, if SUBSCRIBE waits for the reply to HELLO, another client's later PUBLISH must wait too. Positions in the
-/// input count bytes from the connection's start.
+/// A connection holds a place only for certain requests. For example, if SUBSCRIBE waits for the reply to HELLO,
+/// another client's later PUBLISH must wait too.
 /// </remarks>
 internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection client, RequestPipeline pipeline)
 {
@@ -137,12 +129,11 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
         if (unreadBytes == 0)
             return false;
 
-        // Other clients wait for a held place. IsBackedUp means that this client is not reading its replies.
+        // Other clients wait for a held place.
         bool mayWaitLong = AwaitsSlowReply || pipeline.IsWindowFull || client.Requests.IsBackedUp;
         if (mayWaitLong)
             return false;
 
-        // ModulePort is set for a client of an extra port, such as Sentinel's.
         return client.Session.ModulePort is null && !pipeline.IsRoutedToOtherGroup;
     }
 

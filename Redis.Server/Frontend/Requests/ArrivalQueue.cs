@@ -1,13 +1,11 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// The input of waiting connections, in the order of its arrival. A connection is represented by its Place.
-/// Guarded by the lock of <see cref="ArrivalOrder"/>.
+/// The input of waiting connections, in the order of its arrival. Guarded by the lock of <see cref="ArrivalOrder"/>.
 /// </summary>
 /// <remarks>
-/// The queue holds tickets, each of which covers a connection's input up to a byte offset. If A sends 30 bytes, then
-/// B 20, and then A 30 more, the queue is A:30, B:20, A:60. A connection is "parked" while it waits for a pause, such
-/// as CLIENT PAUSE, to end. It keeps its tickets, but others may overtake it.
+/// The queue holds tickets, each of which covers a connection's input up to a byte offset. A connection is "parked"
+/// while it waits for a pause, such as CLIENT PAUSE, to end. It keeps its tickets, but others may overtake it.
 /// </remarks>
 internal sealed class ArrivalQueue
 {

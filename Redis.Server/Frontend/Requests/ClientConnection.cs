@@ -32,7 +32,7 @@ internal enum WaitReason : byte
 
 /// <summary>
 /// One client connection, as commands see it. The <see cref="RequestPipeline"/> feeds it from the socket, while the
-/// apply thread (which runs all commands) sends the replies.
+/// apply thread sends the replies.
 /// </summary>
 internal sealed class ClientConnection
 {
@@ -298,20 +298,8 @@ internal sealed class ClientConnection
     /// Moves the connection to a state on the way to its end. Only the apply thread may request those before Lingering.
     /// </summary>
     /// <remarks>
-    /// The state only moves down this list, which is also the order in which states compare:
-    /// <code>
-    /// Retiring    requests still run, and the connection ends once no reply is owed
-    /// Stopping    like Retiring, but the node is stopping, and has paused new requests
-    /// Quiescing   no further request may begin
-    /// Dismissed   the client should try another node, and is owed only some replies (OwesReply)
-    /// Lingering   all due replies are written, and the client gets time to read them
-    /// Closing     the requests in flight are answered, and then the socket is closed
-    /// Muted       the same, but the replies are dropped
-    /// Killed      the socket is aborted
-    /// </code>
-    /// Lifecycle.TryBecome only records a state, unless it is already reached or passed. This method also acts on it.
-    /// The states before Lingering wait for replies, so EndIfIdle is tried now and again later. Once none is owed, it
-    /// calls Lifecycle.EndStream, which shuts the output down after the queued replies.
+    /// The states before Lingering wait for replies, so EndIfIdle is tried now and again later. Once none is owed, the
+    /// stream ends after the queued replies.
     /// </remarks>
     public void End(ConnectionState next)
     {

@@ -67,7 +67,6 @@ internal enum RequestState : byte
 /// (<see cref="RequestQueue"/>), and is reused for a later request.
 /// </summary>
 /// <remarks>
-/// The usual paths are Staged, Proposed, Free for a write, and Staged, Confirming, Ready, Free for a read.
 /// <see cref="MayBecome"/> lists all transitions, and any other transition stops the node. Without this check, a bug
 /// could answer a request twice, or with another request's outcome, and go unnoticed.
 /// <para>The network thread owns a request until <see cref="RequestQueue.Publish"/> hands it over, and the apply
@@ -117,7 +116,7 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
-    /// <summary>How costly it would be to give up on the request in an outage. Classify sets it.</summary>
+    /// <summary>How costly it would be to give up on the request in an outage.</summary>
     public OutagePolicy Policy { get; private set; }
 
     /// <summary>
@@ -141,10 +140,7 @@ internal sealed class ClientRequest
     /// <summary>Whether it has an idempotency token (RAFT.ONCE).</summary>
     public bool HasToken { get; set; }
 
-    /// <summary>
-    /// Whether a read decides expiry by cluster time (the timestamp of the last applied entry), rather than by the
-    /// leader's current clock.
-    /// </summary>
+    /// <summary>Whether a read decides expiry by cluster time, rather than by the leader's current clock.</summary>
     public bool UsesClusterTime { get; set; }
 
     /// <summary>Whether INFO commandstats counts an error in Reply under failed_calls, not rejected_calls.</summary>

@@ -39,17 +39,9 @@ internal enum ConnectionState : byte
 /// that is further down the list wins.
 /// </summary>
 /// <remarks>
-/// States may be skipped. These are typical paths from Open:
-/// <code>
-/// the role reported to the client has changed   Retiring, Quiescing, Lingering
-/// an outage lasts too long                      Dismissed, Lingering
-/// QUIT                                          Closing
-/// the socket fails                              Muted
-/// CLIENT KILL by another client                 Killed
-/// </code>
-/// To "end the stream" is to shut down the output once the queued replies are sent. The end of the input is a separate
-/// flag, because it can come in any state. A client that has closed its sending side may still expect replies to the
-/// requests that are buffered here.
+/// States may be skipped.
+/// The end of the input is a separate flag, because it can come in any state. A client that has closed its sending side
+/// may still expect replies to the requests that are buffered here.
 /// </remarks>
 internal sealed class ConnectionLifecycle(SendQueue output)
 {

@@ -7,8 +7,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 /// <remarks>
 /// This class only decides, and stores no payloads. A deferred write stays in the queue of proposals on its client's
-/// node, which <see cref="WriteBackpressure"/> bounds, and is retried until TryAdmit returns true. Meanwhile, Target
-/// tells the evictor how far the data must shrink.
+/// node, which <see cref="WriteBackpressure"/> bounds, and is retried until TryAdmit returns true.
 /// </remarks>
 internal sealed class DeferredWrites(CommandContext context)
 {
@@ -16,9 +15,8 @@ internal sealed class DeferredWrites(CommandContext context)
     // queued behind one of them.
     private const int StallTimeout = 1000;
 
-    // For this many milliseconds, writes that fit may overtake the oldest deferred write. For example, a follower's
-    // large SET is deferred at 0 ms. The leader's small SET that fits is admitted at 30 ms, but at 60 ms it would wait.
-    // A follower retries less often than the leader, whose writes could otherwise keep taking the freed space.
+    // For this many milliseconds, writes that fit may overtake the oldest deferred write. A follower retries less often
+    // than the leader, whose writes could otherwise keep taking the freed space.
     private const int MaxOvertakingTime = 50;
 
     // Milliseconds without a retry after which a deferred write is presumed abandoned.
@@ -42,7 +40,7 @@ internal sealed class DeferredWrites(CommandContext context)
     private long _target = MemoryBudget.Unlimited;
     private volatile bool _isDeferring;
 
-    // When a write that had waited for a snapshot was last admitted, which restarts MaxOvertakingTime. For example, a
+    // When a write that had waited for a snapshot was last admitted, which restarts MaxOvertakingTime. Suppose that a
     // snapshot holds back the writes of nodes A and B for 200 ms, and then A's is admitted. Without the restart, A's
     // next writes would wait for B's retry, although they fit. A wait for eviction restarts nothing, because overtaking
     // writes would take the freed space that the oldest one needs.

@@ -25,7 +25,7 @@ internal sealed class ElectionPause(RaftSection options)
 
     /// <summary>
     /// Starts a pause because the node is loading a snapshot, or has just started and does not yet know the current ACL
-    /// users and the cluster's feature level.
+    /// users and the group version.
     /// </summary>
     public void BeginCatchUp()
     {

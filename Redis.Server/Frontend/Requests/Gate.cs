@@ -10,15 +10,6 @@ namespace Redis.Server.Frontend.Requests;
 /// What has become of a request's idempotency token after "RAFT.ONCE token command" was unwrapped. The default means
 /// that there is no token.
 /// </summary>
-/// <remarks>
-/// <code>
-/// after "RAFT.ONCE token"        where the token travels
-/// a data command                 in the request's bytes, into the log (IsInFrame)
-/// ACL SETUSER or DELUSER         beside the request (AclChangeToken)
-/// nothing                        with the transaction (client.Transaction.Token), not in this struct
-/// another local command          nowhere: it is dropped, as for an invalid or ignored command
-/// </code>
-/// </remarks>
 /// <param name="IsInFrame">
 /// Whether the request's RESP bytes (its frame) still include the token, and go into the log as they are.
 /// </param>
@@ -30,27 +21,9 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclC
 
 /// <summary>
 /// Checks every request of one connection on arrival, in the order of Redis's processCommand: command, arity, login,
-/// permissions, memory, the state of the connection. To "stage" something is to add it to the connection's next batch
-/// of work. For a refused request, this class stages the error reply. An accepted request goes to
-/// <see cref="RequestClassifier"/>, which stages it. The prefixes RAFT and RAFT.ONCE (which adds an idempotency token)
-/// are unwrapped here. Network thread only.
+/// permissions, memory, the state of the connection. For a refused request, this class stages the error reply. The
+/// prefixes RAFT and RAFT.ONCE are unwrapped here. Network thread only.
 /// </summary>
-/// <remarks>
-/// A request may have to wait at two points. Before the checks, the pipeline asks whether a pause or other connections
-/// hold it back (MustWaitForPause, OrderingOf). During the checks, it may stop at a barrier, because this node's state
-/// could be stale. It is then checked again from the start.
-/// <code>
-/// Waits            before the checks   decides whether a pause or other connections hold the request back
-/// BarrierRules     during the checks   decides whether the request must wait at Barrier
-/// Barrier          during the checks   waits until this node has caught up with the leader
-/// UnblockBarrier   during the checks   waits for another client's requests; only for CLIENT UNBLOCK
-/// </code>
-/// <para>
-/// A LocalCommand, such as PING or CONFIG, is handled by this node itself; the others are "data commands".
-/// OnceCommand.Row and PeerHandshake.Row are the command table's rows for RAFT.ONCE and RAFT.PEER. A session has a
-/// ModulePort if it came in on a module's extra port, such as Sentinel's, which serves no data.
-/// </para>
-/// </remarks>
 internal sealed class Gate(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     /// <summary>
@@ -168,9 +141,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// Stages a request, or the error reply that refuses it. If the request stops at a barrier, stages nothing and sets
     /// the client's WaitsFor.
     /// </summary>
-    /// <param name="command">The command that the arguments name; null if there is none.</param>
-    /// <param name="args">The request.</param>
-    /// <param name="frame">The request's RESP bytes.</param>
     public void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Affinity.Require(ThreadRole.Network);

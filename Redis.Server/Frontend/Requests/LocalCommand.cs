@@ -3,8 +3,7 @@ using System.Text;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Identifies the local commands that the request path treats specially, so that it need not compare names. SetUser and
-/// DeleteUser are ACL SETUSER and DELUSER, Unblock is CLIENT UNBLOCK, and GetOptions is CONFIG GET.
+/// Identifies the local commands that the request path treats specially, so that it need not compare names.
 /// </summary>
 internal enum LocalRole
 {

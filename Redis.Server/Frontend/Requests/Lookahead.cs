@@ -5,7 +5,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 /// <remarks>
 /// For example, client A pipelines HELLO and SUBSCRIBE, and then client B sends PUBLISH. SUBSCRIBE stays unread until
-/// HELLO is answered, so A could miss a message that Redis would deliver. SUBSCRIBE therefore "keeps its place" in the
+/// HELLO is answered, so A could miss a message that Redis would deliver. SUBSCRIBE therefore keeps its place in the
 /// node's <see cref="ArrivalOrder"/> queue, which makes PUBLISH wait for it.
 /// </remarks>
 internal sealed class Lookahead(ClientConnection client)

@@ -8,11 +8,9 @@ namespace Redis.Server.Frontend.Requests;
 /// <remarks>
 /// A write is judged up to three times. On arrival, the client's node may refuse it (IsOutOfMemoryFor). Right before it
 /// enters the log, the leader may refuse it or make it wait (Admission). Writes in flight may still add data, so
-/// <see cref="MemoryBudget"/> makes the final check of maxmemory when the entry is applied. A group whose version (the
-/// feature level of all members) is below GroupVersion.MemoryBudget has no such final check.
-/// <para>
-/// Three limits apply to the size of the data. A "cache" is a group whose maxmemory-policy has keys to evict.
-/// </para>
+/// <see cref="MemoryBudget"/> makes the final check of maxmemory when the entry is applied. A group whose version is
+/// below GroupVersion.MemoryBudget has no such final check.
+/// <para>Three limits apply to the size of the data.</para>
 /// <code>
 /// MaxMemory        above it, a cache evicts keys, and any other group refuses writes
 /// HardLimit        lies above MaxMemory; even a cache refuses writes there
@@ -65,11 +63,7 @@ internal sealed class NodeCapacity
         }
     }
 
-    /// <summary>
-    /// Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. This only states the fact.
-    /// IsOutOfMemoryFor decides what it means for an arriving write, and RefusesBeforeLog for one that is about to
-    /// enter the log. Thread-safe.
-    /// </summary>
+    /// <summary>Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. Thread-safe.</summary>
     public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
 
     /// <summary>

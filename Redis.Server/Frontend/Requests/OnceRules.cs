@@ -1,9 +1,7 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Validates requests that have an idempotency token, and encodes them for the log. <c>RAFT.ONCE token command</c> runs
-/// the command at most once: all nodes store the reply, and a retry with the same token gets the stored reply. Inside
-/// MULTI, <c>RAFT.ONCE token</c> without a command gives the token to the transaction. Network thread only.
+/// Validates requests that have a token (RAFT.ONCE), and encodes them for the log. Network thread only.
 /// </summary>
 internal static class OnceRules
 {
@@ -16,9 +14,6 @@ internal static class OnceRules
         "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
 
     /// <summary>The error reply if the request cannot have a token; otherwise null.</summary>
-    /// <param name="client">The sender.</param>
-    /// <param name="args">The request, including RAFT.ONCE and the token.</param>
-    /// <param name="innerCommand">The wrapped command; null if there is none, or it is unknown.</param>
     public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? innerCommand)
     {
         if (args[1].Length is 0 or > StoredReplies.MaxTokenBytes)

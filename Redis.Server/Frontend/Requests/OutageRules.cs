@@ -3,8 +3,8 @@ using Redis.Server.Frontend.Cluster;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// How costly it would be to give up on a request in an outage (while the node cannot commit), from least to most. A
-/// request gets its policy on arrival.
+/// How costly it would be to give up on a request in an outage, from least to most. A request gets its policy on
+/// arrival.
 /// </summary>
 internal enum OutagePolicy : byte
 {
@@ -19,7 +19,7 @@ internal enum OutagePolicy : byte
     /// <summary>A script that writes, or a transaction with one. It may contain a pop.</summary>
     Script,
 
-    /// <summary>A pop command, or a transaction with one. Its reply is the only copy of what it removes.</summary>
+    /// <summary>A pop command, or a transaction with one.</summary>
     Pop,
 }
 
@@ -146,10 +146,7 @@ internal static class OutageRules
         return false;
     }
 
-    /// <summary>
-    /// Whether a request that outlasts a timeout may ask for another read index. IsWithdrawn means that this node has
-    /// cancelled the client's blocking commands, as when it stops.
-    /// </summary>
+    /// <summary>Whether a request that outlasts a timeout may ask for another read index.</summary>
     public static bool MayRepeatRead(RequestQueue queue, IGroupView group) => group.ForwardsRequests
         && group.Outage != OutageStage.Expired && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn;
 

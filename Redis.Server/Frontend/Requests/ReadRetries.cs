@@ -8,11 +8,8 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 /// <remarks>
 /// A read waits only once, even if the entry is lost or cannot be proposed. Its second attempt judges expiry by cluster
-/// time alone, the timestamp of the last applied entry. That is still linearizable, because the read index is already
-/// confirmed.
+/// time alone. That is still linearizable, because the read index is already confirmed.
 /// </remarks>
-/// <param name="proposer">Proposes the entries.</param>
-/// <param name="resumeClient">Answers those requests of a client that are ready.</param>
 internal sealed class ReadRetries(IProposer proposer, Action<RequestQueue> resumeClient)
 {
     // The limit is high enough that a read rarely waits for another read's tick. It bounds the ticks that pile up while

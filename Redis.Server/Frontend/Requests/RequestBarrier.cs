@@ -16,13 +16,7 @@ namespace Redis.Server.Frontend.Requests;
 /// (<see cref="ApplyTimeAclCheck"/>). An OOM error does wait for the barrier, because deletions that this node has not
 /// applied yet may have freed memory.
 /// </para>
-/// <para>
-/// A local command that must see all writes, such as SAVE, waits too (<see cref="LocalCommand.NeedsAllWrites"/>).
-/// </para>
-/// <para>
-/// For each request, the caller sets RequestEnd. If the request needs a barrier and IsDue is true, the caller awaits
-/// WaitAsync, and then checks the request again. One barrier covers all requests that were received before it began.
-/// </para>
+/// <para>One barrier covers all requests that were received before it began.</para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
 /// able to log in during an outage.
@@ -58,7 +52,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
         if (command.Role is LocalRole.Auth or LocalRole.Hello)
             return IsClientLogin(args, isHello: command.Role == LocalRole.Hello);
 
-        // Requests from other nodes are exempt. PeerUser is set on a connection that has logged in as a node.
+        // Requests from other nodes are exempt.
         return ReachesBeyondConnection(command) && session.PeerUser is null
             && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }

@@ -5,8 +5,8 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Decides how a client's request is executed (<see cref="RequestKind"/>), after the <see cref="Gate"/> has checked its
-/// arity and permissions. It rewrites the request's frame (its RESP bytes) for the log where necessary. Then it either
-/// queues the request in the open MULTI, or stages it (adds it to the connection's next batch). Network thread only.
+/// arity and permissions. It rewrites the request's frame for the log where necessary. Then it either queues the
+/// request in the open MULTI, or stages it. Network thread only.
 /// </summary>
 internal sealed class RequestClassifier(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
@@ -44,13 +44,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. For "RAFT.ONCE token command ...", the command and args are those
-    /// of the inner command. The idempotency token takes one of these routes:
-    /// <code>
-    /// RAFT.ONCE t SET k v         stays in the frame, and enters the log with it (token.IsInFrame)
-    /// RAFT.ONCE t ACL SETUSER u   comes in token.AclChangeToken; StageUserChange adds it to the rewritten frame
-    /// RAFT.ONCE t INFO            was dropped by the Gate, because the command has no log entry
-    /// RAFT.ONCE t, within MULTI   does not come here; the transaction keeps it until EXEC
-    /// </code>
+    /// of the inner command.
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
@@ -156,10 +150,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     private static bool ChangesSubscriptions(Command command) => command is LocalCommand { Subscription: not null };
 
-    /// <summary>
-    /// Stages a request as node-local, blocking, read or write. <c>DrainAfterThis</c> makes the client's later requests
-    /// wait for this one's reply.
-    /// </summary>
+    /// <summary>Stages a request as node-local, blocking, read or write.</summary>
     private void StageByKind(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         if (command is LocalCommand || IsIgnored(command))

@@ -16,19 +16,9 @@ internal sealed record PipelineContext(
 
 /// <summary>
 /// Turns a connection's input into batches, so that pipelined requests are submitted together. It parses each request,
-/// and the <see cref="Gate"/> checks it (arity, login, permissions, memory) and calls back to "stage" it, which adds it
-/// to the batch. A batch ends early when the next request has to wait (<see cref="WaitReason"/>). ConnectionLoop does
-/// the waiting, and then calls SubmitBatch again. Network thread only.
+/// and the <see cref="Gate"/> checks it (arity, login, permissions, memory) and calls back to stage it, which adds it
+/// to the batch. A batch ends early when the next request has to wait (<see cref="WaitReason"/>). Network thread only.
 /// </summary>
-/// <remarks>
-/// A submitted request is "in flight" until it is answered. The "window" limits how much is in flight, and to "drain"
-/// is to wait until nothing is. A "barrier" delays a request until this node has caught up with the leader or, for
-/// CLIENT UNBLOCK, with the target's earlier requests. A "pause" is CLIENT PAUSE or an election.
-/// <para>
-/// The node's <see cref="ArrivalOrder"/> keeps connections from overtaking each other's writes and subscriptions, so a
-/// request may also have to wait for its "turn".
-/// </para>
-/// </remarks>
 internal sealed class RequestPipeline
 {
     // If a client's requests in flight exceed this many bytes, its next request waits until they are answered.

@@ -99,8 +99,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     public ClientRequest? Find(long number) => number > LastAnswered && number <= LastPublished ? this[number] : null;
 
     /// <summary>
-    /// How consecutive requests are treated together in an outage: like the one that is most costly to give up on. For
-    /// example, a pop outranks a plain write.
+    /// How consecutive requests are treated together in an outage: like the one that is most costly to give up on.
     /// </summary>
     public OutagePolicy PolicyOf(long first, int count)
     {
@@ -156,7 +155,6 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     {
         request.Assert(request.Number == _lastAnswered + 1, "requests are answered in order");
 
-        // CLIENT REPLY SKIP sets SkipNext. The request after it then runs under Skip, which drops one reply.
         if (ReplyMode is ReplyMode.SkipNext or ReplyMode.Skip)
             ReplyMode = ReplyMode == ReplyMode.SkipNext ? ReplyMode.Skip : ReplyMode.On;
 

@@ -35,9 +35,6 @@ internal struct RequestWindow()
     public readonly int BatchSize => Math.Min(Size, MaxBatch);
 
     /// <summary>Adapts the size once all requests are answered. The arguments are totals for the connection.</summary>
-    /// <param name="requests">Answered requests.</param>
-    /// <param name="nanoseconds">Their running time.</param>
-    /// <param name="bytes">The length of their replies.</param>
     public void OnDrained(long requests, long nanoseconds, long bytes)
     {
         // Multiplying the number of requests since the previous call by this factor gives the largest window that meets

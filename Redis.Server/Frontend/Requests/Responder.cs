@@ -8,11 +8,9 @@ namespace Redis.Server.Frontend.Requests;
 /// are sent with one flush per client. Every request ends in <see cref="Finish"/>. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Most replies are written to the main reply writer, between BeginReply and EndReply. A request is "relayed" if this
-/// node has sent it to another shard group. A client is "proxied" if it stands for another node that relays requests
-/// here. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
-/// A request's Command is null if it is a whole transaction (EXEC) or comes from a proxied client. It is also null for
-/// some replies that are known in advance, such as QUEUED or a protocol error.
+/// To save a thread switch, a network thread may act as the apply thread for quick requests ("inline"). A request's
+/// Command is null if it is a whole transaction (EXEC) or comes from a proxied client. It is also null for some replies
+/// that are known in advance, such as QUEUED or a protocol error.
 /// </remarks>
 internal sealed class Responder
 {
@@ -71,8 +69,6 @@ internal sealed class Responder
         new() { UsesBlocks = true, CanBeDropped = canBeDropped, ErrorWritten = _reply.ErrorWritten };
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
-    /// <param name="queue">The client.</param>
-    /// <param name="isInline">Whether this is a network thread, which must not run slow commands.</param>
     public void Advance(RequestQueue queue, bool isInline)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -277,8 +273,8 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// Whether the client's blocking commands end before their timeout. Either this node has withdrawn them (ended them
-    /// so that they are sent again elsewhere, as when it stops), or its own client has stopped sending.
+    /// Whether the client's blocking commands end before their timeout. Either this node has withdrawn them, or its own
+    /// client has stopped sending.
     /// </summary>
     private static bool IsWaitCancelled(RequestQueue queue) =>
         queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied);
@@ -303,8 +299,6 @@ internal sealed class Responder
         if (request.State == RequestState.Confirming && request.Number <= queue.ConfirmedThrough)
             request.MarkReady();
 
-        // A Ready request (a confirmed read or a local command) has yet to run, and a Resolved one already has its
-        // reply. The others wait, for example for their log entry.
         return request.State switch
         {
             RequestState.Ready => TryRun(queue, request, isInline),

@@ -10,25 +10,8 @@ namespace Redis.Server.Frontend.Requests;
 /// <summary>
 /// The server's apply loop. It executes committed entries, and passes the outcomes of proposals and reads to
 /// <see cref="Responder"/>, which writes the replies. Work items run one at a time and in order, either inline on a
-/// network thread or on a dedicated thread; whichever runs the loop is called the apply thread. Nothing else touches
-/// the keyspace or writes replies.
+/// network thread or on a dedicated thread; whichever runs the loop is called the apply thread.
 /// </summary>
-/// <remarks>
-/// A work item's Queue holds the unanswered requests of its client, and is null unless that client is connected or
-/// relayed to this node. Its Number identifies a request in that queue. An entry may hold several pipelined requests,
-/// and a request's "ordinal" is its position among them. In three cases, a committed request is not applied here in
-/// full:
-/// <para>
-/// An operator may "skip" a request that crashes or hangs the nodes. Its client then gets an error.
-/// </para>
-/// <para>
-/// A long script pauses for the leader's "answers", which are later entries. If a snapshot arrives instead, the script
-/// is "abandoned" halfway, and entries are discarded until that snapshot has replaced the state.
-/// </para>
-/// <para>
-/// A node "misses" its client's write if it gets a snapshot instead of the entry. MissedWrites answers that client.
-/// </para>
-/// </remarks>
 internal sealed class ServerApplyLoop : ApplyLoop<Work>
 {
     // The base class limits the entries that a network thread applies in one batch. This limits their requests.
@@ -129,8 +112,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
     /// <summary>
-    /// For INFO: the requests applied since the last snapshot began, beyond one for each entry. An entry with three
-    /// pipelined writes adds 2. Apply thread only.
+    /// For INFO: the requests applied since the last snapshot began, beyond one for each entry. Apply thread only.
     /// </summary>
     public long JoinedRequests { get; private set; }
 
@@ -147,8 +129,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public bool IsRunningRequestSkipped { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>
-    /// The cluster time (the clock of log entry timestamps) at which the next key expires or blocked command times out;
-    /// long.MaxValue if there is none. Thread-safe.
+    /// The cluster time at which the next key expires or blocked command times out; long.MaxValue if there is none.
+    /// Thread-safe.
     /// </summary>
     public long NextDueTime => Volatile.Read(ref _nextDue);
 
@@ -375,7 +357,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     private void RecordProposalId(in Work work)
     {
-        // If the command blocks, its waiter records this session, which identifies the proposing node's process.
+        // If the command blocks, its waiter records this session.
         _context.State.Waiting.SessionId = work.Proposal.Session;
 
         // Snapshots record each session's latest proposal, so that a resent one is not applied twice.
@@ -445,14 +427,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// crash to this request, so that an operator can skip it.
     /// </summary>
     /// <remarks>
-    /// <code>
-    /// BeginCommand     returns false if the request is already skipped
-    /// Prepare          parses it; PrepareSkipped substitutes an error reply
-    /// BeginApply       runs the whole command (in RunCommand)
-    /// ConfirmCommand   records that it has run, and blocks while the group decides whether to skip it
-    /// EndApply         shows its changes to blocked commands and Redis replicas
-    /// EndCommand       ends the request; CancelCommand does so if it is postponed or abandoned
-    /// </code>
     /// ConfirmCommand returns normally after a skip, and undoes nothing. If the command had already run, a later work
     /// item sets DiscardsEntries, and the node reloads its state.
     /// </remarks>

@@ -6,10 +6,9 @@ namespace Redis.Server.Frontend.Requests;
 /// because delaying a committed write would delay every read too. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Applied writes create a "debt" of bytes that the snapshot must write. For example, at a pace of 4, writes that
-/// allocate 1 MB add 4 MB of debt. New writes wait while the debt exceeds <c>windowBytes</c>. A write's cost is known
-/// only after it is applied, so they also wait once <c>windowBytes</c> of writes have been admitted since the last
-/// batch.
+/// Applied writes create a "debt" of bytes that the snapshot must write. New writes wait while the debt exceeds
+/// <c>windowBytes</c>. A write's cost is known only after it is applied, so they also wait once <c>windowBytes</c> of
+/// writes have been admitted since the last batch.
 /// </remarks>
 internal sealed class SnapshotBackpressure(long windowBytes)
 {

@@ -1,8 +1,7 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// The leader's check of memory and disk space, right before a write enters the log. TryReserve decides whether the
-/// write must wait. If it need not, Check or RefusalOf decides whether it is refused. Called under the consensus lock.
+/// The leader's check of memory and disk space, right before a write enters the log. Called under the consensus lock.
 /// </summary>
 /// <remarks>
 /// It distinguishes three overlapping kinds of writes:
@@ -12,8 +11,6 @@ namespace Redis.Server.Frontend.Requests;
 /// MayAddData      yes   yes    no    may wait for eviction; refused if the disk is nearly full
 /// MayChangeData   yes   yes    yes   may wait for a snapshot, which must retain the old values
 /// </code>
-/// A write that must wait stays in the queue of proposals on its client's node. That node retries it, and the client
-/// sees only a delay. capacity.Deferred tracks these writes, and tells eviction how far the data must shrink for them.
 /// </remarks>
 internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext context, Func<RaftReplica> replica)
 {
@@ -111,10 +108,7 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
 
     private static bool MayAddData(Command command) => NeedsMemory(command) || command is ScriptCommand;
 
-    /// <summary>
-    /// The size to which eviction must reduce the data before an entry is admitted. For example, if a write may start
-    /// with 1000 KB in use, an entry of pipelined writes that add up to 10 KB gets a target of 990 KB.
-    /// </summary>
+    /// <summary>The size to which eviction must reduce the data before an entry is admitted.</summary>
     private long EvictionTarget(RequestSize size, int firstRequestLength, int entryLength)
     {
         long maxUsed = Math.Min(context.Budget.MaxUsedFor(size), capacity.Heap.DataLimit);
@@ -133,8 +127,6 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
         if (!FitsOnDisk(firstRequest, length))
             return ProposalRefusal.DiskIsFull;
 
-        // RefusesBeforeLog means that this node's heap is full and eviction cannot help, or that the data exceeds
-        // maxmemory in a group too old to check that when it applies an entry.
         if ((capacity.RefusesBeforeLog && NeedsMemory(firstRequest)) || !context.Budget.CanReplicate(length))
             return ProposalRefusal.OutOfMemory;
         return ProposalRefusal.None;

@@ -44,11 +44,6 @@ internal sealed record CertificateExpiry(
     public static string Quote(string path) => $"'{path.Replace("'", @"\'", StringComparison.Ordinal)}'";
 
     /// <summary>Lists the expiry of each certificate of one chain, from the node's own to the CA.</summary>
-    /// <param name="file">The option that names the chain, and its value.</param>
-    /// <param name="identity">The chain.</param>
-    /// <param name="trusted">The authorities.</param>
-    /// <param name="files">The option and the file of each authority, by its thumbprint.</param>
-    /// <param name="verifiesClients">Whether the node asks its clients for certificates.</param>
     public static IEnumerable<CertificateExpiry> Of((string Option, string Path) file,
         SslStreamCertificateContext identity, X509Certificate2Collection trusted,
         Dictionary<string, (string Option, string Path)> files, bool verifiesClients)

@@ -8,9 +8,9 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Security;
 
 /// <summary>
-/// A snapshot of the tls-* options and of the trusted CAs ("authorities"). Handshakes use it until the options change.
-/// Only the node's own "pairs" (a certificate and its key) change meanwhile, when their files are renewed. A bad
-/// renewal would cut the node off, so it is first tried in a handshake within the process. A "fault" is why it fails.
+/// A snapshot of the tls-* options and of the trusted CAs. Handshakes use it until the options change. Only the node's
+/// own certificates and keys change meanwhile, when their files are renewed. A bad renewal would cut the node off, so
+/// it is first tried in a handshake within the process.
 /// </summary>
 /// <remarks>
 /// A session is not resumed if the peer's certificate is verified. .NET verifies it again then, but a resumed session

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Security;
 /// Replicates ACL SETUSER and ACL DELUSER. Their outcome depends on the configuration of the node that receives them:
 /// its locally defined users and acl-pubsub-default. That node therefore rewrites them into the internal commands
 /// raft.setuser and raft.deluser, which carry these inputs, so that every node applies the log entry identically.
-/// Clients cannot call the internal commands. A replicated user hides a local (configured) one of the same name.
+/// Clients cannot call the internal commands.
 /// </summary>
 internal sealed class UserEntries(UserDirectory users)
 {

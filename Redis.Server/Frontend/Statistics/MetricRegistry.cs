@@ -4,8 +4,8 @@ namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>
 /// The metrics of one node, published through System.Diagnostics.Metrics. Values are computed on demand, on the
-/// reader's thread. Modules (the server's optional features) add their metrics before the node starts. A module reads
-/// another module's values by name, so that it needs no reference to that module.
+/// reader's thread. Modules add their metrics before the node starts. A module reads another module's values by name,
+/// so that it needs no reference to that module.
 /// </summary>
 internal sealed class MetricRegistry : IDisposable
 {

@@ -10,21 +10,8 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// The CLUSTER command. Each Raft group is presented as a shard whose master is its leader, so that cluster clients
-/// find the leaders. Without sharding, the one group has all slots, and hooks.Topology is null. A shard's VisibleRanges
-/// are its slots except those that it is importing, which clients reach through ASK.
+/// find the leaders. Without sharding, the one group has all slots, and hooks.Topology is null.
 /// </summary>
-/// <remarks>
-/// A subcommand is written as one of the first two handler types. A wrapper turns it into one of the last three, which
-/// the command table accepts:
-/// <code>
-/// type                       gets              replies        made by
-/// GroupHandler               client, members   at once
-/// ClientIndependentHandler   members           at once
-/// LocalReplyHandler          client            at once        RequireMembership
-/// LocalHandler               client            now or later   WhenCaughtUp, WhenIndexed
-/// NodeReplyHandler           neither           at once        ClientIndependent
-/// </code>
-/// </remarks>
 internal sealed class ClusterCommands(ServerOptions options, Databases databases, IGroupView group,
     ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role, SlotIndexer slotIndexer)
 {

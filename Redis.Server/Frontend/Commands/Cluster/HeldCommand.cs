@@ -6,8 +6,8 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
-/// RAFT.HELD, with which an operator recovers a held node: one that has stopped at an entry that it cannot apply
-/// (<see cref="EntryHolds"/>). Every member accepts the command, even while it is held or runs a long script.
+/// RAFT.HELD, with which an operator recovers a held node (<see cref="EntryHolds"/>). Every member accepts the command,
+/// even while it is held or runs a long script.
 /// </summary>
 internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, EntryHolds holds, ServerApplyLoop applyLoop)
 {

@@ -9,9 +9,6 @@ internal static class DirectiveLoader
     // Directives that have no entry in the option table.
     private static readonly string[] SpecialDirectives = ["include", "loadmodule", "rename-command", "user"];
 
-    /// <param name="options">Receives the values.</param>
-    /// <param name="directives">The directives in the order in which they were read.</param>
-    /// <param name="errors">Receives an error for each unknown or invalid directive.</param>
     public static void Load(ServerOptions options, IEnumerable<Directive> directives, ConfigurationErrors errors)
     {
         // The directive that set each option, so that a later validation error can point to its line.

@@ -16,8 +16,6 @@ internal static class LoadModuleDirective
     /// <summary>
     /// Returns the directive, followed by one directive per RedisRaft module argument, if it has any.
     /// </summary>
-    /// <param name="directive">The directive to expand; it need not be loadmodule.</param>
-    /// <param name="options">Used to look up option names and to record unknown module arguments.</param>
     public static IEnumerable<Directive> Expand(Directive directive, ServerOptions options)
     {
         yield return directive;

@@ -3,14 +3,6 @@ using System.Text;
 namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>A set of event classes, written as letters, for notify-keyspace-events and change-stream-events.</summary>
-/// <remarks>
-/// The value is rendered in three ways:
-/// <code>
-/// Format      for CONFIG GET                              may omit letters, as Redis does
-/// FullText    to detect changes and share with the group  omits nothing
-/// FileLines   for CONFIG REWRITE                          the name, and FullText with any quotes that it needs
-/// </code>
-/// </remarks>
 internal sealed class KeyspaceEventsOption(
     string name, OptionFlags flags, string summary, EventClass initial = EventClass.None)
     : Option<EventClass>(name, initial, flags, summary)

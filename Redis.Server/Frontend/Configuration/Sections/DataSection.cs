@@ -16,8 +16,8 @@ internal sealed class DataSection(OptionTable table)
     public long MaxMemory => _maxMemory.Bytes;
 
     /// <summary>
-    /// The maxmemory that this node wants for its group, at the given feature level of the group. A number that the
-    /// operator has set always applies. The default comes from this node's container, and depends on the version:
+    /// The maxmemory that this node wants for its group, at the given group version. A number that the operator has set
+    /// always applies. The default comes from this node's container, and depends on the version:
     /// <code>
     /// below OldestPeer (no group yet)   this release's default
     /// below MajorityMemory              the lower default of releases up to 0.5.0

@@ -3,11 +3,10 @@ namespace Redis.Server.Frontend.Hosting;
 /// <summary>
 /// Everything that can be wrong with a node or its group. A row yields the field of INFO, the gauge, the alert rule,
 /// the warnings of the cluster page and of status, and the log line. Add new rows last, because their order is that of
-/// the output. <see cref="HealthCondition"/> explains the properties. A row without Measure says who measures it.
+/// the output. A row without Measure says who measures it.
 /// </summary>
 /// <remarks>
 /// In the PromQL, a "job" is one cluster. The gauge raft_role is 3 on a leader, and lower on all other nodes.
-/// Prometheus itself records "up" for each target that it scrapes: 1 if the scrape succeeded, and 0 if it failed.
 /// </remarks>
 internal static class Conditions
 {

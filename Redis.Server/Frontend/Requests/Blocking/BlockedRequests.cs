@@ -6,34 +6,12 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Connects this node's clients that are blocked in a command such as BLPOP with their waiters in the replicated state,
-/// and delivers their replies. A waiter is identified by the log entry of its command. Apply thread only.
+/// and delivers their replies. Apply thread only.
 /// </summary>
 /// <remarks>
 /// An element must not be popped for a client that has left, and only the client's node can know that. So a push
 /// normally only "reserves" the element. That node then proposes an entry that "claims" it for the client, or
 /// "releases" it.
-/// <para>
-/// To serve a waiter, the engine calls Begin, writes the reply, and then calls one of these:
-/// <code>
-/// End              the reply is sent
-/// OnStillBlocked   there was nothing to serve, and the client waits on
-/// OnReserved       the reply is held: OnClaimed sends it, or OnInterrupted drops it after a release
-/// </code>
-/// A wait can also end early: with a reply (Unblock), without one (Withdraw), or with an unknown outcome (Abandon).
-/// </para>
-/// <para>
-/// A RequestQueue stands for one client. Its requests are numbered, and a blocked one is its Head, with the number
-/// LastAnswered + 1. No request is submitted after a blocking command, so that is also the newest, LastPublished. The
-/// two numbers differ only before the command blocks, while earlier requests are unanswered.
-/// <code>
-/// Client's state   In _clients   In _heldReplies   BlockedEntry
-/// proposed         no            no                null
-/// waiting          yes           no                its command's entry
-/// reply held       yes           yes               null
-/// </code>
-/// A leader also notes the entry when it proposes the command, so that CLIENT UNBLOCK finds it before it is applied.
-/// ForgetProposed drops that note.
-/// </para>
 /// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
 {

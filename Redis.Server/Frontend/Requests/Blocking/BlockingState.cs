@@ -7,9 +7,9 @@ namespace Redis.Server.Frontend.Requests;
 /// Thread-safe, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A blocking command is identified by its log entry, which is recorded at two stages. The proposed entry lets
-/// CLIENT UNBLOCK find a command that is not applied yet. The blocked entry is set once the command has been applied
-/// and has blocked. A "number" is the sequence number of a request on its connection.
+/// A blocking command is identified by its log entry, which is recorded at two stages. The proposed entry lets CLIENT
+/// UNBLOCK find a command that is not applied yet. The blocked entry is set once the command has been applied and has
+/// blocked.
 /// </remarks>
 internal sealed class BlockingState
 {
@@ -31,10 +31,7 @@ internal sealed class BlockingState
     /// <summary>Completing this ends the client's WAIT command early; null if the client is not in WAIT.</summary>
     public TaskCompletionSource<UnblockReason>? Wait { get; set; }
 
-    /// <summary>
-    /// The entry of the command that is blocked and not yet served; null if there is none. CLIENT UNBLOCK and a
-    /// disconnect need it to remove the waiter. CLIENT LIST and the outage rules only check whether it is set.
-    /// </summary>
+    /// <summary>The entry of the command that is blocked and not yet served; null if there is none.</summary>
     public EntryPosition? BlockedEntry
     {
         get => _blockedEntry?.Value;
@@ -55,9 +52,7 @@ internal sealed class BlockingState
             _proposed = (number, entry);
     }
 
-    /// <summary>
-    /// Called when the command is served or will be proposed again, so that CLIENT UNBLOCK does not use its old entry.
-    /// </summary>
+    /// <summary>Keeps CLIENT UNBLOCK from using an entry that has ceased to stand for the request.</summary>
     public void ForgetProposed(long number)
     {
         lock (_lock)

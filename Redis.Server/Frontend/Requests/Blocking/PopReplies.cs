@@ -10,10 +10,9 @@ internal readonly record struct MissedWrite(
     RequestQueue Queue, long Number, ProposalId Proposal, EntryPosition Entry, int Ordinal);
 
 /// <summary>
-/// Keeps popped elements from being lost when a node catches up by snapshot. Suppose that node A forwards an LPOP,
-/// lags, and gets a snapshot instead of that entry. The element is gone from the data, so A cannot compute the reply.
-/// The other nodes therefore record their latest replies to such pops (including scripts), and save them in their
-/// snapshots, where A finds its own. Apply thread only.
+/// Keeps popped elements from being lost when a node catches up by snapshot. Such a node cannot compute the replies to
+/// its clients' pops (including scripts), so the other nodes record their latest ones, and save them in their
+/// snapshots. Apply thread only.
 /// </summary>
 /// <remarks>
 /// This class captures the replies, and <see cref="PopReplyStore"/> keeps them. Applying an entry never depends on
@@ -89,8 +88,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Records that a blocked command has taken ("claimed") the elements reserved for it. Its client's node already
-    /// holds the reply, and only needs to learn that it may send it.
+    /// Records that a blocked command has claimed the elements reserved for it. Its client's node already holds the
+    /// reply, and only needs to learn that it may send it.
     /// </summary>
     public void AddClaim(BlockedClient waiter)
     {

@@ -7,7 +7,7 @@ namespace Redis.Server.Frontend.Requests;
 /// when it gets a snapshot instead of the entry.
 /// </summary>
 /// <remarks>
-/// There are three kinds of id. A session is one run of the client's node.
+/// There are three kinds of id.
 /// <code>
 /// record                           Source              Number
 /// reply to a forwarded pop         the session         the proposal's sequence number
@@ -35,11 +35,7 @@ internal readonly record struct PopRecordId(long Source, long Number, byte Ordin
         new(session, waiter.Index, Ordinal: 0, RespVersion: 0);
 }
 
-/// <summary>
-/// Keeps the latest replies to other nodes' pops, and saves them in snapshots. Suppose that node A forwards an LPOP,
-/// lags, and gets a snapshot instead of that entry. The element is gone from the data, so A cannot compute the reply.
-/// It finds the reply in the snapshot instead. <see cref="PopReplies"/> captures the replies. Apply thread only.
-/// </summary>
+/// <summary>Keeps the latest replies to other nodes' pops, and saves them in snapshots. Apply thread only.</summary>
 /// <remarks>
 /// A blocked command, such as BLPOP, takes ("claims") elements that were reserved for it. Its client's node already
 /// holds the reply, and only needs to learn that it may send it. So a claim is stored as a record without a reply.

@@ -3,13 +3,12 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Keeps CLIENT UNBLOCK from overtaking the command that it should end. Suppose that client A (the "target") sends
-/// BLPOP to this node, and B then sends CLIENT UNBLOCK for A. Redis would have blocked A already, but here BLPOP can be
-/// unblocked only once its log entry is known. So B's request waits for that. Network thread only.
+/// Keeps CLIENT UNBLOCK from overtaking the command that it should end. Suppose that client A sends BLPOP to this node,
+/// and B then sends CLIENT UNBLOCK for A. Redis would have blocked A already, but here BLPOP can be unblocked only once
+/// its log entry is known. So B's request waits for that. Network thread only.
 /// </summary>
 /// <remarks>
-/// Each connection has one instance. If IsDue, the connection calls SetTarget and WaitAsync, and then checks its
-/// request again. Positions count bytes from the start of an input: requestEnd in B's, awaitedEnd and parsedEnd in A's.
+/// Positions count bytes from the start of an input: requestEnd in B's, awaitedEnd and parsedEnd in A's.
 /// </remarks>
 internal sealed class UnblockBarrier(ServerOptions options, Scripts scripts)
 {

@@ -5,17 +5,16 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Removes waiters whose clients are gone. A waiter is a blocked command, such as BLPOP, in the replicated state. A
-/// waiter without a client (an orphan) would pop the next element, and the element would be lost. A removal is a log
-/// entry, and proposing it can fail, so it is proposed again for as long as the waiter exists. Apply thread only,
-/// except for <see cref="OnTick"/>.
+/// Removes waiters whose clients are gone. A waiter without a client (an orphan) would pop the next element, and the
+/// element would be lost. A removal is a log entry, and proposing it can fail, so it is proposed again for as long as
+/// the waiter exists. Apply thread only, except for <see cref="OnTick"/>.
 /// </summary>
 /// <remarks>
 /// Each node removes the waiters of its own clients, including waiters from before its last restart. An election
 /// suspends all waiters (<see cref="BlockingCommands.BeginTerm"/>), so that they pop nothing. Each node then removes
 /// its orphans and proposes a confirmation (<see cref="SessionEndedPayload"/>). The confirmation resumes the waiters of
-/// the node's current session (this run of its process), and removes the waiters of its earlier sessions. The leader
-/// removes the waiters of nodes that do not answer.
+/// the node's current session, and removes the waiters of its earlier sessions. The leader removes the waiters of nodes
+/// that do not answer.
 /// <para>A push only sets elements aside for a waiter, as a <see cref="Reservation"/>. The waiter's node claims them if
 /// the client is still there, and otherwise releases them. It repeats that until the reservation is gone.</para>
 /// </remarks>
@@ -82,7 +81,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     }
 
     /// <summary>Called when a command has blocked and no client of this node waits for it.</summary>
-    /// <param name="session">Identifies the run of the node process that proposed the command.</param>
+    /// <param name="session">The session that proposed the command.</param>
     public void OnWaiterWithoutClient(long session)
     {
         Affinity.Require(ThreadRole.Apply);

@@ -5,9 +5,9 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Rechecks the permissions of blocked clients (waiters). As in Redis 7.2, a client whose user loses the permission
-/// stays blocked, and gets the error when it would otherwise be served. All nodes must agree on whether the client is
-/// served, so the node that it is connected to proposes the result of the check as a log entry. From
+/// Rechecks the permissions of blocked clients. As in Redis 7.2, a client whose user loses the permission stays
+/// blocked, and gets the error when it would otherwise be served. All nodes must agree on whether the client is served,
+/// so the node that it is connected to proposes the result of the check as a log entry. From
 /// <see cref="GroupVersion.UsersOfWaiters"/> on, the engine checks replicated users itself. Apply thread only.
 /// </summary>
 internal sealed class WaiterRights(

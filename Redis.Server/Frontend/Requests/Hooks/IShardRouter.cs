@@ -44,9 +44,8 @@ internal interface IShardRouter : IReplyRouter
 }
 
 /// <summary>
-/// Decides which group receives a connection's requests. Parsed requests are first staged (collected into a batch) and
-/// then submitted together. The properties describe the request last passed to <see cref="TryEnter"/>. Network thread
-/// only.
+/// Decides which group receives a connection's requests. The properties describe the request last passed to
+/// <see cref="TryEnter"/>. Network thread only.
 /// </summary>
 internal interface IConnectionRoute
 {
@@ -65,8 +64,6 @@ internal interface IConnectionRoute
     bool IsCrossShard { get; }
 
     /// <summary>Routes a request. Returns false if it must wait until all earlier requests are answered.</summary>
-    /// <param name="args">The request.</param>
-    /// <param name="isIdle">Whether no request is staged or in flight.</param>
     bool TryEnter(CommandArgs args, bool isIdle);
 
     /// <summary>Sends staged requests to the other group, while <see cref="IsRemote"/> is true.</summary>

@@ -13,7 +13,6 @@ namespace Redis.Server.Frontend.Requests;
 /// The answer's entry comes after the script's entry in the log, so it cannot be applied before the script ends. The
 /// answer is therefore read as soon as it is committed, while the apply thread waits in the middle of the script. A
 /// question is identified by the index of the script's entry and a number that counts across all scripts of that entry.
-/// If a transaction's first script asks questions 1 and 2, its second script begins with 3.
 /// </remarks>
 internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView group, IProposer proposer,
     Action<bool> liftUnappliedLimit, RaftSection options)

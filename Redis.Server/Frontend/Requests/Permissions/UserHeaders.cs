@@ -25,7 +25,7 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
 
     /// <summary>
     /// The header for the next requests of a client of this node; null if users are not replicated, or the group
-    /// version (the feature level that all members support) is too old for this header.
+    /// version is too old for this header.
     /// </summary>
     /// <param name="user">The name of the client's user.</param>
     /// <param name="admittedAt">

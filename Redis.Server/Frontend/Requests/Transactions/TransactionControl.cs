@@ -5,15 +5,8 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect as soon as they are parsed, because they decide what the
-/// requests pipelined after them mean. To "stage" a request is to add it to the connection's next batch for the apply
-/// thread. If the reply is already known, the reply is staged instead. StageEndOfWatch also unwatches the client's
-/// keys, and IsFailedCall makes INFO count an error as a failed call instead of a rejected one.
+/// requests pipelined after them mean.
 /// </summary>
-/// <remarks>
-/// For MULTI, SET a 1, INCR b, EXEC, the two commands wait in client.Transaction. StageExec looks for a reason to
-/// abort. If there is none, StageQueuedCommands stages both as one request, which becomes one log entry. A transaction
-/// that needs no entry is staged as a read. Either way, the commands run later, on the apply thread.
-/// </remarks>
 internal sealed class TransactionControl(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale |
@@ -204,8 +197,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
         ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
 
-        // HasIdempotencyToken means that queue.Token is set (RAFT.ONCE). The token itself travels in the payload. The
-        // request keeps its own flag, because the transaction is closed before the request is answered.
+        // The token travels in the payload. The request keeps its own flag, because the transaction is closed before
+        // the request is answered.
         exec.HasToken = queue.HasIdempotencyToken;
 
         // In an outage, EXEC is treated like the queued command that is most costly to abandon (Policy).

@@ -20,10 +20,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; set; }
 
-    /// <summary>
-    /// How EXEC is treated in an outage: like the queued command that is most costly to give up on. For example, a pop
-    /// outranks a plain write. RequestClassifier updates this after each Add, because it depends on the arguments.
-    /// </summary>
+    /// <summary>How EXEC is treated in an outage: like the queued command that is most costly to give up on.</summary>
     public OutagePolicy Policy { get; set; }
 
     /// <summary>
