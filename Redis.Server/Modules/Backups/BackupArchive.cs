@@ -13,8 +13,8 @@ namespace Redis.Server.Modules.Backups;
 internal sealed record BackupSummary(BackupContents Contents, bool HasKeys, IReadOnlyList<string> Origins);
 
 /// <summary>
-/// The format of a backup: a tar archive of a manifest (<see cref="BackupContents"/>), an RDB file for each Raft group
-/// (shard), and the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
+/// The format of a backup: a tar archive of a manifest (<see cref="BackupContents"/>), an RDB file for each Raft group,
+/// and the SHA-256 of all preceding bytes. It is written and read sequentially, so it can be piped.
 /// </summary>
 /// <remarks>
 /// Release 0.2.0 wrote no SHA-256. It can still restore newer backups, because it stops reading after the last RDB
@@ -32,9 +32,6 @@ internal static class BackupArchive
     private const int ManifestSizeLimit = 1 << 24;
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
-    /// <param name="output">The destination.</param>
-    /// <param name="contents">The manifest.</param>
-    /// <param name="files">The RDB file of each group, of the size that the manifest states.</param>
     public static void Write(Stream output, BackupContents contents, IReadOnlyList<Stream> files)
     {
         using HashingStream hashed = new(output);

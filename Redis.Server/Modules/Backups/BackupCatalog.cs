@@ -1,17 +1,12 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>
-/// The backups in a store, by cluster, and the choice of the one to restore. A backup holds a snapshot of each Raft
-/// group (shard) of a cluster, and a manifest that lists those groups.
-/// </summary>
+/// <summary>The backups in a store, by cluster, and the choice of the one to restore.</summary>
 /// <remarks>
-/// A backup's Summary is read on demand. It has the manifest (Contents), and is null if reading fails. A backup is
-/// unfinished if its upload is still running or was interrupted. Only such a backup is skipped: one that is damaged or
-/// unreadable is still chosen, so that the restore reports the failure.
+/// A backup is unfinished if its upload is still running or was interrupted. Only such a backup is skipped: one that is
+/// damaged or unreadable is still chosen, so that the restore reports the failure.
 /// <para>
-/// Backups belong to the same cluster if they have a group in common. The groups come from the manifest and from the
-/// file name, which has one group's id, except in old releases. A backup's cluster is unknown if its name has no id and
-/// its manifest is unreadable. Such a backup is considered along with those of whichever cluster is chosen.
+/// A backup's cluster is unknown if its name has no id and its manifest is unreadable. Such a backup is considered
+/// along with those of whichever cluster is chosen.
 /// </para>
 /// </remarks>
 internal sealed class BackupCatalog
@@ -185,9 +180,8 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>
-    /// A backup's name has whole seconds, while the archive has milliseconds. Suppose that a cluster's log ends at
-    /// 7.2 s, and its replacement is first backed up at 7.8 s. The name says 7 s, so the two would seem to have run at
-    /// the same time. Reading it as 7.999 s keeps them in order.
+    /// A backup's name has whole seconds, while the archive has milliseconds. Reading it as the end of its second keeps
+    /// a replacement's first backup after the end of the lost cluster's log.
     /// </summary>
     private static long EndOfSecond(long startOfSecond) => startOfSecond + TimeSpan.MillisecondsPerSecond - 1;
 

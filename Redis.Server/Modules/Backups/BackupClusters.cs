@@ -29,13 +29,10 @@ internal sealed class BackupCluster(string id, HashSet<string> groups)
 }
 
 /// <summary>
-/// Sorts a store's backups by cluster. Two backups belong to the same cluster if they have a Raft group (shard) in
-/// common, so a cluster keeps its backups when groups are added or removed.
+/// Sorts a store's backups by cluster. Two backups belong to the same cluster if they have a Raft group in common, so a
+/// cluster keeps its backups when groups are added or removed.
 /// </summary>
-/// <remarks>
-/// Except from old releases, a backup's file name has the id of one of its groups (NamedGroup). Its manifest
-/// (Summary.Contents) lists all of them, but must be read from the store. Summary is null if that fails.
-/// </remarks>
+/// <remarks>Except from old releases, a backup's file name has the id of one of its groups (NamedGroup).</remarks>
 internal sealed class BackupClusters
 {
     private readonly List<StoredBackup> _all;

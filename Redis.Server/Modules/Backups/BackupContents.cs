@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>A shard group (one Raft cluster and its hash slots) in a backup.</summary>
+/// <summary>A shard group in a backup.</summary>
 /// <param name="Id">The group's cluster id.</param>
 /// <param name="Slots">Its slot ranges, as CLUSTER NODES writes them: 0-8191, 9000.</param>
 /// <param name="Size">The size of its RDB file.</param>

@@ -1,8 +1,8 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Deletes what one cluster no longer needs from a store: backups, files of the log archive, and markers. A marker is
-/// the empty ".unfinished" file that accompanies an upload. The output gets a line for each failed deletion.
+/// Deletes what one cluster no longer needs from a store: backups, files of the log archive, and markers. The output
+/// gets a line for each failed deletion.
 /// </summary>
 internal sealed class BackupPruner(
     IBackupStore store, ArchiveListing archive, BackupCluster cluster, Action<string> output)

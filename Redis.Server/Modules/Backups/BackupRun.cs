@@ -4,16 +4,9 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Takes one backup of all shard groups (Raft groups) of a cluster. The backup includes every write that was
-/// acknowledged before it started. Followers produce the snapshots where possible, and a change of leader does not
-/// interrupt the backup.
+/// Takes one backup of all shard groups of a cluster. The backup includes every write that was acknowledged before it
+/// started. Followers produce the snapshots where possible, and a change of leader does not interrupt the backup.
 /// </summary>
-/// <param name="access">The credentials for all nodes.</param>
-/// <param name="addresses">The addresses of one or more nodes of a group.</param>
-/// <param name="store">The destination.</param>
-/// <param name="loading">Checks that the stored snapshots load.</param>
-/// <param name="output">Receives warnings about failures that do not end the backup.</param>
-/// <param name="stop">Cancels the backup.</param>
 internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> addresses, IBackupStore store,
     SnapshotCheck loading, Action<string> output, CancellationToken stop)
 {
@@ -266,9 +259,6 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
         public IReadOnlyList<Stream> Files { get; private set; } = [];
 
-        /// <param name="groups">The groups.</param>
-        /// <param name="request">Requests one group's snapshot.</param>
-        /// <param name="whileWaiting">Called periodically until all snapshots are ready.</param>
         public static SnapshotStreams Of(IReadOnlyList<MappedGroup> groups,
             Func<MappedGroup, (RespClient Client, Stream File)> request, Action whileWaiting)
         {

@@ -2,10 +2,7 @@ using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>
-/// The command-line subcommands <c>backup</c> and <c>backup list</c>. A "group" is one Raft group (shard) of the
-/// cluster. Options are declared as lazy values, which are read once the command line is parsed.
-/// </summary>
+/// <summary>The command-line subcommands <c>backup</c> and <c>backup list</c>.</summary>
 internal static class BackupTool
 {
     public static Subcommand Subcommand =>

@@ -1,8 +1,6 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>
-/// What the files in a backup store show about one cluster. A "short id" is the beginning of a Raft group's id.
-/// </summary>
+/// <summary>What the files in a backup store show about one cluster.</summary>
 /// <param name="Id">The short id of one of its groups.</param>
 /// <param name="Groups">The short ids of its groups.</param>
 /// <param name="Began">The time of its oldest backup or, for a replay, its oldest log file, in Unix ms.</param>

@@ -22,7 +22,6 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
     /// <summary>
     /// Makes the nodes members of one group, and bootstraps the group if none of them is a member yet.
     /// </summary>
-    /// <param name="nodes">The nodes' addresses.</param>
     /// <returns>The group's id.</returns>
     /// <exception cref="IOException">A node does not reply, or replies with an error.</exception>
     public string EnsureFormed(IReadOnlyList<string> nodes)

@@ -8,10 +8,6 @@ namespace Redis.Server.Modules.Backups;
 /// and would do so again at each restart. The restore tool checks all nodes beforehand; this check protects against
 /// other callers, and knows only the node that receives the request.
 /// </summary>
-/// <remarks>
-/// A restore sends BEGIN, PIECE for each chunk, CHECK and END. A background thread parses the applied chunks into a
-/// second dataset (the "copy"). CHECK waits for that thread, and END replaces the present data with the copy.
-/// </remarks>
 internal sealed class RestoreAdmission(ModuleContext node)
 {
     // Compression and the overhead of small elements make data at most this many times larger than its file.

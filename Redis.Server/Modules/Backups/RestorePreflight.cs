@@ -5,7 +5,7 @@ using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The nodes onto which one Raft group (shard) of a backup is restored.</summary>
+/// <summary>The nodes onto which one Raft group of a backup is restored.</summary>
 /// <param name="Group">The Raft group that these nodes form; null if they have not formed one yet.</param>
 /// <param name="NamedNodes">
 /// The addresses that the operator gave for this group. Nodes that are not in a cluster yet will join the group.

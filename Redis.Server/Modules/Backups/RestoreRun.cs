@@ -4,14 +4,10 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Restores the keys, users, scripts and hash slots of a backup into the Raft groups (shards) of a cluster. Each group
-/// loads its RDB file beside its current data, and switches over at the end. A group's clients thus see either its
-/// previous data or the whole backup.
+/// Restores the keys, users, scripts and hash slots of a backup into the Raft groups of a cluster. Each group loads its
+/// RDB file beside its current data, and switches over at the end. A group's clients thus see either its previous data
+/// or the whole backup.
 /// </summary>
-/// <param name="request">The destination.</param>
-/// <param name="preflight">Checks the nodes.</param>
-/// <param name="context">Receives the progress.</param>
-/// <param name="stop">Cancels the restore; the groups keep their previous data.</param>
 internal sealed class RestoreRun(RestoreRequest request, RestorePreflight preflight, ToolContext context,
     CancellationToken stop) : IDisposable
 {

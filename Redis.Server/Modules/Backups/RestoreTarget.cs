@@ -4,8 +4,8 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// The restore tool's connection to one Raft group (shard), to which it sends a backup with RAFT.RESTORE. The group
-/// keeps its existing data until <see cref="End"/>.
+/// The restore tool's connection to one Raft group, to which it sends a backup with RAFT.RESTORE. The group keeps its
+/// existing data until <see cref="End"/>.
 /// </summary>
 internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDisposable
 {

@@ -5,16 +5,14 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// Keeps a backup from losing keys that migrate between shard groups. The groups take their snapshots at different
-/// moments: if B takes one, a key moves from A to B, and then A takes one, neither has the key. A "hold"
-/// (RAFT.SHARDGROUP HOLD) prevents this by making a group's leader pause key migration for a short time.
+/// moments: if B takes one, a key moves from A to B, and then A takes one, neither has the key. RAFT.SHARDGROUP HOLD
+/// prevents this by making a group's leader pause key migration for a short time.
 /// </summary>
 /// <remarks>
 /// Call TryBegin, then Renew periodically until all snapshots are taken, then VerifyNothingMoved. The last step is
 /// needed because a pause can expire or be lost with its leader. Dispose only closes the connections; the pause ends by
 /// expiring.
 /// </remarks>
-/// <param name="access">The credentials for all nodes.</param>
-/// <param name="groups">All groups of a cluster.</param>
 internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> groups) : IDisposable
 {
     private const string MigrationBusy = "ERR RedisRaft only supports one concurrent migration currently";

@@ -1,9 +1,9 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Supplies the cause for the health warning that a backup or the log archive is overdue. A backup store (the option
-/// backup-to) that hangs raises no error, so this class tracks the running attempt's duration as well as the last
-/// failure. One thread calls Begin and End around each attempt, and any thread may read Obstacle.
+/// Supplies the cause for the health warning that a backup or the log archive is overdue. A backup store that hangs
+/// raises no error, so this class tracks the running attempt's duration as well as the last failure. One thread calls
+/// Begin and End around each attempt, and any thread may read Obstacle.
 /// </summary>
 internal sealed class StoreActivity
 {

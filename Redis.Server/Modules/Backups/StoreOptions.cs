@@ -9,8 +9,8 @@ namespace Redis.Server.Modules.Backups;
 internal static class StoreOptions
 {
     /// <summary>
-    /// Declares the option --timeout: how long a storage program (an external program that stores the backups) may make
-    /// no progress. Release 0.2.0 called the option --patience.
+    /// Declares the option --timeout: how long a storage program may make no progress. Release 0.2.0 called the option
+    /// --patience.
     /// </summary>
     public static Lazy<TimeSpan> ProgramTimeout(this SubcommandSyntax syntax)
     {

@@ -1,12 +1,6 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>A backup in a store. Its contents are read on demand, and the results are cached.</summary>
-/// <param name="store">The store.</param>
-/// <param name="name">The backup's name.</param>
-/// <param name="isMarked">
-/// Whether the backup's marker file exists. That is an empty file with the suffix <see cref="BackupName.Unfinished"/>,
-/// which is created before an upload and deleted after it.
-/// </param>
 internal sealed class StoredBackup(IBackupStore store, string name, bool isMarked)
 {
     private BackupSummary? _summary;

@@ -17,10 +17,7 @@ internal sealed class RedisReplicationModule : ServerModule
         options.Tls.ModuleUses.Add(() => replication.UsesTls);
     }
 
-    /// <summary>
-    /// Registers the module's replicated state and its two kinds of log entry. "Source" is replication from an upstream
-    /// Redis; "feed" is the command stream for Redis replicas.
-    /// </summary>
+    /// <summary>Registers the module's replicated state and its two kinds of log entry.</summary>
     public override void AddState(CommandContext context)
     {
         context.State.EntryKinds[EntryPayload.Source] =

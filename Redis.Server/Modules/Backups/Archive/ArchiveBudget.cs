@@ -4,15 +4,7 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// Keeps a group's archived log within its budget: backup-archive-max-size, or less if the store is short of space.
-/// A restore replays the log from a "start", which is a backup or an archived snapshot (a base). So old entries can
-/// only be deleted up to a start.
 /// </summary>
-/// <param name="node">The leader.</param>
-/// <param name="logger">Receives the deletions.</param>
-/// <param name="store">The backup store.</param>
-/// <param name="inventory">The store's contents as of its last Refresh.</param>
-/// <param name="isCurrent">Whether this node still leads in the same term, and archives to this store.</param>
-/// <param name="writeBaseAfter">Stores the node's latest snapshot, if that reaches beyond the given index.</param>
 internal sealed class ArchiveBudget(ModuleContext node, ILogger logger, IBackupStore store, ArchiveInventory inventory,
     Func<bool> isCurrent, Action<long> writeBaseAfter)
 {

@@ -1,9 +1,8 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Lists the log archive (the files for point-in-time restores), and finds its obsolete files. Each Raft group archives
-/// segments, which are ranges of log entries, and base snapshots, from which a replay can start. Only the file names
-/// are needed: they hold the first and last index (First, Last) and the timestamps of those entries (From, To).
+/// Lists the log archive, and finds its obsolete files. Only the file names are needed: they hold the first and last
+/// index (First, Last) and the timestamps of those entries (From, To).
 /// </summary>
 internal static class ArchiveCatalog
 {

@@ -6,11 +6,6 @@ namespace Redis.Server.Modules.Backups;
 /// Makes space for a backup in a full store, at the expense of the cluster's log archive. Backups come first: only a
 /// new backup lets old files be deleted, so without it neither backups nor the archive would ever work again.
 /// </summary>
-/// <remarks>
-/// The archive serves point-in-time restores. It consists of segments (files of log entries) and base snapshots. A
-/// restore loads a "start", which is a backup or a base, and replays the later segments. A start "supersedes" the files
-/// before it: they are needed only to restore earlier moments.
-/// </remarks>
 internal static class ArchiveEviction
 {
     /// <summary>An upper bound of what the manifest and the tar headers add for each group.</summary>

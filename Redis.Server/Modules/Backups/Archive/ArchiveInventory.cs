@@ -17,10 +17,6 @@ internal sealed record ArchiveStart(long Index, long Time, Func<bool> Verify)
 /// deleted. Files may have been lost since their upload, so it relies on a listing of the store: call Refresh first.
 /// Stored files never change, so whatever had to be read from them is cached across listings.
 /// </summary>
-/// <remarks>
-/// An archive file is a segment of entries, or a base snapshot. First and Last are the indexes that it covers, and From
-/// and To their timestamps. Backups are listed apart from these files. A "start" is a backup or a base.
-/// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="group">The group's short id.</param>
 /// <param name="loading">Checks a start before anything is deleted in its favour.</param>
@@ -171,10 +167,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Snapsho
         return mayLack && NewestStart() is null;
     }
 
-    /// <summary>
-    /// The last entry that a replay reaches from the newest start, or else from the empty state. With a backup at entry
-    /// 100 and the segments 90-150 and 200-250, that is entry 150.
-    /// </summary>
+    /// <summary>The last entry that a replay reaches from the newest start, or else from the empty state.</summary>
     /// <remarks>
     /// Entries up to <paramref name="verifiedThrough"/> were read back after their upload. A segment that straddles
     /// that index is read first, because a killed leader may have left it truncated. Later segments are ignored.
@@ -260,10 +253,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Snapsho
         }
     }
 
-    /// <summary>
-    /// The starts that the usable backups provide. A backup may hold the snapshots of several groups, and Positions
-    /// reads the last entry of each from the store.
-    /// </summary>
+    /// <summary>The starts that the usable backups provide.</summary>
     private IEnumerable<ArchiveStart> StartsOf(IEnumerable<StoredBackup> backups)
     {
         foreach (StoredBackup backup in backups)

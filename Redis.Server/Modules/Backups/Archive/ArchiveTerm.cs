@@ -4,19 +4,12 @@ using Raft.Core;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Uploads committed entries to one backup store during one term of leadership, for point-in-time restores. Whenever
-/// IsDue is true, the thread of <see cref="LogArchiver"/> calls Upload, and after its success CoverImport and
-/// EnforceBudget.
+/// Uploads committed entries to one backup store during one term of leadership, for point-in-time restores.
 /// </summary>
 /// <remarks>
-/// A replay starts from a backup or from a <i>base</i>, a snapshot that this class stores, and continues through files
-/// of entries. The <i>budget</i> is the most that those files may take.
-/// <para>
-/// The <i>checkpoint</i> is the replicated record of the last archived entry. It only says that some leader stored the
-/// entries somewhere: nodes may not share their destination, and files may be deleted. So the leader <i>inspects</i>
-/// the store when its term begins, and then periodically. It stores again what a replay would lack. If its log no
-/// longer has those entries, it stores a base and reports a <i>gap</i>.
-/// </para>
+/// The checkpoint only says that some leader stored the entries somewhere: nodes may not share their destination, and
+/// files may be deleted. So the leader inspects the store when its term begins, and then periodically. It stores again
+/// what a replay would lack. If its log no longer has those entries, it stores a base and reports a gap.
 /// </remarks>
 internal sealed class ArchiveTerm : IDisposable
 {
@@ -55,12 +48,6 @@ internal sealed class ArchiveTerm : IDisposable
     // When the store was last inspected, and the time of the newest backup then.
     private (long At, long BackupTime)? _inspection;
 
-    /// <param name="node">The node.</param>
-    /// <param name="logger">Receives gaps and deletions.</param>
-    /// <param name="store">The destination.</param>
-    /// <param name="term">The term in which this node leads.</param>
-    /// <param name="isCurrent">Whether it still leads in that term, with that destination.</param>
-    /// <param name="stop">Cancels a transfer.</param>
     public ArchiveTerm(ModuleContext node, ILogger logger, IBackupStore store, long term, Func<bool> isCurrent,
         CancellationToken stop)
     {
@@ -175,7 +162,7 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>
     /// Repairs an archive that an earlier release began without a base. Keys that were imported at bootstrap are in no
     /// log entry, so a replay would lack them. This node may lack them too, so it stores its snapshot only if the
-    /// digest (hash) of its data agrees with those of all voters. This is tried once per inspection.
+    /// digest of its data agrees with those of all voters. This is tried once per inspection.
     /// </summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Uploads one Raft group's log entries to the backup store, for point-in-time recovery. Each file (segment) holds a
-/// range of entries. The leader uses one writer for its term.
+/// Uploads one Raft group's log entries to the backup store, for point-in-time recovery. The leader uses one writer for
+/// its term.
 /// </summary>
 /// <remarks>
 /// Every file is read back and verified before <see cref="Position"/> advances. So if a crash leaves a truncated file,

@@ -9,8 +9,8 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 /// <remarks>
 /// Each skip is an empty file, <c>archive-GROUP-skip-INDEX-ORDINAL-TERM</c>, which is never deleted. INDEX is the log
-/// entry, and ORDINAL the request's position in it; together they are an EntryPart. TERM is that of the uploading
-/// leader, which uses one instance for its term.
+/// entry, and ORDINAL the request's position in it. TERM is that of the uploading leader, which uses one instance for
+/// its term.
 /// </remarks>
 internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
 {

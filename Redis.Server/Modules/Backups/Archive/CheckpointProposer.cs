@@ -3,10 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>
-/// Replicates the log archive's checkpoint, from which the next leader continues. The checkpoint records the last
-/// archived entry and the latest gap, a span of time whose entries the archive lacks.
-/// </summary>
+/// <summary>Replicates the log archive's checkpoint, from which the next leader continues.</summary>
 /// <remarks>
 /// It proposes three forms of RAFT.BACKUP. Each proposal blocks the calling thread for up to 10 seconds.
 /// <code>
@@ -15,9 +12,6 @@ namespace Redis.Server.Modules.Backups;
 /// MISSING from to            only records a gap between two times
 /// </code>
 /// </remarks>
-/// <param name="node">The leader.</param>
-/// <param name="logger">Receives a warning for each gap.</param>
-/// <param name="isCurrent">Whether this node still leads in the same term, and archives to the same store.</param>
 internal sealed class CheckpointProposer(ModuleContext node, ILogger logger, Func<bool> isCurrent)
 {
     private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);

@@ -169,7 +169,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         _term = term;
 
         // TryRun times its work in _activity, to detect a store that hangs. This method runs within TryRun for the
-        // whole term, so stop that timing now. An empty failure means success.
+        // whole term, so stop that timing now.
         _activity.End(failure: "");
         try
         {

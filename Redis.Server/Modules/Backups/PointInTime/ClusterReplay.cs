@@ -4,16 +4,6 @@ namespace Redis.Server.Modules.Backups;
 /// Computes the state of all Raft groups of one cluster for a point-in-time restore. A backup store may hold the logs
 /// of several clusters, such as a lost one and its replacement, so this class must first choose the cluster.
 /// </summary>
-/// <remarks>
-/// The "target" is the moment to restore: a time, a log index (IsIndex), or the end of all files (IsLatest). The
-/// "destinations" are the live groups whose data will be replaced. Their own logs may be in the store too.
-/// <para>Run lists the groups that have files, chooses one of them, and replays all groups of its cluster. A replayed
-/// group's Topology lists those groups with their hash slots (Ranges), and is null if the group was alone.</para>
-/// </remarks>
-/// <param name="history">The snapshots and entries.</param>
-/// <param name="target">The moment to restore.</param>
-/// <param name="replay">Replays one group, given by its short id. A repeated call costs nothing.</param>
-/// <param name="output">Receives a line for each cluster or group that is skipped.</param>
 internal sealed class ClusterReplay(
     History history, RecoveryTarget target, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
 {

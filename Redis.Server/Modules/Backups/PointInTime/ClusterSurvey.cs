@@ -2,27 +2,12 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>
 /// Replays archived Raft groups to learn what their file names do not show: which of them form a cluster, whether that
-/// has keys, and its "origins", the groups from whose backups it was once restored. A point-in-time restore needs these
-/// facts to choose among the clusters in a backup store.
+/// has keys, and its origins. A point-in-time restore needs these facts to choose among the clusters in a backup store.
 /// </summary>
 /// <remarks>
-/// For example, the store has logs of the groups A, B and C. A wrote last, so it is replayed first. Its table of shards
-/// (Topology) lists B, so these two form one cluster. Their origins include C, which has not written since. C is thus
-/// listed as a second cluster, without a replay.
-/// <para>The record <see cref="ClusterFacts"/> has three uses here, which the variables' names tell apart:</para>
-/// <code>
-/// group     the input: what is known of a group before its replay
-/// backups   what the backups of a cluster show
-/// cluster   the result: a group's record, with the Groups, Origins and MayHaveKeys of its whole cluster
-/// </code>
-/// <para>
 /// MayHaveKeys starts as true, and becomes false only if neither the replay nor the backups suggest any key.
 /// ClusterChoice then prefers the other clusters, because this may be a new, empty one that awaits the restore.
-/// </para>
 /// </remarks>
-/// <param name="history">The store's logs and backups.</param>
-/// <param name="target">The moment to restore.</param>
-/// <param name="tryReplay">Replays a group, given by its short id. Returns null on failure.</param>
 internal sealed class ClusterSurvey(
     History history, RecoveryTarget target, Func<string, RecoveryTarget, ReplayedGroup?> tryReplay)
 {

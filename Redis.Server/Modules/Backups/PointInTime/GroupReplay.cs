@@ -34,11 +34,6 @@ internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITo
 /// Computes one Raft group's state at the target of a point-in-time restore: a time, a log index, or the latest moment.
 /// It loads the newest snapshot before the target (the base), and replays the log from there.
 /// </summary>
-/// <param name="history">The snapshots and entries.</param>
-/// <param name="group">The first 8 characters of the group's id.</param>
-/// <param name="target">The moment to restore.</param>
-/// <param name="context">Receives the progress.</param>
-/// <param name="stop">Cancels the replay.</param>
 internal sealed class GroupReplay(
     History history, string group, RecoveryTarget target, ToolContext context, CancellationToken stop)
 {
@@ -257,10 +252,6 @@ internal sealed class GroupReplay(
     /// Whether a log whose last entry has this index and time has everything up to the target. "end" is the last log
     /// file that can be reached without a gap, if any.
     /// </summary>
-    /// <remarks>
-    /// FetchBase calls this with the end that the listing promises, to fail before it downloads the snapshot. Run calls
-    /// it with the last entry that was really read, because a listed file may turn out to be unreadable.
-    /// </remarks>
     private bool ReachesTarget(long index, long time, LogRange? end)
     {
         if (target.IsLatest)

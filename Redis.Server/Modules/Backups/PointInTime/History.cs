@@ -5,15 +5,13 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>
 /// Reassembles each Raft group's log for a point-in-time restore, from several sources (backup stores and nodes' data
 /// directories). A source offers snapshots, and "ranges" of consecutive entries: archived log segments, or a node's own
-/// log. Groups are identified by their short id, the first characters of the full id. A range's First and Last are log
-/// indexes, and its From and To are their timestamps.
-/// A "target" is the last index or time that the restore includes.
+/// log.
 /// </summary>
 /// <remarks>
-/// Ranges may overlap or leave gaps. With 1-50, 1-80, 81-90 and 120-130, Read uses the second and third, and stops at
-/// entry 90, because a replay must not miss an entry. ReadForward and ReadBackward serve searches, and cross the gap.
-/// If a file cannot be read, they all add a line to "problems" and try another file instead of throwing. They also
-/// remember the failure, which affects later calls of HasEntriesAfter and ThrowIfDownloadFailedSince.
+/// Ranges may overlap or leave gaps. Read stops at a gap, because a replay must not miss an entry. ReadForward and
+/// ReadBackward serve searches, and cross gaps. If a file cannot be read, they all add a line to "problems" and try
+/// another file instead of throwing. They also remember the failure, which affects later calls of HasEntriesAfter and
+/// ThrowIfDownloadFailedSince.
 /// </remarks>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {

@@ -7,29 +7,15 @@ namespace Redis.Server.Modules.Backups;
 /// replayed state for each group.
 /// </summary>
 /// <remarks>
-/// A slot migrates from the source A to B in these steps. ListSlots() lists a group's slots in all three roles.
-/// <code>
-/// step                                       role at A   role at B
-/// before the migration                       Stable      none
-/// B imports each key, and then A deletes it  Migrating   Importing
-/// B takes the slot over                      Migrating   Stable
-/// A gives the slot up                        none        Stable
-/// </code>
-/// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment:
+/// A key migrates from A to B: B imports it, and then A deletes it. Each group's replay ends by the clock of its own
+/// leader, so the groups do not stop at exactly the same moment:
 /// <code>
 /// A stops               B stops              result
 /// after the deletion    before the import    the key is lost
 /// before the deletion   after the import     the key is in both groups, and can migrate again
 /// </code>
 /// If the operator asks for the latest moment, A is therefore replayed again, to an earlier entry. Any other target is
-/// refused if slots were migrating then. For example, A deletes a migrated key at 9.5 s, B takes the slot over at
-/// 9.8 s, B's log ends at 10 s, and A gives the slot up at 10.2 s, and later begins another migration:
-/// <code>
-/// step of FindCut                             A                             B
-/// all groups undo their moves after 10 s      Migrating, without the key    Stable
-/// RewindSources undoes A's moves after 9 s    Migrating, with the key       Stable
-/// ImportAgain changes B's role                Migrating, with the key       Importing
-/// </code>
+/// refused if slots were migrating then.
 /// </remarks>
 internal sealed class MigrationCut(
     History history, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
@@ -89,8 +75,8 @@ internal sealed class MigrationCut(
     }
 
     /// <summary>
-    /// Whether some group's Topology (its table of groups and slots; null if it is alone) lists as many groups as are
-    /// being restored. One such group suffices, because the others may learn of a new group later.
+    /// Whether some group's Topology lists as many groups as are being restored. One such group suffices, because the
+    /// others may learn of a new group later.
     /// </summary>
     private static bool HaveFormedCluster(List<ReplayedGroup> groups) =>
         groups.Max(group => group.Topology?.Groups.Count ?? 1) >= groups.Count;
@@ -131,10 +117,7 @@ internal sealed class MigrationCut(
         return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
     }
 
-    /// <summary>
-    /// Marks a group's slots as importing if a source of the migration still has them. This changes only Ranges, the
-    /// slots to restore, which ListSlots reads. They start out as Topology.Own.Ranges, the slots as replayed.
-    /// </summary>
+    /// <summary>Marks a group's slots as importing if a source of the migration still has them.</summary>
     private static ReplayedGroup ImportAgain(ReplayedGroup group, HashSet<int> slotsOfSources)
     {
         List<SlotRange> ranges = [];

@@ -4,9 +4,8 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Builds an ordinary backup of a past moment in a temporary directory, by replaying the log of each Raft group
-/// (shard). This is the first step of a point-in-time restore. The cluster is not touched until that backup is restored
-/// like any other.
+/// Builds an ordinary backup of a past moment in a temporary directory, by replaying the log of each Raft group. The
+/// cluster is not touched until that backup is restored like any other.
 /// </summary>
 internal sealed class PointInTimeBackup(ToolContext context, CancellationToken stop) : IDisposable
 {

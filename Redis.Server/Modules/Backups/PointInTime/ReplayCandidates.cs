@@ -8,8 +8,6 @@ namespace Redis.Server.Modules.Backups;
 /// A cluster has no id of its own, so a candidate's Id is always that of a group. For a cluster with backups, it is
 /// that of the first group in the newest backup.
 /// </remarks>
-/// <param name="history">Its Ranges are log files that begin at the index First and span the times From to To.</param>
-/// <param name="target">The moment to restore. IsLatest means the end of all files.</param>
 internal sealed class ReplayCandidates(History history, RecoveryTarget target)
 {
     /// <summary>Lists the candidates. The one that wrote last comes first.</summary>

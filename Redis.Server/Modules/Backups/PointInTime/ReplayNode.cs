@@ -38,12 +38,6 @@ internal sealed class ReplayNode : IDisposable
     private long _batchBytes;
     private EntryId _sent;
 
-    /// <param name="context">Creates the node.</param>
-    /// <param name="directory">Holds the base snapshot, unless the replay begins with the first entry.</param>
-    /// <param name="groupId">The id of the Raft group whose log is replayed.</param>
-    /// <param name="start">The snapshot's last entry.</param>
-    /// <param name="skips">The entries or commands that operators told the group to skip, as this node must.</param>
-    /// <param name="stop">Cancels the replay.</param>
     public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, List<EntryPart> skips,
         CancellationToken stop)
     {

@@ -1,9 +1,6 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>
-/// Supplies point-in-time recovery with the files in a backup store. Recovery starts from a base (an archived snapshot
-/// or a full backup), and replays ranges of archived log entries on top of it.
-/// </summary>
+/// <summary>Supplies point-in-time recovery with the files in a backup store.</summary>
 internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) : IHistorySource
 {
     /// <summary>The newest suitable backup, and one fallback in case the newest is damaged.</summary>

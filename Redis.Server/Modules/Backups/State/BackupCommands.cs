@@ -2,11 +2,7 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>
-/// The internal commands RAFT.BACKUP and RAFT.RESTORE, which go through the Raft log. The backup and restore tools, the
-/// backup schedule and the log archiver (which copies the log for point-in-time recovery) send them to change the
-/// replicated state. When TryInteger fails, it has written the error reply.
-/// </summary>
+/// <summary>The internal commands RAFT.BACKUP and RAFT.RESTORE, which go through the Raft log.</summary>
 internal static class BackupCommands
 {
     private const CommandFlags Flags = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti

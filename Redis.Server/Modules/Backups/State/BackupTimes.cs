@@ -36,8 +36,8 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     public long LastAt => Volatile.Read(ref _lastAt);
 
     /// <summary>
-    /// The start time of the last scheduled backup whose completion this node has seen; 0 if there was none. The log
-    /// archiver uses it to check that its store has that backup. Thread-safe.
+    /// The start time of the last scheduled backup whose completion this node has seen; 0 if there was none.
+    /// Thread-safe.
     /// </summary>
     public long ScheduledAt => Volatile.Read(ref _scheduledAt);
 

@@ -6,10 +6,6 @@ namespace Redis.Server.Modules.Monitoring;
 /// Computes the alerts on the monitoring web page. It merges the warnings that the members report about themselves, and
 /// adds two that need a view of all members: a clock that differs from the others, and the lack of a leader.
 /// </summary>
-/// <remarks>
-/// Names such as ClockOff and NoLeader are rows of the table Conditions.All. Each row is one thing that can be wrong. A
-/// Reading is a measurement for a row, and the row "holds" if that measurement crosses its threshold.
-/// </remarks>
 internal static class AlertEvaluator
 {
     /// <summary>The alerts that are firing, critical ones first.</summary>

@@ -124,9 +124,6 @@ internal sealed record NodeReport
     /// <summary>
     /// Builds this node's report. It queries the file system, so it must not run on the apply thread.
     /// </summary>
-    /// <param name="node">The node.</param>
-    /// <param name="history">Its activity in the last hour.</param>
-    /// <param name="slowLog">A copy of its slow log, taken on the apply thread.</param>
     public static NodeReport Of(ModuleContext node, ActivityHistory history, IReadOnlyList<SlowLogEntry> slowLog)
     {
         RaftStatus? status = node.Group.Status;

@@ -8,11 +8,6 @@ namespace Redis.Server.Modules.RedisReplication;
 /// that disconnects before the supplement's end must therefore not get a partial resync. To detect this case, the
 /// replica gets an id that contains the offset at which its supplement ends.
 /// </summary>
-/// <remarks>
-/// For example, the snapshot is at offset 1000 of the shared stream, and the supplement has 100 bytes. The replica is
-/// told that it starts at offset 900, under an id that contains 1000. If it reconnects at 950, Resolve leaves that id,
-/// which matches no stream and so causes a full sync. From 1000 on, Resolve returns the shared id.
-/// </remarks>
 internal static class DerivedReplicationId
 {
     // An id has 40 hex digits. A derived id keeps the first 26 of the shared stream's id; the last 14 are the offset.

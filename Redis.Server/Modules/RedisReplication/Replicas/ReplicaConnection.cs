@@ -6,9 +6,8 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Serves one Redis replica after SYNC or PSYNC. It sends a snapshot, and then the feed (the stream of write commands
-/// in Redis's replication format). A partial resync omits the snapshot, if the backlog (the buffer of the recent feed)
-/// has all that the replica lacks.
+/// Serves one Redis replica after SYNC or PSYNC. It sends a snapshot, and then the feed. A partial resync omits the
+/// snapshot, if the backlog has all that the replica lacks.
 /// </summary>
 /// <param name="client">The replica's connection.</param>
 /// <param name="replicas">The node's replicas and their replication stream.</param>

@@ -64,9 +64,9 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Called when a rolling upgrade raises the cluster's feature level. Older releases did not replicate the expiries
-    /// of hash fields. A feed that such a release started has offsets below <see cref="FirstOffset"/>. The replicas of
-    /// such a feed need a full resync to get the missing expiries.
+    /// Called when a rolling upgrade raises the group version. Older releases did not replicate the expiries of hash
+    /// fields. A feed that such a release started has offsets below <see cref="FirstOffset"/>. The replicas of such a
+    /// feed need a full resync to get the missing expiries.
     /// </summary>
     public void OnVersionRaised()
     {

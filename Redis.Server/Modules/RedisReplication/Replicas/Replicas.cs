@@ -4,11 +4,7 @@ using Raft.Core;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>Tracks the Redis replicas (PSYNC clients, not Raft followers) that are connected to this node.</summary>
-/// <remarks>
-/// The replicas receive the feed: the stream of write commands in Redis's replication format. The cluster produces the
-/// feed only while a lease lasts. A log entry sets the lease's deadline. While replicas are connected, this node
-/// periodically asks the leader to renew the lease.
-/// </remarks>
+/// <remarks>While replicas are connected, this node periodically asks the leader to renew the feed's lease.</remarks>
 internal sealed class Replicas : IDisposable
 {
     // By default, a replica disconnects after a minute of silence. Each renewal of the lease also sends the replicas a
@@ -62,7 +58,6 @@ internal sealed class Replicas : IDisposable
 
     public SnapshotManager Snapshots { get; }
 
-    /// <summary>The feature level that all members of the Raft group support.</summary>
     public int GroupVersion => _self.GroupVersion;
 
     public ReplicaFeed Feed { get; }

@@ -1,8 +1,8 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// REPLICAOF and SLAVEOF, which make the whole cluster a replica of an upstream Redis (the "source"), or a master
-/// again. They go through the Raft log, so all nodes agree on the source.
+/// REPLICAOF and SLAVEOF, which make the whole cluster a replica of an upstream Redis (the source), or a master again.
+/// They go through the Raft log, so all nodes agree on the source.
 /// </summary>
 internal static class ReplicaOfCommands
 {
@@ -36,7 +36,6 @@ internal static class ReplicaOfCommands
             return;
 
         string host = ByteText.Decode(args[1]);
-        // An empty StopReason means that replication is still running.
         if (state.Source is { StopReason: "" } source && source.Port == port
             && string.Equals(source.Host, host, StringComparison.OrdinalIgnoreCase))
         {

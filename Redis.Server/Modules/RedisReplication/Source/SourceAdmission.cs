@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// The leader's check of memory and disk space for what an upstream Redis sends. maxmemory does not apply to that data,
 /// but a committed entry that exhausts the memory would stop every node, and would do so again at each restart. Each
-/// link to the upstream Redis has its own instance. The data of a full sync is called the "copy".
+/// link to the upstream Redis has its own instance.
 /// </summary>
 /// <param name="node">This node.</param>
 /// <param name="capacity">The bytes of data that the group can hold.</param>

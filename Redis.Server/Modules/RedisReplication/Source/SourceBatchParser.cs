@@ -10,16 +10,9 @@ internal readonly record struct SourceBatch(
     int Length, bool IsAckRequested, bool HoldsBackCommands, bool NeedsMoreInput, string? Refusal);
 
 /// <summary>
-/// Checks the command stream of the "source", the upstream Redis of REPLICAOF, and cuts it into log entries. Each
-/// transaction stays in one entry. The caller proposes the result of ParseBatch, and then calls Consume.
+/// Checks the command stream of the source, and cuts it into log entries. Each transaction stays in one entry. The
+/// caller proposes the result of ParseBatch, and then calls Consume.
 /// </summary>
-/// <remarks>
-/// <code>
-/// SET a 1 | MULTI, SET b 2 | SET c…
-/// batch   | held back      | incomplete
-///         readyBytes       _parsedBytes
-/// </code>
-/// </remarks>
 /// <param name="input">The received bytes that have not been proposed yet.</param>
 /// <param name="context">The replicated state.</param>
 /// <param name="admission">Is shown each command, so that it can estimate the memory that a batch needs.</param>

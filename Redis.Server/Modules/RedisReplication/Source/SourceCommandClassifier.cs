@@ -28,10 +28,7 @@ internal enum SourceCommandKind
     Newer,
 }
 
-/// <summary>
-/// Classifies the commands received from the "source": an upstream Redis that this server replicates, or an append-only
-/// file that it imports.
-/// </summary>
+/// <summary>Classifies the commands received from an upstream Redis, or from an append-only file.</summary>
 internal static class SourceCommandClassifier
 {
     public static SourceCommandKind Classify(CommandArgs args)

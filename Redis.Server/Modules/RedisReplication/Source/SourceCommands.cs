@@ -1,8 +1,8 @@
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Executes the replication stream of the "source", the external Redis of which this cluster is a replica (REPLICAOF).
-/// As on a Redis replica, these commands may write although clients may not. Apply thread only.
+/// Executes the replication stream of the source. As on a Redis replica, these commands may write although clients may
+/// not. Apply thread only.
 /// </summary>
 internal sealed class SourceCommands(CommandContext context)
 {

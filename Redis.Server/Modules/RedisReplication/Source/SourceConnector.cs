@@ -4,14 +4,10 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.RedisReplication;
 
-/// <summary>
-/// Maintains the link to the "source" (the upstream Redis named by REPLICAOF) while this node is the leader, and
-/// reconnects after failures.
-/// </summary>
+/// <summary>Maintains the link to the source while this node is the leader, and reconnects after failures.</summary>
 /// <remarks>
 /// A broken link is retried every second. A refusal of the source's data is final: a log entry sets the source's
-/// StopReason, and no leader connects until the next REPLICAOF. The "copy" is the data of a full sync, which each node
-/// loads from log entries beside its present data.
+/// StopReason, and no leader connects until the next REPLICAOF.
 /// </remarks>
 internal sealed class SourceConnector : IDisposable
 {
@@ -41,7 +37,7 @@ internal sealed class SourceConnector : IDisposable
         SourceState.Of(context).Changed += OnSourceChanged;
 
         // A leader of an earlier release may have committed a full sync that no node had the memory to load. A new
-        // leader then "withdraws" it with a refusal. Take a snapshot to remove that sync from the log. Otherwise a node
+        // leader then withdraws it with a refusal. Take a snapshot to remove that sync from the log. Otherwise a node
         // that restarts with more memory would replay the log, and load the refused data.
         SourceState.Of(context).CopyWithdrawn += () =>
             _ = node.Control.Snapshots.TakeAsync(keepsTail: false, waits: true);

@@ -17,10 +17,9 @@ internal enum SourceLinkState
 }
 
 /// <summary>
-/// The leader's connection to the "source": the upstream Redis that the cluster replicates from (REPLICAOF). To the
-/// source, the cluster looks like an ordinary replica. The link sends PSYNC and proposes what it receives as log
-/// entries. It acknowledges only offsets that the cluster has applied, so WAIT on the source means that a write is
-/// committed here. Each node parses the chunks of a full sync into a "copy", which replaces its data at the end.
+/// The leader's connection to the source. To the source, the cluster looks like an ordinary replica. The link sends
+/// PSYNC and proposes what it receives as log entries. It acknowledges only offsets that the cluster has applied, so
+/// WAIT on the source means that a write is committed here.
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal sealed class SourceLink : IDisposable
@@ -47,14 +46,6 @@ internal sealed class SourceLink : IDisposable
     private readonly SendQueue _output;
     private readonly ITimer _timer;
 
-    /// <param name="source">The source's address, replication id and offset, as of the last log entry.</param>
-    /// <param name="clusterId">This cluster's id.</param>
-    /// <param name="context">The replicated state, to which the proposed entries are applied.</param>
-    /// <param name="proposer">Proposes the received data as log entries.</param>
-    /// <param name="admission">Checks that the data fits before it is proposed.</param>
-    /// <param name="transport">The connection, which the link owns.</param>
-    /// <param name="options">Credentials and timeouts.</param>
-    /// <param name="logger">Logs the progress of syncs.</param>
     public SourceLink(ReplicationSource source, string clusterId, CommandContext context, SourceProposer proposer,
         SourceAdmission admission, Transport transport, ServerOptions options, ILogger logger)
     {
@@ -202,8 +193,7 @@ internal sealed class SourceLink : IDisposable
         }
 
         // A node may drop chunks that do not fit in its memory, but it cannot refuse FullSyncCompleted. So the leader
-        // loads and checks the whole file before it proposes that entry. SettledAsync waits until the proposed chunks
-        // are applied, and the copy is idle once it has parsed them.
+        // loads and checks the whole file before it proposes that entry.
         await _proposer.SettledAsync().ConfigureAwait(false);
         while (DataReplacement.Of(_context).Copy is { IsIdle: false })
             await Platform.Delay(RetryDelay).ConfigureAwait(false);

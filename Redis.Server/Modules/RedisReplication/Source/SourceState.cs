@@ -4,7 +4,7 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The replicated state of the cluster as a replica of an upstream Redis, the "source". The choice of source, its RDB
+/// The replicated state of the cluster as a replica of an upstream Redis (the source). The choice of source, its RDB
 /// file and its commands all arrive as log entries. Every node therefore knows the applied offset, and a new leader
 /// resumes from there without applying anything twice. Apply thread only, except where a method or property is
 /// documented otherwise.

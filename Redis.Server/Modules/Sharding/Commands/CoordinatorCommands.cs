@@ -1,9 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// The subcommands of RAFT.SHARDGROUP with which an operator shows or changes the coordinator: the shard group that
-/// orders changes of the metadata (users, functions and scripts) for all groups.
-/// </summary>
+/// <summary>The subcommands of RAFT.SHARDGROUP with which an operator shows or changes the coordinator.</summary>
 internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBarrier, ShardingService sharding)
 {
     /// <summary>COORDINATOR: the coordinator's id or null, its epoch (term), and the metadata version here.</summary>

@@ -1,11 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The subcommands of RAFT.SHARDGROUP that only nodes send. They run on the leader.</summary>
-/// <remarks>
-/// Shard groups share their metadata: users, function libraries and scripts. One group, the coordinator, orders the
-/// changes to it. An epoch is to coordinators what a term is to Raft leaders. A position says how far a group has got
-/// in that order, chiefly by an epoch and a version, which are like the term and index of a log entry.
-/// </remarks>
 internal sealed class PeerCommands(CommandContext context, IGroupView group, IReadBarrier readBarrier,
     ShardingService sharding)
 {
@@ -48,8 +43,7 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
         });
 
     /// <summary>
-    /// ITEMS: replies with this group's users, function libraries and scripts. The coordinator group requests them when
-    /// this group joins.
+    /// ITEMS: replies with this group's metadata. The coordinator group requests it when this group joins.
     /// </summary>
     public LocalResult Items(ClientConnection client, RespWriter reply) => ShardCommands.Read(
         readBarrier, client, reply,
@@ -77,15 +71,6 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
     }
 
     /// <summary>TELL entry: commits, in this group's log, an entry that another group has sent.</summary>
-    /// <remarks>
-    /// <code>
-    /// kind       what the entry does in this group
-    /// Table      merges the sender's slot table
-    /// Sync       applies changes of metadata that the coordinator has ordered
-    /// Gossip     merges metadata by timestamps, while groups use the protocol of release 0.2.0 (no coordinator)
-    /// Published  delivers pub/sub messages that were published in the sender's group
-    /// </code>
-    /// </remarks>
     public LocalResult Tell(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (args.Count != 3 || SenderOf(args[2], context.Version) is not { } sender)

@@ -6,8 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are compatible
-/// with RedisRaft. Two kinds of number occur: the revision rises with each change of this group's table, whereas a slot
-/// version orders the changes of one slot's owner across all groups.
+/// with RedisRaft.
 /// </summary>
 /// <remarks>
 /// The subcommands that Help omits are internal:
@@ -23,7 +22,6 @@ namespace Redis.Server.Modules.Sharding;
 /// ITEMS             the coordinator     get this group's metadata
 /// AWAIT             a follower          wait until a change of metadata has reached all groups
 /// </code>
-/// Metadata means users, function libraries and scripts. The coordinator is the group that orders changes to it.
 /// </remarks>
 internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, IGroupView group,
     IReadBarrier readBarrier, ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks,

@@ -3,9 +3,8 @@ using System.Diagnostics.CodeAnalysis;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// RAFT.SHARDGROUP ADD, REPLACE and REPLACEIF, which change this group's table of groups and their slots. The revision
-/// rises with each change of that table, whereas a slot version orders the changes of one slot's owner across all
-/// groups. The words of a request include "RAFT.SHARDGROUP" and the subcommand.
+/// RAFT.SHARDGROUP ADD, REPLACE and REPLACEIF, which change this group's table of groups and their slots. The words of
+/// a request include "RAFT.SHARDGROUP" and the subcommand.
 /// </summary>
 internal sealed class ShardTableCommands(ServerOptions options, IGroupView group, ShardingService sharding)
 {

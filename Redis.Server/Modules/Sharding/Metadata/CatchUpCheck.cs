@@ -1,15 +1,13 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Decides whether this shard group has caught up with the other groups' slot tables and metadata (users, functions and
-/// scripts). A group that was restored, or is importing its first slots, is fenced until then: it serves no slots. If
-/// an operator makes it serve earlier, it is marked MayBeStale instead. Runs on the leader's apply thread.
+/// Decides whether this shard group has caught up with the other groups' slot tables and metadata. A group that was
+/// restored, or is importing its first slots, is fenced until then: it serves no slots. If an operator makes it serve
+/// earlier, it is marked MayBeStale instead. Runs on the leader's apply thread.
 /// </summary>
 /// <remarks>
-/// Each peer is the connection to another group, and holds its digest: the versions of that group's state. A peer is
-/// fresh if the digest was requested after this group's status last changed. It is exempt if its group is unreachable
-/// and has no slots. A position is a point in the history of the metadata. Its Owner is the coordinator, the group that
-/// orders all changes.
+/// A peer is fresh if the digest was requested after this group's status last changed. It is exempt if its group is
+/// unreachable and has no slots.
 /// <code>
 /// status           ends when
 /// Fence.Restored   all groups list this one, and none has later slots or metadata
@@ -36,7 +34,6 @@ internal sealed class CatchUpCheck(ShardState state, ModuleContext node, Func<Gr
 
     public bool MayClearStaleMark(ShardTable table)
     {
-        // IsCatchingUp means that the group is fenced as Restored or Joining. That fence must be lifted first.
         if (!Coordination.MayBeStale || state.IsCatchingUp || !HasCaughtUpWithAllGroups(table))
             return false;
 

@@ -5,23 +5,12 @@ namespace Redis.Server.Modules.Sharding;
 /// comparing clocks. Apply thread only; <see cref="MetadataService"/> drives it.
 /// </summary>
 /// <remarks>
-/// A position (<see cref="MetadataPosition"/>) is a point in the history of this metadata:
-/// <code>
-/// Lineage       names the history; clusters that were formed independently have different ones
-/// Branch        names one side of that history after the cluster was split
-/// Epoch         rises with each takeover and each new branch, like a Raft term
-/// Author        the group that began the epoch
-/// Version       rises with each change, like a log index
-/// Coordinator   the group that orders changes; empty at the start of the first epoch
-/// Owner         the Coordinator, or the Author while there is none
-/// </code>
-/// From epoch 1 on, positions are ordered by Epoch, then Author, then Version. The exception is two branches of one
-/// lineage: there, a position is later only if its Superseded list covers the other.
+/// From epoch 1 on, positions (<see cref="MetadataPosition"/>) are ordered by Epoch, then Author, then Version. The
+/// exception is two branches of one lineage: there, a position is later only if its Superseded list covers the other.
 /// <para>
-/// One group is the coordinator, and its log orders every change. Other groups forward commands that change metadata to
-/// the coordinator. A group that is ahead sends a lagging group the missing changes as one entry, so each group holds a
-/// prefix of the coordinator's history, up to its position. A client is answered only when every group with slots has
-/// committed its change.
+/// Other groups forward commands that change metadata to the coordinator. A group that is ahead sends a lagging group
+/// the missing changes as one entry, so each group holds a prefix of the coordinator's history, up to its position. A
+/// client is answered only when every group with slots has committed its change.
 /// </para>
 /// <para>
 /// Therefore a group with stable slots can take over from a lost coordinator without undoing an acknowledged change,
@@ -39,17 +28,6 @@ namespace Redis.Server.Modules.Sharding;
 /// Release 0.2.0 had no coordinator: its groups gossiped changes, and the later timestamp won. Groups that open its
 /// data gossip until they have chosen a coordinator. Restored groups need that to catch up before they can choose one.
 /// </para>
-/// <para>
-/// For example, with the groups A, B and C:
-/// </para>
-/// <code>
-/// event                                  entry                     result
-/// the groups are linked                  TakeOver in A             epoch 1 begins, without a coordinator
-/// A collects the others' metadata        Merge in A, Sync in B, C  all have the same metadata
-/// B and C have reached A's position      HandOver in A             A is the coordinator
-/// a client changes a user in A           Sync in B, C              the version rises
-/// A is lost, and an operator chooses B   TakeOver in B             epoch 2 begins, and B is the coordinator
-/// </code>
 /// </remarks>
 internal sealed class Coordination(CommandContext context, ShardState state) : ISnapshotPart
 {
@@ -136,7 +114,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return ApplySync(
                     basis: reader.Position(), next: reader.Position(), items: reader.Items(), isAwaited: reader.Flag(),
                     listsTombstones: !reader.IsAtEnd && reader.Flag());
-            // Adds a joining group's items (users, libraries and scripts) to those of the coordinator.
+            // Adds a joining group's items to those of the coordinator.
             case ShardAction.Merge when IsOrBecomesCoordinator(state.Table!.Own.Id):
                 return state.SharedItems.MergeAndOrder(reader.Items());
             case ShardAction.CaughtUp:
@@ -153,7 +131,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     /// <summary>
     /// Builds the entry that brings another group from the position that it reports (the basis) to this group's. It
-    /// holds either a delta, which is the items (users, libraries and scripts) changed since the basis, or all items.
+    /// holds either a delta, which is the items changed since the basis, or all items.
     /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
@@ -310,8 +288,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     }
 
     /// <summary>
-    /// A stable slot is one that this group is neither importing nor migrating away. The coordinator is sure to wait
-    /// for a group that has one, so once that group has caught up, it misses no acknowledged change.
+    /// The coordinator is sure to wait for a group that has a stable slot, so once that group has caught up, it misses
+    /// no acknowledged change.
     /// </summary>
     private bool IsCaughtUpWithStableSlots(ShardTable table) => !state.IsCatchingUp && table.Own.HasStableSlots;
 
@@ -364,8 +342,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     /// <summary>
     /// Applies another group's SyncFor, which leads from the position "basis" to "next". This group is awaited if it
-    /// has slots in the sender's table. Tombstones are the records of deleted items. With listsTombstones, the entry
-    /// has all that the sender keeps, and this group drops the others.
+    /// has slots in the sender's table. With listsTombstones, the entry has all that the sender keeps, and this group
+    /// drops the others.
     /// </summary>
     private string ApplySync(
         MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited, bool listsTombstones)

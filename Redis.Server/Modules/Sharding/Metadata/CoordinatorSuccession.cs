@@ -1,8 +1,7 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Decides when this shard group takes over or hands over the role of coordinator: the group that orders all changes of
-/// metadata (users, functions and scripts). Runs on the leader's apply thread.
+/// Decides when this shard group takes over or hands over the role of coordinator. Runs on the leader's apply thread.
 /// </summary>
 /// <remarks>
 /// The role's owner is the coordinator, or the group that is about to become it. The two differ only after a cluster's
@@ -13,11 +12,6 @@ namespace Redis.Server.Modules.Sharding;
 /// the others have the first owner's metadata  HandOver to itself         that owner becomes the coordinator
 /// the coordinator serves no slots             HandOver to another group  that group becomes the coordinator
 /// </code>
-/// <para>
-/// A <see cref="MetadataPosition"/> is a point in the history of changes. Its Lineage identifies the cluster's history,
-/// its Branch identifies one side of a split, and its Epoch rises with each takeover. Its Coordinator is empty while
-/// the first Owner merges. Each peer is the connection to another group, and its Digest is that group's latest report.
-/// </para>
 /// </remarks>
 internal sealed class CoordinatorSuccession(Coordination coordination, Func<GroupMessenger[]> peers)
 {

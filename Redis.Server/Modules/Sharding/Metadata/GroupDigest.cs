@@ -98,9 +98,9 @@ internal sealed record GroupDigest(string Group)
     }
 
     /// <summary>
-    /// Whether this group replaces group <paramref name="id"/>. A group gets a new id each time it is restored. If A
-    /// was restored as B, and later again as C, then C replaces both A and B. C may never have heard of B, so
-    /// <paramref name="known"/> supplies the other successors, here from A to B.
+    /// Whether this group replaces group <paramref name="id"/>. A group gets a new id each time it is restored.
+    /// Successive replacements may never have heard of each other, so <paramref name="known"/> supplies the other
+    /// successors.
     /// </summary>
     public bool IsSuccessorOf(string id, IReadOnlyDictionary<string, string> known)
     {

@@ -112,8 +112,8 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     }
 
     /// <summary>
-    /// Requests a group's digest: its former ids, and the versions of the state that groups share. Returns null if the
-    /// node does not answer, or if its group was never linked to another group.
+    /// Requests a group's digest. Returns null if the node does not answer, or if its group was never linked to another
+    /// group.
     /// </summary>
     public async Task<GroupDigest?> TryFetchDigestAsync(string address)
     {

@@ -5,21 +5,13 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's connection to one other group. It periodically fetches that group's digest (the versions of its state),
-/// and sends what the group lacks: the slot table, metadata (users, functions and scripts) and pub/sub messages. Every
-/// send is idempotent, so nothing is lost or duplicated when either leader changes. The I/O runs on the thread pool;
-/// all state belongs to the apply thread.
+/// The leader's connection to one other group. It periodically fetches that group's digest, and sends what the group
+/// lacks: the slot table, metadata and pub/sub messages. Every send is idempotent, so nothing is lost or duplicated
+/// when either leader changes. The I/O runs on the thread pool; all state belongs to the apply thread.
 /// </summary>
 /// <remarks>
-/// One group, the coordinator, orders the changes of metadata. A position is a point in that history, and names the
-/// coordinator (Owner) and its term (epoch). Independently formed clusters have different histories (lineages), and the
-/// sides of a split cluster have different branches of one history.
-/// <para>
 /// One request is in flight at a time. Each step does the first of these that is due: fetch the digest, send the table,
 /// send metadata, send messages. What is sent is a log entry, which the other group commits in its own log.
-/// After a reply or a failure, service.Reconcile acts on the news, for example by acknowledging a change that all
-/// groups now have.
-/// </para>
 /// </remarks>
 internal sealed class GroupMessenger(string group, ModuleContext node, ShardProposals proposals, GroupFinder finder,
     MetadataService service, ILogger logger)
@@ -91,7 +83,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
     /// <summary>
     /// Whether the group has committed all metadata up to a position. Before the first epoch, a position is not
-    /// "ordered", and only counts this group's own changes.
+    /// ordered, and only counts this group's own changes.
     /// </summary>
     public bool HasReached(MetadataPosition target) =>
         target.IsOrdered ? Digest?.Position?.Includes(target) == true : _gossipedVersion >= target.Version;

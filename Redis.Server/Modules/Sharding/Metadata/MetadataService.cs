@@ -4,29 +4,15 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's part of the protocol that gives all groups the same metadata: users, functions and scripts (see
-/// <see cref="Coordination"/>). For every other group, the service keeps a messenger: a connection that fetches the
-/// group's digest. A digest lists the versions of a group's state. From the digests, the service decides which log
-/// entries to propose. It also delays the reply to a metadata change until all groups have committed it. The same
-/// periodic step, Reconcile, keeps this group's node list current in the slot table, and trims the pub/sub messages
-/// that are retained for other groups. Apply thread only, except where documented otherwise.
+/// The leader's part of the protocol that gives all groups the same metadata (see <see cref="Coordination"/>). For
+/// every other group, the service keeps a messenger: a connection that fetches the group's digest. From the digests,
+/// the service decides which log entries to propose. It also delays the reply to a metadata change until all groups
+/// have committed it. The same periodic step, Reconcile, keeps this group's node list current in the slot table, and
+/// trims the pub/sub messages that are retained for other groups. Apply thread only, except where documented otherwise.
 /// </summary>
 /// <remarks>
-/// <para>
-/// One group, the coordinator, orders all changes. A position is a point in their history. Until groups are linked,
-/// each changes its own metadata. The first coordinator begins by merging the metadata of the groups, and positions are
-/// "ordered" from its takeover on.
-/// </para>
-/// <para>
-/// A messenger keeps the last digest that it received, which may be old. Refresh requests a new one, and IsFresh is
-/// false until that has arrived. A messenger is exempt if its connection has failed and its group has no slots, so that
-/// a change need not wait for it.
-/// </para>
-/// <para>
-/// A group is catching up after a restore from a snapshot (IsRestored), or when it imports its first slots. Until it
-/// has what the others have acknowledged, a fence keeps it from serving slots. If an operator lifts the fence early,
-/// the group gets a stale mark (MayBeStale), which keeps it from taking over as coordinator.
-/// </para>
+/// Until groups are linked, each changes its own metadata. The first coordinator begins by merging the metadata of the
+/// groups, and positions are ordered from its takeover on.
 /// </remarks>
 internal sealed class MetadataService : IDisposable
 {

@@ -4,7 +4,6 @@ namespace Redis.Server.Modules.Sharding;
 /// Reads and writes this group's users, libraries and scripts in the form in which they are sent to other shard groups:
 /// as the bytes of their rules or code, or null if they do not exist. Apply thread only.
 /// </summary>
-/// <remarks>SharedItems.LoadLibrary stores libraries, and resolves conflicts between their function names.</remarks>
 internal sealed class SharedItemValues(CommandContext context, ShardState state)
 {
     private Scripts Scripts => Scripts.Of(context);

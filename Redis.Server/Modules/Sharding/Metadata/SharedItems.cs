@@ -12,13 +12,13 @@ internal readonly record struct SharedItem(SharedItemKind Kind, string Name, lon
 /// deleted user or library remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
 /// <remarks>
-/// Normally a group is ordered: one group, the coordinator, numbers all changes with versions, and the others get them
-/// in a sync, either as a delta (the changes after a version) or as all items. Before a coordinator is chosen, a group
-/// that has others accepts no changes, unless it has the data of 0.2.0. Then it gossips: each change has a timestamp
-/// (stamp), and a merge keeps the later one. The coordinator also uses a merge to take the items of a joining group.
+/// Normally a group is ordered: the coordinator numbers all changes with versions, and the others get them in a sync,
+/// either as a delta (the changes after a version) or as all items. Before a coordinator is chosen, a group that has
+/// others accepts no changes, unless it has the data of 0.2.0. Then it gossips: each change has a timestamp (stamp),
+/// and a merge keeps the later one. The coordinator also uses a merge to take the items of a joining group.
 /// <para>
-/// If an operator splits the cluster, each side continues on its own branch of the history of changes. A group must
-/// begin its branch (BranchIfSplit) before it acknowledges a change of a user or library.
+/// After an operator has split the cluster, a group must begin its branch (BranchIfSplit) before it acknowledges a
+/// change of a user or library.
 /// </para>
 /// </remarks>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
@@ -55,7 +55,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     /// <summary>
     /// The oldest version from which a delta can be built. Earlier tombstones may have been dropped. It advances once
-    /// per Period: for example, it is 1,000 while Latest is between 3,000 and 3,499.
+    /// per Period.
     /// </summary>
     public long OldestBasis => LastSweepVersion - KeptVersions;
 
@@ -71,7 +71,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private bool HasOtherCoordinator =>
         Coordination.IsOrdered && state.HasOthers && Coordination.Position.Owner != state.Table!.Own.Id;
 
-    // The keys of all items and records. A "pinned" script, such as one from SCRIPT LOAD, is exempt from eviction.
+    // The keys of all items and records.
     private IEnumerable<string> AllKeys =>
         ReplicatedUsers.Of(context).Names.Select(name => KeyOf(SharedItemKind.User, name))
         .Concat(Scripts.Libraries.All.Select(library => KeyOf(SharedItemKind.Library, library.Name)))

@@ -23,7 +23,7 @@ internal static class VersionStamp
 
     /// <summary>
     /// A version whose counter is the time in milliseconds, as in release 0.2.0. It is used only until the groups have
-    /// chosen one of them, the coordinator, to order the changes of users, functions and scripts.
+    /// chosen a coordinator.
     /// </summary>
     public static long FromClock(long? previous, long now, string group)
     {

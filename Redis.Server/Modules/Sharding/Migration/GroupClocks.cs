@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Compares this group's cluster time (the clock by which its keys expire) with that of a migration's target group, so
-/// that expiry times can be converted. Not thread-safe: only one migration runs at a time.
+/// Compares this group's cluster time with that of a migration's target group, so that expiry times can be converted.
+/// Not thread-safe: only one migration runs at a time.
 /// </summary>
 internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, ILogger logger)
 {

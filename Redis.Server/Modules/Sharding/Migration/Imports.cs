@@ -4,10 +4,6 @@ namespace Redis.Server.Modules.Sharding;
 /// Applies imports: log entries with keys that migrate here from another group. An import that is older than its slot's
 /// latest import is refused, because it could overwrite what clients have written here since.
 /// </summary>
-/// <remarks>
-/// An import's number consists of Lock, the id of the source group's entry that locked the keys, and a
-/// chunk number. Its session identifies the migration.
-/// </remarks>
 internal sealed class Imports(CommandContext context, ShardState state)
 {
     // RDB's opcode for an expiry time. No dump begins with this byte, so it can mark an optional prefix.

@@ -2,8 +2,7 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Copies a large value to another group while clients keep using it: first the value in chunks, then the commands that
-/// have changed it since. The key is locked only while the final batch of commands is sent. The caller sends what Next
-/// returns until IsCaughtUp, locks the key, and sends Last. It abandons a copy that IsBroken. Apply thread only.
+/// have changed it since. The key is locked only while the final batch of commands is sent. Apply thread only.
 /// </summary>
 internal sealed class LiveCopy : IDisposable
 {

@@ -1,9 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Converts expiry times from this group's cluster time (the clock by which its keys expire) to another group's, so
-/// that migrated keys keep their time to live. The two can differ even if all wall clocks are correct now: cluster time
-/// never goes back, so it stays ahead after a fast clock is corrected.
+/// Converts expiry times from this group's cluster time to another group's, so that migrated keys keep their time to
+/// live. The two can differ even if all wall clocks are correct now: cluster time never goes back, so it stays ahead
+/// after a fast clock is corrected.
 /// </summary>
 /// <param name="Milliseconds">How far the other group is ahead; negative if it is behind.</param>
 internal readonly record struct TimeShift(long Milliseconds)

@@ -3,7 +3,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// Copies the replies that RAFT.ONCE has stored for idempotent retries to the target group of migrating slots. It runs
 /// after the last key has moved, when the source stores no new replies for these slots. The source keeps its copies,
-/// because clients may still retry there. It also runs when a migration is reverted.
+/// because clients may still retry there.
 /// </summary>
 internal sealed class TokenMigration(ServerOptions options, Databases databases, ServerApplyLoop applyLoop,
     NodeClient nodeClient, ShardingService sharding)

@@ -2,12 +2,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Checks the requests that a node of another group relays here. Two things are known only here: whether this node has
-/// memory, and whether this group still shares its metadata (users, functions and scripts) with the sender's group.
+/// memory, and whether this group still shares its metadata with the sender's group.
 /// </summary>
-/// <remarks>
-/// The two checks are independent. <see cref="ProxyInlet"/> calls TryAdmit for the memory. <see cref="ProxiedClient"/>
-/// refuses a request if ChangesMetadata is true and IsSenderMember is false.
-/// </remarks>
 /// <param name="table">The commands.</param>
 /// <param name="shards">This group's state.</param>
 /// <param name="address">From the sender's handshake; see <see cref="AddressOf"/>.</param>
@@ -15,10 +11,7 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class CrossGroupRequests(
     CommandTable table, ShardState shards, string address, Func<bool> isOutOfMemory)
 {
-    /// <summary>
-    /// The reply to a change of metadata whose sender's group was removed while the change ran. Such changes are
-    /// relayed to the coordinator, which is the group that makes them for all groups.
-    /// </summary>
+    /// <summary>The reply to a change of metadata whose sender's group was removed while the change ran.</summary>
     public const string RemovedError = "ERR done only in the coordinator's shard group, which has removed this one";
 
     private const char Separator = '@';

@@ -49,15 +49,13 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     }
 
     /// <summary>
-    /// Submits a client's staged requests, which are those that have been parsed but not yet submitted. Reads and
-    /// writes are relayed over the link. This node answers the other requests itself.
+    /// Submits a client's staged requests. Reads and writes are relayed over the link. This node answers the other
+    /// requests itself.
     /// </summary>
     public void Submit(RequestQueue queue, ProxyLink link)
     {
         queue.Routing.RelayedAt = Platform.TickCount;
 
-        // The first loop sets the state of each staged request. The second publishes them: it hands them to the apply
-        // thread, which writes their replies in order.
         bool hasLocalRequests = false;
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {

@@ -12,17 +12,12 @@ internal sealed class ProxiedClient : IRequester
     private readonly ModuleContext _node;
     private readonly CrossGroupRequests _crossGroup;
 
-    // The sequence number of the last request that changes metadata: the users, functions and scripts of all groups.
+    // The sequence number of the last request that changes metadata.
     private long _lastChange;
 
     // The last probe: the blocked command's entry, the tick count of its timeout, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
 
-    /// <param name="session">The session id.</param>
-    /// <param name="address">The address of the client's node.</param>
-    /// <param name="output">The connection to the client's node.</param>
-    /// <param name="node">This node's services.</param>
-    /// <param name="crossGroup">Checks the requests of that node's group.</param>
     public ProxiedClient(
         long session, string address, SendQueue output, ModuleContext node, CrossGroupRequests crossGroup)
     {

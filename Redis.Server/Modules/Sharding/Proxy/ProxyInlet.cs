@@ -4,9 +4,6 @@ namespace Redis.Server.Modules.Sharding;
 /// The leader's end of a proxy connection: it submits the requests that another node relays for its clients. That node
 /// belongs to another shard group. Each client has a session, and all sessions end with the connection.
 /// </summary>
-/// <param name="transport">The connection.</param>
-/// <param name="address">The address in its handshake.</param>
-/// <param name="node">This node's services.</param>
 internal sealed class ProxyInlet(Transport transport, string address, ModuleContext node) : IPeerReceiver
 {
     private readonly CrossGroupRequests _crossGroup =
@@ -167,8 +164,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
             static (most, command, args) => OutageRules.Max(most, OutageRules.PolicyOf(command, args)));
         bool isTransaction = new Envelope(payload.Span).Request is [EntryPayload.Transaction, ..];
 
-        // A token can only lower the policy to Plain, so a plain command is not searched for one. getsNoError means
-        // that an outage closes the client's connection instead of sending an error.
+        // A token can only lower the policy to Plain, so a plain command is not searched for one.
         staged.HasToken = (ofCommands != OutagePolicy.Plain || isTransaction) && _commands.HasToken(payload.Span);
         staged.Classify(ofCommands, getsNoError: isTransaction);
     }

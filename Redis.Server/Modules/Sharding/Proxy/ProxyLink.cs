@@ -22,8 +22,6 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly List<ProxiedRequest> _sending = [];
 
     // When a client leaves, its session is removed from _byClient at once, and from _byId after its last reply.
-    // A client is identified by its RequestQueue. A session's Calls are its unanswered requests, oldest first. Each has
-    // a SessionNumber, which its reply repeats, and a QueueNumber, by which Work.Resolve hands the reply to the client.
     private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
@@ -191,7 +189,7 @@ internal sealed class ProxyLink : IPeerReceiver
     /// <summary>Records a request as in flight and adds it to _sending, unless it is an EXEC that must abort.</summary>
     private void AddToSession(ProxySession session, in ProxyCandidate candidate)
     {
-        // WatchesOfExec is set for an EXEC that follows a WATCH. The other group's leader checks the watched keys.
+        // The other group's leader checks the watched keys.
         if (candidate.WatchesOfExec is { } watchedByClient)
         {
             // That leader could miss a conflict if a WATCH has failed, or was sent in another session. The EXEC is then

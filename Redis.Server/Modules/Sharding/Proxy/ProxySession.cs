@@ -114,9 +114,8 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     /// <summary>
-    /// Whether <see cref="OutageRules"/> lets any request wait beyond its timeout. An example is a non-blocking pop
-    /// such as LPOP, whose reply is the only copy of the element. If so, the link does not time this session out, and
-    /// stays open for the reply even if another link has replaced it.
+    /// Whether <see cref="OutageRules"/> lets any request wait beyond its timeout. If so, the link does not time this
+    /// session out, and stays open for the reply even if another link has replaced it.
     /// </summary>
     public bool WaitsPastTimeout(TimeSpan timeout, long lastReplyAt) =>
         !Queue.Lifecycle.IsGone && Calls.Any(call => KeepsWaiting(call, timeout, lastReplyAt));

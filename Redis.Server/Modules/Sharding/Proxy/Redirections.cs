@@ -2,23 +2,16 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Follows MOVED, ASK and TRYAGAIN on a client's behalf, so that with raft.follower-proxy the client needs no cluster
-/// support. Even without that option, this class forwards changes of users and functions to the coordinator (the group
-/// whose log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
+/// support. Even without that option, this class forwards changes of users and functions to the coordinator. A request
+/// is retried only when all earlier requests are answered. Apply thread only.
 /// </summary>
 /// <remarks>
-/// A "refusal" is such an error reply. TryRetry handles a retryable one by the first row that applies:
+/// TryRetry handles a retryable error reply by the first row that applies:
 /// <code>
 /// one of the first three redirects in a row          resend at once
 /// the first refusal of a change for the coordinator  resend at once, to the coordinator
 /// any refusal before the request's deadline          resend after a delay, which doubles each time
 /// any refusal after the deadline                     the client gets an error
-/// </code>
-/// The client's connection (queue.Lifecycle) can end in the meantime:
-/// <code>
-/// HasInputEnded      the client has closed its sending side, but may still read   the next target is told
-/// not SendsReplies   this node sends the client nothing more                      no refusal is followed
-/// IsGone             either of the above                                          DeadlineIfGone applies
-/// not MayPropose     the client's writes must no longer take effect               nothing is resent
 /// </code>
 /// </remarks>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
@@ -228,7 +221,6 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
     private ShardGroup? TargetOf(ClientRequest request, RedirectState state, string? address, ShardTable groups)
     {
-        // AcceptsChanges means that this group can now run the change itself, for example as the new coordinator.
         if (state.IsForCoordinator)
             return shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator;
 

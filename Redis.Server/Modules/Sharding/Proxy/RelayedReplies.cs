@@ -19,7 +19,6 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         if (request.MayBlock && remote.SequenceEqual(queue.NullReply))
             queue.Lifecycle.CloseIfGone();
 
-        // OriginalCommands is set only if the transaction has queued a node-local command, such as CLIENT SETNAME.
         bool isTransaction = request.Command is null;
         if (isTransaction && queue.OriginalCommands is { } commands)
             WriteTransaction(queue, commands, remote, reply);

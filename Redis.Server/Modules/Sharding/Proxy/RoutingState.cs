@@ -1,9 +1,8 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// One client's routing state, which ClientRoute, GroupProxy and Redirections share through its RequestQueue. A request
-/// is "relayed" when this node sends it to another shard group for the client. It is "redirected" when this node sends
-/// it again after a refusal such as MOVED or ASK.
+/// One client's routing state, kept in its RequestQueue. A request is "relayed" when this node sends it to another
+/// shard group for the client. It is "redirected" when this node sends it again after a refusal such as MOVED or ASK.
 /// </summary>
 internal sealed class RoutingState
 {

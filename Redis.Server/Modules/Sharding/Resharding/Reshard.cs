@@ -225,9 +225,8 @@ internal sealed class Reshard
     /// Turns an unfinished migration from A (batch.From) to B (batch.To) around. The caller then moves the keys back.
     /// </summary>
     /// <remarks>
-    /// A client can send a write with RAFT.ONCE and a token. The group stores the reply, so that a retry gets that
-    /// reply instead of running twice. After the reversal, retries reach B first, so B needs A's stored replies. A
-    /// failed copy does not stop the reversal, which may be the operator's remedy for that same failure.
+    /// After the reversal, retries reach B first, so B needs the replies that A has stored for RAFT.ONCE. A failed copy
+    /// does not stop the reversal, which may be the operator's remedy for that same failure.
     /// </remarks>
     private void ReverseDirection(SlotBatch batch)
     {

@@ -15,8 +15,6 @@ namespace Redis.Server.Modules.Sharding;
 /// Moved       source   deletes the keys of an attempt that has succeeded
 /// Release     source   unlocks the keys of an attempt that has failed, or whose outcome is "in doubt"
 /// </code>
-/// An attempt is in doubt if the target may have imported its keys anyway. This group then keeps serving those keys,
-/// even deleted ones, so that clients do not see the target's outdated copies.
 /// </remarks>
 internal sealed class DepartingKeys(CommandContext context, ShardState state)
 {

@@ -1,10 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>
-/// The kinds of the module's log entries. The numbers are stored in the log and sent between groups. Metadata means the
-/// users, function libraries and scripts of all groups; the coordinator is the group that decides the order of changes
-/// to the metadata.
-/// </summary>
+/// <summary>The kinds of the module's log entries. The numbers are stored in the log and sent between groups.</summary>
 internal enum ShardAction : byte
 {
     /// <summary>Gives a new cluster its slots.</summary>

@@ -33,17 +33,12 @@ internal enum Fence : byte
 }
 
 /// <summary>
-/// The sharding module's replicated state: the slot table, the keys in migration, and the metadata (users, functions
-/// and scripts) that all groups share. Apply thread only, except for the properties documented as thread-safe.
+/// The sharding module's replicated state: the slot table, the keys in migration, and the metadata that all groups
+/// share. Apply thread only, except for the properties documented as thread-safe.
 /// </summary>
 /// <remarks>
 /// Each slot and each node list in the table has a version, and the higher one wins when groups merge their tables.
 /// The table's revision is never compared between groups. The group version selects the rules of older releases.
-/// <para>
-/// A table's Own is this group, whose Ranges give its slots a role: Stable, Migrating (away) or Importing. PlaceOf
-/// says the same for one slot, with Here for Stable, and Elsewhere for no role. A group "serves" its stable and
-/// migrating slots.
-/// </para>
 /// </remarks>
 internal sealed class ShardState : ISnapshotPart
 {
@@ -116,9 +111,7 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>The keys that are locked for migration, or of which the target group may have a copy.</summary>
     public MovingKeys Moving { get; } = new();
 
-    /// <summary>
-    /// Records which group, the coordinator, orders the changes of metadata, and how far this group is.
-    /// </summary>
+    /// <summary>Records which group is the coordinator, and how far this group is.</summary>
     public Coordination Coordination { get; }
 
     /// <summary>The ACL users, function libraries and scripts, which all groups share.</summary>
@@ -182,7 +175,7 @@ internal sealed class ShardState : ISnapshotPart
 
     /// <summary>
     /// Unlocks the keys that the previous leader was migrating, because that leader cannot finish. The keys stay marked
-    /// as "in doubt": the target group may or may not have a copy of them.
+    /// as in doubt.
     /// </summary>
     public void BeginTerm() => UnlockAllAsInDoubt();
 
@@ -283,11 +276,7 @@ internal sealed class ShardState : ISnapshotPart
     private string Add(string ownId, ShardGroup group) =>
         TableOrAllSlots(ownId).TryAdd(group, out string error) is { } next ? SetTable(next) : error;
 
-    /// <summary>
-    /// Replaces the slot table. In a current cluster, an operator's REPLACE goes to SetForcedTable, which lifts the
-    /// fence, and the reshard tool's REPLACEIF goes to SetRequestedTable, which obeys it. Both call SetTable, which
-    /// validates the table and stores it with InstallTable.
-    /// </summary>
+    /// <summary>Replaces the slot table.</summary>
     private string Replace(ref ShardReader reader, bool isForced)
     {
         ShardTable? given = ShardTable.TryCreate(reader.Text(), reader.Groups(), out string error)
@@ -335,7 +324,7 @@ internal sealed class ShardState : ISnapshotPart
             return error;
 
         // If an operator forces this group to serve slots before it has caught up, record that the group may lack
-        // metadata changes that other groups have acknowledged. IsOrdered is true once there has been a coordinator.
+        // metadata changes that other groups have acknowledged.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
         if (IsCatchingUp || gainsStableSlots)
             Coordination.OnForcedToServe();

@@ -48,9 +48,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Flag(bool value) => Byte(value ? (byte)1 : (byte)0);
 
-    /// <summary>
-    /// Writes a point in the history of the items (users, libraries and scripts) that all groups share.
-    /// </summary>
+    /// <summary>Writes a point in the history of the metadata.</summary>
     public ShardWriter Position(MetadataPosition value) =>
         PositionWithoutSuperseded(value).List(value.Superseded, PositionWithoutSuperseded);
 

@@ -8,10 +8,6 @@ namespace Redis.Server.Modules.Sharding;
 /// installed only while the group has a slot table.
 /// </summary>
 /// <remarks>
-/// All groups share their "metadata": users, functions and scripts. Normally only one group, the coordinator, accepts
-/// changes of it (AcceptsChanges). The others refuse them with NoCoordinator. A refusal need not reach the client: its
-/// node reads LastRefusal, and may relay the request to the coordinator, or to the group that has the slot.
-/// <para>
 /// A group whose state may be outdated refuses even requests for its own slots. Its Fence gives the reason:
 /// <code>
 /// Fence                   the group                                             refuses
@@ -19,8 +15,6 @@ namespace Redis.Server.Modules.Sharding;
 /// Joining                 imports its first slots, and may lack metadata        its own slots
 /// MigratingSlots          came from a backup, and cannot tell which keys left   the slots that are migrating away
 /// </code>
-/// FindRefusal enforces Restored, and RefusalForSlot enforces the other two.
-/// </para>
 /// </remarks>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {

@@ -10,18 +10,6 @@ namespace Redis.Server.Modules.Sharding;
 /// A slot's changes are sequential: the source group begins a migration, then the target group ends it. Each change
 /// raises the slot's version (<see cref="VersionStamp"/>). Only operators' commands can make concurrent changes.
 /// The known table is this group's current one, a given table comes from a command, and a received one from a group.
-/// <para>
-/// A slot's owners are either one stable group, or the source and the target of its migration. The stable group or the
-/// source "serves" the slot. A table's Serves and PlaceOf refer to its own group. For example, a slot of
-/// version v1 moves from A to B with four REPLACEIF commands:
-/// </para>
-/// <code>
-/// sent to   given owners            version in that group
-/// B         A migrates, B imports   stays v1: B accepts the owners, but A decides
-/// A         A migrates, B imports   rises to v2
-/// B         B is stable             rises to v3
-/// A         B is stable             rises too, unless A has already merged B's table
-/// </code>
 /// </remarks>
 internal static class TableMerge
 {
@@ -151,9 +139,7 @@ internal static class TableMerge
 
     /// <summary>Copies a table, with newer node lists and the owners of some slots from another table.</summary>
     /// <remarks>
-    /// The result lists all groups of the copied table, but those of the other only if they get a slot. Merge copies
-    /// the known table, so it removes no group. Request copies the given table, and takes the known owners where it
-    /// rejects a change. Force passes the given table twice, so that only slot versions change.
+    /// The result lists all groups of the copied table, but those of the other only if they get a slot.
     /// </remarks>
     /// <param name="table">The table to copy.</param>
     /// <param name="other">The other table.</param>
@@ -212,7 +198,6 @@ internal static class TableMerge
     /// <summary>Whether this group has the authority to change a slot's owners, and so to raise its version.</summary>
     private static bool MayDecide(ShardTable known, ShardTable given, int slot)
     {
-        // SlotPlace.Here means that this group is the stable owner.
         bool completesImport = known.PlaceOf(slot) == SlotPlace.Importing && given.PlaceOf(slot) == SlotPlace.Here;
         bool claimsUnassignedSlot = known.Serving(slot) is null && IsInvolved(given, slot);
         return known.Serves(slot) || completesImport || claimsUnassignedSlot;
