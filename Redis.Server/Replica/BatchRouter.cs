@@ -9,12 +9,11 @@ namespace Redis.Server.Replica;
 internal readonly record struct BatchPlan(Refusal? WriteRefusal, Refusal? ReadRefusal, bool Forwards);
 
 /// <summary>
-/// Decides from this node's state whether a connection's batch of parsed ("staged") requests is served here, forwarded
-/// to the leader, or refused. Called under the consensus lock.
+/// Decides from this node's state whether a connection's batch of staged requests is served here, forwarded to the
+/// leader, or refused. Called under the consensus lock.
 /// </summary>
 /// <remarks>
-/// The first row that matches applies. PlanFor decides the first two rows, and group.RefusalUnlessLeader chooses among
-/// the other four. In the last three, the reads of a READONLY client may still be served here.
+/// The first row that matches applies. In the last three, the reads of a READONLY client may still be served here.
 /// <code>
 /// this node                              outcome
 /// is up and leads                        served here
@@ -24,9 +23,6 @@ internal readonly record struct BatchPlan(Refusal? WriteRefusal, Refusal? ReadRe
 /// knows the leader                       MOVED
 /// knows no leader                        Refusal.NoLeader
 /// </code>
-/// If raft.follower-proxy is on, the "pause" holds back requests for data before they get here: after the leader is
-/// lost, while this node catches up after its start, and while it loads a snapshot. A pause lasts for at most
-/// raft.proxy-response-timeout.
 /// </remarks>
 internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> replica, ServerApplyLoop applyLoop,
     ElectionPause pause, NodeStatus nodeStatus, ModuleHooks hooks, CommandTable table, RaftSection options)
@@ -90,24 +86,20 @@ internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> repli
 
     /// <summary>
     /// Whether this leader has applied every write that a follower may have acknowledged. A follower may commit entries
-    /// up to AnnouncedIndex before the leader does. If it has replied OK to the SET in entry 10, a leader that has
-    /// applied only entry 9 must not answer a GET at once. Setting raft.quorum-reads to no ends such early commits, but
-    /// only for later entries. On a follower, AnnouncedIndex is 0, so this is true.
+    /// up to AnnouncedIndex before the leader does. Setting raft.quorum-reads to no ends such early commits, but only
+    /// for later entries. On a follower, AnnouncedIndex is 0, so this is true.
     /// </summary>
     private bool HasAppliedFollowerCommits(RaftServer server) => applyLoop.AppliedIndex >= server.AnnouncedIndex;
 
     private bool MayForward(RequestQueue queue, RaftServer server)
     {
         // While this node loads a snapshot, the pause holds new requests back. One that was admitted just before is
-        // still forwarded, like the client's earlier requests, instead of being refused with LOADING. Held is set if
-        // the node is stuck at an entry that it cannot apply.
+        // still forwarded, like the client's earlier requests, instead of being refused with LOADING.
         bool isUpOrPaused = nodeStatus.State == NodeState.Up
             || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
         if (!isUpOrPaused)
             return false;
 
-        // ExpectsLeader means that a leader was reachable within the request timeout. SupportsProposalIds means that
-        // the group's version allows forwarding. ForwardsRequests means that the option FollowerProxy is on as well.
         bool mayReachLeader = server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue);
         return mayReachLeader
             && (group.ForwardsRequests || (group.SupportsProposalIds && HasOnlyPubSubMessages(queue)));

@@ -17,8 +17,8 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain cl
     private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
 
     /// <summary>
-    /// Whether to stop without waiting for a script that makes the node BUSY. Pops (such as LPOP) that are queued after
-    /// the script still remove their elements on the other nodes, but get no reply, so those elements are lost.
+    /// Whether to stop without waiting for a script that makes the node BUSY. Pops that are queued after the script
+    /// still remove their elements on the other nodes, but get no reply, so those elements are lost.
     /// </summary>
     public bool AbandonsBusyScript { get; set; }
 

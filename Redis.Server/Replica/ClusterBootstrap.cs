@@ -48,8 +48,8 @@ internal sealed class ClusterBootstrap(
         while (Progress() == 0)
             await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
 
-        // Propose the cluster's feature level and the replicated options. The options must be in effect before a
-        // client's first command.
+        // Propose the group version and the replicated options. The options must be in effect before a client's first
+        // command.
         upgrade.ProposeIfDue();
         dataOptions.ProposeIfChanged();
         await assignSlots().ConfigureAwait(false);

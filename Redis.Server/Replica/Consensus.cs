@@ -6,19 +6,12 @@ namespace Redis.Server.Replica;
 /// <summary>
 /// The adapter between the server and its <see cref="RaftReplica{TWaiter}"/>. Code outside the host sees only its
 /// interfaces and the <see cref="IGroupView"/>. Requests go in through <see cref="RequestSubmitter"/>. Committed
-/// entries, confirmed reads and failures come out through the callbacks, which run under the consensus lock (the lock
-/// that guards the Raft server) and only queue work for the <see cref="ServerApplyLoop"/>.
+/// entries, confirmed reads and failures come out through the callbacks, which run under the consensus lock and only
+/// queue work for the <see cref="ServerApplyLoop"/>.
 /// </summary>
 /// <remarks>
-/// Each proposal or read has a waiter, which Raft hands back with the outcome (fate). A waiter with a Queue stands for
-/// requests of a client, and one with a Done callback for the server itself. For a read, Committed means confirmed.
-/// A client's waiter covers either Count writes that share an entry, from the request Number on, or the reads up to
-/// Number. Forwarding a proposal needs Group.SupportsProposalIds, which a group gains as soon as it has a leader.
-/// <para>
 /// In an outage, the node may give up on a write: its Action is then no longer Wait, and it is not sent to another
-/// leader. A copy that was sent earlier may still commit (mayCommit), so the node may await the outcome even then. That
-/// matters most for a pop, such as LPOP, whose reply is the only copy of what it removes.
-/// </para>
+/// leader. A copy that was sent earlier may still commit (mayCommit), so the node may await the outcome even then.
 /// </remarks>
 internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IPeerReceiver, IReplicaHost<RaftWaiter>
 {
@@ -408,8 +401,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return;
         }
 
-        // Withdrawn means that this node has dropped the proposal (IsWithdrawn). If the client has left, its later
-        // requests are discarded. If it must resend the write, giving up disconnects it.
+        // If the client has left, its later requests are discarded. If it must resend the write, giving up disconnects
+        // it.
         ClientRequest write = waiter.Request!;
         if (reason == ProposalRefusal.Withdrawn)
             queue.Lifecycle.CloseIfGone();
@@ -471,7 +464,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         RequestQueue queue = reader.Queue!;
 
-        // Confirming means that the request still lacks its read index. TryRead requests the new one.
         bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last
             && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && OutageRules.MayRepeatRead(queue, Group)
             && Replica.TryRead(reader);

@@ -14,8 +14,6 @@ internal sealed class CoreOptions(ServerOptions options)
         {
             RaftSection raft = options.Raft;
 
-            // raft.QueueBytes is null, so the defaults after ?? apply. Only the simulator sets it, to resize both
-            // queues.
             return new RaftOptions
             {
                 ElectionTimeout = raft.ElectionTimeout,

@@ -8,16 +8,9 @@ namespace Redis.Server.Replica;
 /// <remarks>
 /// These options are replicated twice. <see cref="GroupOptions"/> keeps the nodes' option tables alike, so that any
 /// leader wants the same values. But CONFIG SET changes one node's table at once, outside the log. Commands therefore
-/// use context.Options, the values "in force", which this class changes at the same log index on every node.
-/// <para>For example, a follower gets CONFIG SET hash-max-listpack-entries 64:</para>
-/// <code>
-/// 1. The follower's option table changes to 64.
-/// 2. GroupOptions commits an entry that puts 64 into every node's table.
-/// 3. ProposeViaLeader proposes a second entry, which puts 64 into every node's context.Options.
-/// 4. Only then does the client get its reply, so its next write already uses 64.
-/// </code>
-/// A leader that does not replicate its table calls ProposeAsLeader instead of steps 2 and 3. Any other difference,
-/// such as one left by a lost proposal, is found by ProposeIfChanged at the leader's ticks.
+/// use context.Options, the values in force, which this class changes at the same log index on every node.
+/// Any difference between the two, such as one left by a lost proposal, is found by ProposeIfChanged at the leader's
+/// ticks.
 /// </remarks>
 internal sealed class DataOptionsProposer(ServerOptions options, CommandContext context, Consensus consensus)
 {

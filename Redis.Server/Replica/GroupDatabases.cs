@@ -4,13 +4,9 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Decides how many databases a group has if its members' configuration files disagree on the option "databases".
-/// CONFIG SET cannot change that option, so an operator edits a file and restarts the node.
+/// CONFIG SET cannot change that option, so an operator edits a file and restarts the node. The edited value becomes
+/// the group's, and restarting with a stale file changes nothing.
 /// </summary>
-/// <remarks>
-/// Each member announces its configured values in a log entry. A value that differs, after a restart, from the member's
-/// previous announcement is an "edit", and becomes the group's value. For example, if all files have 16 and one node
-/// restarts with 32, the group gets 32. The other files are then stale, and restarting with them changes nothing.
-/// </remarks>
 internal static class GroupDatabases
 {
     public const string Name = "databases";
@@ -27,7 +23,6 @@ internal static class GroupDatabases
         if (state.Overrides.GetValueOrDefault(Name) is not { } edited)
             return 0;
 
-        // OwnDefault means that the edit has removed the option from the file.
         string number = edited == GroupOptionState.OwnDefault ? table.Find(Name)!.DefaultText : edited;
         return int.Parse(number, CultureInfo.InvariantCulture);
     }

@@ -8,10 +8,8 @@ namespace Redis.Server.Replica;
 /// configuration file differs. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Each node announces its configuration in a log entry. A value that differs, after a restart, from its previous
-/// announcement is an "edit". An edit or a CONFIG SET overrides the group's initial configuration.
-/// <para>Edits are found in own.AtStartup, the values that the node started with. The warning is about own.InFile, the
-/// values in its file now, which CONFIG REWRITE may have changed since.</para>
+/// Edits are found in own.AtStartup, the values that the node started with. The warning is about own.InFile, the
+/// values in its file now, which CONFIG REWRITE may have changed since.
 /// </remarks>
 internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState state, CommandContext context,
     NodeIdentity self, NodeStatus status, ILogger logger)

@@ -11,21 +11,11 @@ namespace Redis.Server.Replica;
 /// alone announces nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
 /// </summary>
 /// <remarks>
-/// The group's value of an option is its override, or else its value in the initial configuration.
-/// <code>
-/// announcement            a log entry with a node's configured values, and its uncommitted ones from CONFIG SET
-/// initial configuration   the values that a leader, normally the founder, has announced as the group's baseline
-/// edit                    a value that differs, after a restart, from the node's previous announcement
-/// override                an option's last change, by CONFIG SET or by an edit
-/// group version           the feature level that all members support (_context.Version)
-/// </code>
-/// Options that affect data, such as encoding thresholds, take effect through a separate "data entry", which
+/// Options that affect data, such as encoding thresholds, take effect through a separate data entry, which
 /// DataOptionsProposer builds from the table. So does the option "databases", which cannot be set at run time.
 /// <para>
 /// The first announcement after a start has the values from startup, and only it can contain edits. A second one
-/// follows if the file differs from the first. For example, a node restarts with maxmemory edited to 2gb, and CONFIG
-/// REWRITE writes 3gb before it has announced. It announces 2gb as an edit, and then 3gb, so that the next restart does
-/// not mistake 3gb for an edit.
+/// follows if the file differs from the first.
 /// </para>
 /// </remarks>
 internal sealed class GroupOptions
@@ -46,8 +36,8 @@ internal sealed class GroupOptions
     private OwnOptions _own;
     private int _proposalsInFlight;
 
-    // What this node would announce now, and whether that is due. Its property Group is a copy of what _state records.
-    // Raft's timer thread reads this at each tick, so that an idle node need not wake its apply loop.
+    // What this node would announce now, and whether that is due. Raft's timer thread reads this at each tick, so that
+    // an idle node need not wake its apply loop.
     private volatile OptionAnnouncement _nextAnnouncement;
 
     public GroupOptions(
@@ -66,9 +56,7 @@ internal sealed class GroupOptions
         _own = new OwnOptions(AtStartup: started, InFile: started, Uncommitted: GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
 
-        // AwaitsDefaults means that this node has joined with values of its own, while the group has no initial
-        // configuration and so runs on defaults. Until the node has adopted those, its table must not become a data
-        // entry.
+        // Until the node has adopted the group's defaults, its table must not become a data entry.
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;

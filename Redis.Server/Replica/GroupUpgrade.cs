@@ -4,8 +4,7 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Enables new behavior at the end of a rolling upgrade. Old and new releases must apply the log identically, so new
-/// behavior depends on the "group version", a replicated feature level. The leader raises it with a log entry once all
-/// members support a higher one. For example, members that support 9, 9 and 8 stay at 8 until the third is upgraded.
+/// behavior depends on the group version. The leader raises it with a log entry once all members support a higher one.
 /// </summary>
 /// <remarks>
 /// The version never decreases, and a release refuses a log with a version that it does not support. To keep a rollback

@@ -4,10 +4,7 @@ using Raft.Storage.Driver;
 
 namespace Redis.Server.Replica;
 
-/// <summary>
-/// Gives commands and modules a read-only view of the Raft group. Replica.Read runs a function under the consensus
-/// lock, or returns the value "otherwise" while Raft is not running.
-/// </summary>
+/// <summary>Gives commands and modules a read-only view of the Raft group.</summary>
 internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
     : IGroupView
 {
@@ -99,8 +96,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool ForwardsRequests => options.FollowerProxy && SupportsProposalIds;
 
     /// <summary>
-    /// The group version, which is the feature level that all members support. Unlike AppliedVersion, it includes an
-    /// increase that this leader has only proposed: every member applies that before this leader's later entries.
+    /// The group version. Unlike AppliedVersion, it includes an increase that this leader has only proposed: every
+    /// member applies that before this leader's later entries.
     /// </summary>
     public int Version => Math.Max(context.Version, ProposedVersion());
 

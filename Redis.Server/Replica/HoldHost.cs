@@ -6,9 +6,8 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Connects <see cref="EntryHolds"/>, which recovers from a committed entry that crashes or hangs the server, to the
-/// server's status, log and life cycle. A node that has died twice in one entry is "held": it stops before that entry
-/// and serves no data, until an operator retries or skips it. An entry is "slow" once one of its commands has been
-/// running for two seconds, and can then be skipped too. The methods are called under the consensus lock.
+/// server's status, log and life cycle. An entry is slow once one of its commands has been running for two seconds, and
+/// can then be skipped too. The methods are called under the consensus lock.
 /// </summary>
 internal sealed class HoldHost(
     Consensus consensus, NodeStatus nodeStatus, CommandTable table, Action restart, ILogger logger) : IHoldHost

@@ -8,12 +8,10 @@ namespace Redis.Server.Replica;
 /// </summary>
 /// <remarks>
 /// All members must refuse the same writes, so the group derives one limit on data from the heap size that a majority
-/// of the voters has (Members.Effective). With heaps of 8, 4 and 1 GB, that is 4 GB, and the third member may be too
-/// small. Before GroupVersion.MajorityMemory, the smallest heap decides instead.
+/// of the voters has (Members.Effective). Before GroupVersion.MajorityMemory, the smallest heap decides instead.
 /// <para>
-/// An "upgrade" here is one from a release up to 0.6.0, which takes a smaller heap from the same container, say 768 MB
-/// instead of 952 MB. The group records 768 MB while the node may still be rolled back. Once the group version has
-/// been raised, the node announces again, and the group records 952 MB.
+/// A release up to 0.6.0 takes a smaller heap from the same container. The group records that size while the node may
+/// still be rolled back. Once the group version has been raised, the node announces again.
 /// </para>
 /// </remarks>
 internal sealed class MemoryAnnouncer(
@@ -55,8 +53,7 @@ internal sealed class MemoryAnnouncer(
     }
 
     /// <summary>
-    /// Recomputes the warnings. This also runs while the node is held at an entry that it cannot apply, because a lack
-    /// of memory may be the cause.
+    /// Recomputes the warnings. This also runs while the node is held, because a lack of memory may be the cause.
     /// </summary>
     public void UpdateWarnings()
     {

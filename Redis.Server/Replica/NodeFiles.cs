@@ -5,11 +5,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Replica;
 
 /// <summary>Opens a node's log and snapshot files.</summary>
-/// <remarks>
-/// Several nodes may have the same <c>dir</c>. The first to start locks it, keeps its files there, and records their
-/// names and its port in an <see cref="OwnerNote"/> file. A later node that sets both raft.log-filename and dbfilename
-/// gets a subdirectory if those names and its port differ from the other nodes' (<see cref="SharedDirectory"/>).
-/// </remarks>
+/// <remarks>Several nodes may have the same <c>dir</c> (<see cref="SharedDirectory"/>).</remarks>
 internal static class NodeFiles
 {
     private static readonly TimeSpan OwnerTimeout = TimeSpan.FromSeconds(5);

@@ -56,17 +56,6 @@ internal readonly record struct RecordedOptions(
 /// <summary>
 /// The next announcement of a node, and whether it is due. Immutable.
 /// </summary>
-/// <remarks>
-/// After a restart, a value that differs from the node's previous announcement is an edit by the operator, and becomes
-/// the group's value. Options that nobody has changed follow the initial configuration, which a leader's announcement
-/// sets. A node therefore announces its values in this order:
-/// <code>
-/// own.Start                 what is announced                        can contain an edit
-/// Pending                   the values from startup                  if the node has restarted
-/// PendingWithoutDatabases   the same, without the option databases   if the node has restarted
-/// Committed                 the values in its file now               no
-/// </code>
-/// </remarks>
 internal sealed class OptionAnnouncement
 {
     public OptionAnnouncement(OwnOptions own, MemberOrigin origin, RecordedOptions group, int version)

@@ -95,10 +95,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public ServerApplyLoop ApplyLoop => Consensus.ApplyLoop;
 
-    /// <summary>
-    /// Submits requests to the replica, and queues committed entries for the apply loop. Consensus.Step merely calls
-    /// Replica.Step, so both run an input to Raft under the consensus lock.
-    /// </summary>
+    /// <summary>Submits requests to the replica, and queues committed entries for the apply loop.</summary>
     public Consensus Consensus { get; }
 
     public IGroupView Group => Consensus.Group;
@@ -110,10 +107,6 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public GroupOptions GroupOptions { get; }
 
-    /// <summary>
-    /// The group version: the feature level of this Raft group. The leader raises it with a log entry once all members
-    /// support a newer one.
-    /// </summary>
     public int GroupVersion => Group.Version;
 
     public GroupUpgrade Upgrade => _upgrade;
@@ -182,7 +175,6 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public Task ServePeerAsync(Transport transport, int from, string address, bool isLane, ILogger logger)
     {
-        // A lane is a peer's second connection, which carries only large frames.
         if (isLane)
             return PeerSession.RunAsync(transport, from, new LaneReceiver(Consensus), logger);
 
@@ -396,9 +388,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         .OnCompleted(() => _ended.TrySetException(new RestartException()));
 
     /// <summary>
-    /// Registers what can be released when the heap runs short, in the order in which it is tried. Each call gives a
-    /// test for whether the memory is held, and the action that releases it. AddGrowing is for a digest or snapshot in
-    /// progress, which keeps the old values of changed keys. A snapshot is abandoned only as the last of three steps.
+    /// Registers what can be released when the heap runs short, in the order in which it is tried. A snapshot is
+    /// abandoned only as the last of three steps.
     /// </summary>
     private void RegisterReleasableMemory(CommandContext context, ServerDigests digests)
     {

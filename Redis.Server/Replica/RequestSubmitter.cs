@@ -5,15 +5,10 @@ using Raft.Storage;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Submits a connection's batch of parsed ("staged") requests to Raft, taking the consensus lock (the lock that guards
-/// the Raft server) only once. Each <see cref="WriteRun"/> becomes a proposal, which a leader appends and a follower
-/// forwards. All reads share one read index. To "publish" a request is to hand it to the apply thread. Called on
-/// network threads.
+/// Submits a connection's batch of staged requests to Raft, taking the consensus lock only once. Each
+/// <see cref="WriteRun"/> becomes a proposal, which a leader appends and a follower forwards. All reads share one read
+/// index. Called on network threads.
 /// </summary>
-/// <remarks>
-/// A "forwarded" write goes to the leader as a proposal, and this node answers it when it applies the entry. A
-/// "relayed" request has come from another node, which acts as a client here and passes the reply on.
-/// </remarks>
 internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> replica, ServerApplyLoop applyLoop,
     ElectionPause pause, WriteBackpressure backpressure, ProxyCounters counters, NodeStatus nodeStatus,
     NodeCapacity capacity, ModuleHooks hooks, CommandTable table, RaftSection options, RaftTracing tracing)
@@ -51,8 +46,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
     private void PrepareWrite(RequestQueue queue, ClientRequest write)
     {
-        // A pop's reply is the only copy of the removed data, so its header tells the other nodes in which RESP version
-        // to keep that reply.
+        // A pop's header tells the other nodes in which RESP version to keep its reply.
         if (write.ReplyHoldsRemovedData)
             write.Header = queue.HeaderOfPop(write.Header, group.AppliedVersion);
 

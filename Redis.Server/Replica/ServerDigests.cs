@@ -3,8 +3,8 @@ using System.Text;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Computes the hash of the replicated state that members compare to detect divergence. The work runs in short slices
-/// on the thread that applies entries, so that requests are served in between.
+/// Computes the digest of the replicated state. The work runs in short slices on the thread that applies entries, so
+/// that requests are served in between.
 /// </summary>
 internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext context, RaftSection options)
     : IDigestSource

@@ -5,14 +5,6 @@ namespace Redis.Server.Replica;
 /// is committed, because its ACL users and its group version are out of date until then. If no leader is found in time,
 /// the requests are released, and the catch-up starts again once a leader is known.
 /// </summary>
-/// <remarks>
-/// <code>
-/// read index    state                 requests   next step
-/// is pending                          paused     the callback in RequestReadIndex
-/// has failed    _hasFailed            released   RepeatIfFailed pauses them again
-/// is applied    _awaitsGroupVersion   paused     EndPauseIfDue, at once and after each batch of entries
-/// </code>
-/// </remarks>
 internal sealed class StartupCatchUp(
     Consensus consensus, GroupView group, ElectionPause pause, ServerApplyLoop applyLoop)
 {

@@ -9,9 +9,8 @@ namespace Redis.Server.Replica;
 /// </summary>
 /// <remarks>
 /// Each member records its memory size in the replicated state, and the limit follows from the size that a majority of
-/// the voters has. For example, voters with 8, 8 and 1 GB count as 8 GB, but as 1 GB once a large one is removed. A
-/// size is "too small" if it is clearly below the one that counts now. A group without keys (Databases.Count) needs no
-/// check.
+/// the voters has. A size is too small if it is clearly below the one that counts now. A group without keys
+/// (Databases.Count) needs no check.
 /// </remarks>
 internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client, ServerOptions options)
 {
