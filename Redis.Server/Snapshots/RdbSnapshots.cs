@@ -8,10 +8,6 @@ namespace Redis.Server.Snapshots;
 /// keyspace is serialized in slices on the apply loop into a queue (the sink), from which a background thread writes
 /// the file. <see cref="SnapshotManager"/> decides when a snapshot is taken.
 /// </summary>
-/// <remarks>
-/// To take a snapshot, the manager calls Capture, and runs the function that it returns. To install the leader's
-/// snapshot, it calls Verify, Load and the On methods.
-/// </remarks>
 internal sealed class RdbSnapshots(
     ServerApplyLoop applyLoop, RdbLoader loader, NodeStatus nodeStatus, ElectionPause pause, NodeIdentity self,
     SnapshotPacer pacer, SnapshotBackpressure backpressure, CommandContext context, ServerOptions options)

@@ -9,8 +9,8 @@ namespace Redis.Server.Snapshots;
 /// </summary>
 /// <remarks>
 /// <para>
-/// The pace is the number of bytes that the snapshot must write for each byte that entries allocate. At a pace of 4,
-/// allocating 1 MB obliges it to write 4 MB more. The pace is 0 while the heap has ample space.
+/// The pace is the number of bytes that the snapshot must write for each byte that entries allocate. The pace is 0
+/// while the heap has ample space.
 /// </para>
 /// <para>
 /// The pace is enforced in two ways. This class serializes the bytes that are owed, up to a time limit, and forgets any
