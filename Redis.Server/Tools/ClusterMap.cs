@@ -2,7 +2,7 @@ using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 
-/// <summary>A shard group (one Raft cluster that serves some hash slots) as CLUSTER NODES shows it.</summary>
+/// <summary>A shard group as CLUSTER NODES shows it.</summary>
 /// <param name="Id">The group's cluster id.</param>
 /// <param name="Nodes">Node ids and addresses; the leader is first, if there is one.</param>
 /// <param name="Slots">Slot ranges such as 0-8191, and markers such as [42->-…] for migrating slots.</param>

@@ -2,17 +2,13 @@ using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
 
-/// <summary>
-/// Joins separate Raft groups into one sharded cluster. RAFT.SHARDGROUP LINK tells one group about another.
-/// </summary>
+/// <summary>Joins separate Raft groups into one sharded cluster.</summary>
 internal static class GroupLinking
 {
     private static readonly TimeSpan LinkTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Links each group with every group that it does not know yet.</summary>
-    /// <param name="access">The credentials for all nodes.</param>
-    /// <param name="addresses">One node of each group.</param>
     /// <exception cref="IOException">A group does not reply, or rejects the link.</exception>
     public static void LinkAll(NodeAccess access, IReadOnlyList<string> addresses)
     {

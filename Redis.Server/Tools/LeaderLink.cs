@@ -3,8 +3,6 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Tools;
 
 /// <summary>A connection to the leader of one group, which follows redirections and leader changes.</summary>
-/// <param name="access">The credentials for all nodes.</param>
-/// <param name="addresses">The addresses of one or more of the group's nodes.</param>
 internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addresses) : IDisposable
 {
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);

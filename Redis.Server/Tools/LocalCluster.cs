@@ -4,9 +4,8 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// The subcommand <c>local-cluster</c>: starts the nodes of one or more Raft groups (shards) as processes on this
-/// machine, forms the cluster unless it exists from an earlier run, and reports node exits and role changes until
-/// Ctrl-C.
+/// The subcommand <c>local-cluster</c>: starts the nodes of one or more Raft groups as processes on this machine, forms
+/// the cluster unless it exists from an earlier run, and reports node exits and role changes until Ctrl-C.
 /// </summary>
 internal sealed class LocalCluster : IDisposable
 {

@@ -37,7 +37,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>Whether the nodes give up some peak speed to become fast sooner. Benchmarks leave it off.</summary>
     public bool WarmsUpQuickly { get; private init; }
 
-    /// <summary>The number of Raft groups (shards) among which the hash slots are divided.</summary>
+    /// <summary>The number of Raft groups among which the hash slots are divided.</summary>
     public int Groups { get; private init; } = 1;
 
     /// <summary>The plan of each group. Groups have consecutive ports and sibling directories.</summary>

@@ -1,9 +1,6 @@
 namespace Redis.Server.Tools;
 
-/// <summary>
-/// Detects changes of leader and of reachability among the nodes of a Raft group, so that <see cref="LocalCluster"/>
-/// can print them.
-/// </summary>
+/// <summary>Detects changes of leader and of reachability among the nodes of a Raft group.</summary>
 internal sealed class RoleChanges
 {
     private readonly Dictionary<int, int> _ports;

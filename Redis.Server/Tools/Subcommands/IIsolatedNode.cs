@@ -2,10 +2,7 @@ using Raft.Core;
 
 namespace Redis.Server.Tools.Subcommands;
 
-/// <summary>
-/// A node that works on a data directory without listening or connecting to peers. Offline tools such as <c>recover</c>
-/// use it.
-/// </summary>
+/// <summary>A node that works on a data directory without listening or connecting to peers.</summary>
 internal interface IIsolatedNode : IDisposable
 {
     /// <summary>The state of Raft, which runs after <see cref="OpenAsync"/> if the directory has a cluster.</summary>
