@@ -1,8 +1,6 @@
 namespace Redis.Server;
 
-/// <summary>
-/// The modules (optional features) of this build. No other code outside a module's folder refers to that module.
-/// </summary>
+/// <summary>The modules of this build. No other code outside a module's folder refers to that module.</summary>
 internal static class ModuleList
 {
     public static IReadOnlyList<ServerModule> All { get; } =

@@ -87,7 +87,7 @@ internal sealed class Node : INode
 
     public Task Loaded => _host.Startup.Loaded;
 
-    /// <summary>The ticks of Raft's clock so far. The watchdog uses this and DiskWait to detect a hang.</summary>
+    /// <summary>The ticks of Raft's clock so far.</summary>
     public long Ticks => Volatile.Read(ref _ticks);
 
     public TimeSpan DiskWait => _host.Replica.Steps.DiskWait;
