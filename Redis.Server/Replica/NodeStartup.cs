@@ -12,13 +12,7 @@ namespace Redis.Server.Replica;
 /// </summary>
 /// <remarks>
 /// The node that bootstraps a cluster saves its identity with the flag IsFounding, which stays until the bootstrap is
-/// complete. A restart that finds the flag resumes the bootstrap. To "import" is to make the files of a Redis or of
-/// another cluster the new cluster's first data. There are three ways to the state Up:
-/// <code>
-/// restart   Open, RecoverAsync   Uninitialized, Loading, Up
-/// INIT      Open, InitAsync      Uninitialized, Joining, Loading (only to import data), Up
-/// JOIN      Open, BecomeMember   Uninitialized, Joining, Up
-/// </code>
+/// complete. A restart that finds the flag resumes the bootstrap.
 /// </remarks>
 internal sealed class NodeStartup(
     Consensus consensus, NodeStatus nodeStatus, NodeIdentity self, RdbLoader loader,

@@ -28,10 +28,6 @@ internal sealed class IncomingCopy : IDisposable
     private volatile bool _hasEnded;
     private volatile Exception? _failure;
 
-    /// <param name="options">The options as of the current entry, which determine the encoding of values.</param>
-    /// <param name="now">The leader's timestamp in the current entry, in Unix milliseconds.</param>
-    /// <param name="groupVersion">The feature level that all members support, as of the current entry.</param>
-    /// <param name="repaired">See <see cref="RdbReader.Repaired"/>.</param>
     public IncomingCopy(DataOptions options, long now, int groupVersion, Action<string>? repaired = null)
     {
         Databases = new Databases { Now = now };

@@ -5,8 +5,7 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Answers the clients whose committed writes this node never applies, because it gets a snapshot instead of their
-/// entries. It cannot compute their replies. The reply to a pop such as LPOP is the only copy of the element, so the
-/// other nodes keep such replies in their snapshots (<see cref="PopReplies"/>). Apply thread only.
+/// entries. It cannot compute their replies. Apply thread only.
 /// </summary>
 internal sealed class MissedWrites(ApplyLoop<Work> loop, PopReplies pops)
 {
@@ -16,7 +15,7 @@ internal sealed class MissedWrites(ApplyLoop<Work> loop, PopReplies pops)
     /// <summary>Called when the loop drops an entry, or the rest of one, because a snapshot is on its way.</summary>
     /// <param name="work">The entry, which may hold several pipelined writes.</param>
     /// <param name="queue">The unanswered requests of its client.</param>
-    /// <param name="firstUnapplied">The position in the entry ("ordinal") of the first write to drop.</param>
+    /// <param name="firstUnapplied">The position in the entry of the first write to drop.</param>
     public void OnEntryDiscarded(in Work work, RequestQueue queue, int firstUnapplied)
     {
         int count = work.CountRequests();
@@ -47,8 +46,7 @@ internal sealed class MissedWrites(ApplyLoop<Work> loop, PopReplies pops)
 
     /// <summary>
     /// Answers a write that this node never ran, because its entry is in the snapshot that has just been loaded. A pop
-    /// gets its reply if the snapshot has kept it. For any other write, the reply is lost. Consensus also calls this,
-    /// for the writes whose entries never reached the loop.
+    /// gets its reply if the snapshot has kept it. For any other write, the reply is lost.
     /// </summary>
     public void Answer(MissedWrite write)
     {

@@ -16,9 +16,7 @@ internal sealed class RaftSection(OptionTable table)
         "Address at which other nodes and clients reach this node; empty: the first non-local address that it listens on, with its port.",
         HostPort.Validate, "host:port"));
 
-    /// <summary>
-    /// The configured host:port, or empty. <see cref="ServerOptions.AdvertisedAddress"/> supplies the default.
-    /// </summary>
+    /// <summary>The configured host:port, or empty.</summary>
     public string Address => _address.Value;
 
     private readonly WordsOption _bootstrap = table.Add(new WordsOption(

@@ -19,10 +19,7 @@ internal sealed record RestoreProgress(long Received, long ActiveAt)
 /// The replicated state of a restore. The backup's RDB file arrives in log entries, and replaces the data only when it
 /// is complete. Apply thread only, except where a method or property is documented otherwise.
 /// </summary>
-/// <remarks>
-/// The steps are <see cref="Begin"/>, <see cref="Add"/> for each chunk, <see cref="WaitUntilLoaded"/> and
-/// <see cref="End"/>. A restore's id is the log index of the entry that began it.
-/// </remarks>
+/// <remarks>A restore's id is the log index of the entry that began it.</remarks>
 internal sealed class RestoreState(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-restored-id";
@@ -105,7 +102,6 @@ internal sealed class RestoreState(CommandContext context) : ISnapshotPart
         if (FileInProgress(id) is not { } file)
             return NotInProgress;
 
-        // TryFinish waits for the parser, and fails for lack of memory. Complete reports a corrupt or unsupported file.
         if (!file.TryFinish())
             return "OOM this node has no memory for the backup. Cancel the restore with RAFT.RESTORE ABORT";
         if (file.Complete() is { } refusal)
