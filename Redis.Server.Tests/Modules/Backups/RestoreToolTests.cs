@@ -1,6 +1,7 @@
 using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Statistics;
 using Redis.Server.Modules.Backups;
@@ -246,6 +247,40 @@ internal sealed class RestoreToolTests
         Assert.That((_cluster[1].Call("DBSIZE"), _cluster[1].Call("GET k")), Is.EqualTo(("1", "b")));
     }
 
+    [TestCase(9, ExitCode.CommandFailed, "old")]
+    [TestCase(10, ExitCode.Success, "nil")]
+    public void AStreamThatNeedsRepair_IsRestoredFromVersion10_AndARefusalSaysSo(int version, int exitCode, string k)
+    {
+        StartWithKey(version);
+        PutBackup(Store, 3, ('b', All, BadSnapshots.Build(output =>
+        {
+            RdbFile.WriteKey(output, "s"u8, RdbType.StreamListPacks2, expiry: -1);
+            output.Raw([0, 0, 9, 0, 0, 0, 0, 0, 9]); // no node, and the ids and counts
+            output.Raw([1, 1, (byte)'g', 9, 0, 9]); // a group
+            output.Raw([1, .. new byte[24], 1, 0]); // its pending entry, and no consumer
+        })));
+
+        Assert.That(Run("restore --dry-run", ExitCode.Success), Does.Contain("only from group version 10"));
+        string output = Restore("1 --replace", exitCode);
+        Assert.That(output.Contains("raft.max-group-version", StringComparison.Ordinal), Is.EqualTo(version < 10));
+        Assert.That((_cluster[1].Call("GET k"), _cluster[1].Call("SET k new")), Is.EqualTo((k, "OK")));
+    }
+
+    [TestCase(9, "+sentinel|failover", ExitCode.CommandFailed, "old")]
+    [TestCase(9, "+json.s\0\0", ExitCode.CommandFailed, "old")]
+    [TestCase(9, "+get", ExitCode.Success, "v")]
+    [TestCase(10, "+sentinel|failover", ExitCode.Success, "v")]
+    public void ARuleThatNeedsVersion10_IsRefusedBeforeTheDataChanges(int version, string rule, int exitCode, string k)
+    {
+        StartWithKey(version);
+        PutBackup(Store, 3, ('b', All, BadSnapshots.Build(output => output.Raw("\0\u0001k\u0001v"u8),
+            extras => extras.Add("raft-users", Encoding.ASCII.GetBytes($"app + on {rule}\n")))));
+
+        string output = Restore("1 --replace", exitCode);
+        Assert.That((_cluster[1].Call("GET k"), _cluster[1].Call("SET k new")), Is.EqualTo((k, "OK")), output);
+        Assert.That(output.Contains("raft.max-group-version", StringComparison.Ordinal), Is.EqualTo(k == "old"));
+    }
+
     /// <summary>The backup at entry 2 is good, and those at the entries 3 to 5 have failed.</summary>
     [TestCase(3, "", ExitCode.Success, "replayed 4 entries")]
     [TestCase(6, "", ExitCode.CommandFailed, "add --skip-bad-keys")]
@@ -407,6 +442,13 @@ internal sealed class RestoreToolTests
             node.Call(node == founder ? $"RAFT.CLUSTER INIT {IdOf(kind)}" : $"RAFT.CLUSTER JOIN {founder.Address}");
             _cluster.RunFor(1000);
         }
+    }
+
+    private void StartWithKey(int groupVersion)
+    {
+        _cluster.Options = $"--raft.max-group-version {groupVersion}";
+        Start("f");
+        Assert.That(_cluster[1].Call("SET k old"), Is.EqualTo("OK"));
     }
 
     private void RestartWithoutInfo(SimulatedNode node)

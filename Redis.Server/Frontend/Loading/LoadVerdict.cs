@@ -21,6 +21,8 @@ internal sealed record LoadVerdict(LoadOutcome Outcome, string Reason)
     /// <summary>The first values that a load repairs.</summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
 
+    public string? ReasonForVersion10 { get; init; }
+
     /// <summary>Whether the check could not tell if the file loads.</summary>
     public bool IsUndecided => Outcome is LoadOutcome.LacksMemory or LoadOutcome.LaterRelease;
 

@@ -23,9 +23,14 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
         CheckMemory memory = CreateMemory(stop);
         using PausingStream pausing = new(file);
         SnapshotInspection inspection = new(IsInNode && !Platform.IsSimulated ? pausing : file, memory);
-        LoadVerdict verdict = Inspect(inspection, memory, stop) with { Warnings = inspection.Warnings };
-        return inspection.IsOfLaterRelease
-            ? new LoadVerdict(LoadOutcome.LaterRelease, "a later release has written it") : verdict;
+        CommandContext state = CreateState();
+        using Scripts scripts = Scripts.Of(state);
+        LoadVerdict verdict = Inspect(inspection, state, memory, stop);
+        if (inspection.IsOfLaterRelease)
+            return new LoadVerdict(LoadOutcome.LaterRelease, "a later release has written it");
+
+        string? reason = FindReasonForVersion10(inspection, state.Table);
+        return verdict with { Warnings = inspection.Warnings, ReasonForVersion10 = reason };
     }
 
     public CheckMemory CreateMemory(CancellationToken stop) => new(Heap ?? NodeHeap.OfProcess, IsInNode, stop);
@@ -44,7 +49,15 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
         }
     }
 
-    private LoadVerdict Inspect(SnapshotInspection inspection, CheckMemory memory, CancellationToken stop)
+    private static string? FindReasonForVersion10(SnapshotInspection inspection, CommandTable table)
+    {
+        ReplicatedUsers earlier = new(table, static _ => { }) { Version = static () => GroupVersion.ValkeyNames - 1 };
+        return inspection.Warnings.Count > 0
+            ? "A stream needs repair" : FailureOf(() => earlier.RestoreBackup(inspection.Extras));
+    }
+
+    private static LoadVerdict Inspect(
+        SnapshotInspection inspection, CommandContext state, CheckMemory memory, CancellationToken stop)
     {
         try
         {
@@ -53,7 +66,7 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
             long bytes = extras.Select(field => field.Value).Concat(extras.Functions).Sum(value => (long)value.Length);
             memory.BeginValue();
             memory.OnAllocating(PartExpansion * bytes);
-            LoadVerdict ofParts = RestoreParts(extras);
+            LoadVerdict ofParts = RestoreParts(state, extras);
             return !ofParts.HasFailed && inspection.MayHaveDuplicates
                 ? new LoadVerdict(LoadOutcome.LacksMemory, "there is too little memory to compare its keys") : ofParts;
         }
@@ -70,14 +83,12 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
         }
     }
 
-    private LoadVerdict RestoreParts(RdbExtras extras)
+    private static LoadVerdict RestoreParts(CommandContext state, RdbExtras extras)
     {
         LoadVerdict verdict = LoadVerdict.Loads;
         if (FailureOf(() => SnapshotFields.Read(extras)) is { } ofFields)
             verdict = new LoadVerdict(LoadOutcome.BadBookkeeping, ofFields);
 
-        CommandContext state = CreateState();
-        using Scripts scripts = Scripts.Of(state);
         foreach (ISnapshotPart part in state.State.SnapshotParts)
         {
             if (FailureOf(() => part.Restore(extras)) is not { } failure)

@@ -30,9 +30,10 @@ internal sealed class BackupCheck(SnapshotCheck loading, CancellationToken stop)
     {
         LoadVerdict verdict = loading.Run(file, stop);
         string[] warnings = [.. Verdict.Warnings, .. verdict.Warnings];
+        string? reason = Verdict.ReasonForVersion10 ?? verdict.ReasonForVersion10;
         if (verdict.Outcome > Verdict.Outcome)
             Verdict = verdict with { Reason = $"in group {group.ShortId}, {verdict.Reason}" };
 
-        Verdict = Verdict with { Warnings = warnings };
+        Verdict = Verdict with { Warnings = warnings, ReasonForVersion10 = reason };
     }
 }

@@ -46,6 +46,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         IReadOnlyList<RestoreDestination> destinations = preflight.Check(contents, _memory);
         stop.ThrowIfCancellationRequested();
         Prepare(contents, destinations);
+        RequireGroupVersion();
         Send(store, name, contents);
         context.Progress?.Show("waiting for the nodes to load the backup");
         _targets.ForEach(target => target.Check());
@@ -106,6 +107,9 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         foreach (string warning in Verdict.Warnings)
             Output($"warning: {warning}");
 
+        if (Verdict.ReasonForVersion10 is { } reason)
+            Output($"this backup can be restored only from group version 10 on. {reason}");
+
         return contents!;
 
         void OnManifest(BackupContents announced)
@@ -147,6 +151,23 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         }
 
         _targets.ForEach(Begin);
+    }
+
+    /// <summary>An earlier group would refuse a stream, or fail on a user after it has replaced its data.</summary>
+    private void RequireGroupVersion()
+    {
+        if (Verdict.ReasonForVersion10 is not { } reason)
+            return;
+
+        foreach (RestoreTarget target in _targets)
+        {
+            if (target.QueryGroupVersion() is < GroupVersion.WholeSnapshots and long version)
+            {
+                throw new IOException($"group {BackupName.ShortId(target.Group.Id)} has group version {version}, and "
+                    + $"the backup needs 10. {reason}. Upgrade its nodes and lift raft.max-group-version. Or restore "
+                    + "to new nodes of this release, remove any such ACL rule there, and use a backup of those");
+            }
+        }
     }
 
     /// <summary>Reads the backup a second time, and sends each group its file.</summary>

@@ -34,6 +34,8 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     /// <exception cref="IOException">Sharding is not enabled in the group.</exception>
     public void RequireSharding() => Execute(["RAFT.SHARDGROUP", "STATE"]);
 
+    public long QueryGroupVersion() => new RaftInfo(Execute(["INFO", "raft"])).Number("raft_group_version");
+
     /// <summary>Replaces the group's slot assignment.</summary>
     public void Assign(IReadOnlyList<string> groups) => Execute(["RAFT.SHARDGROUP", "REPLACE", .. groups]);
 
