@@ -88,8 +88,11 @@ internal sealed class StreamSupplement
 
         if (input.ReadByte() == 1)
             StreamRdb.ReadProducers(input, stream.GetOrCreateProducers());
-        if (restoresSequences && !input.IsAtEnd)
-            groups.ForEach(group => ReadSequences(input, group));
+        if (!restoresSequences || input.IsAtEnd)
+            return;
+
+        foreach (StreamGroup group in groups)
+            ReadSequences(input, group);
     }
 
     private static void ReadSequences(RdbInput input, StreamGroup group)
