@@ -25,12 +25,13 @@ retry() {
 }
 
 from_debian() {
+    local server new_servers=()
     dpkg -s "$@" && return
+    for server in redis-server docker-registry; do dpkg -s "$server" || new_servers+=("$server"); done
     as_root timeout 300 apt-get update -qq # one unreachable source fails this, though the others may suffice
     as_root env DEBIAN_FRONTEND=noninteractive timeout 600 apt-get install -y -qq --no-install-recommends "$@" || return
-    # Stop the servers that the packages start; the tests start their own.
-    as_root service redis-server stop || true
-    as_root service docker-registry stop || true
+    # Stop the servers that the packages have just started; the tests start their own.
+    for server in "${new_servers[@]}"; do as_root service "$server" stop || true; done
 }
 
 from_conda() { # folder package=version option...

@@ -48,7 +48,7 @@ jobs:
         run: cat artifacts/benchmarks/allocations.md >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v5
         if: ${{ !cancelled() }}
-        with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore}
+        with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore, overwrite: true}
 
   list-parts:
     if: startsWith(github.ref, 'refs/tags/v') || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -123,7 +123,7 @@ jobs:
       - run: dotnet cake --target=PackageCheck --target=ApiCompatibility
       - run: dotnet cake --target=ApiReference
       - uses: actions/upload-artifact@v5
-        with: {name: api-reference, path: artifacts/api}
+        with: {name: api-reference, path: artifacts/api, overwrite: true}
 
   publish:
     runs-on: ubuntu-24.04
@@ -154,7 +154,8 @@ jobs:
           - {runner: windows-2025, platform: win-x64, program: redis-raft-server.exe}
     runs-on: ${{ matrix.runner }}
     continue-on-error: ${{ matrix.platform != 'linux-x64' }}
-    timeout-minutes: 30
+    # A job that times out is cancelled, and would stop the release. So the steps have shorter limits, and only fail.
+    timeout-minutes: 55
     defaults:
       run: {shell: bash}
     steps:
@@ -164,10 +165,13 @@ jobs:
       - uses: actions/download-artifact@v5
         with: {name: release, path: artifacts/release}
       - run: .ci/publish.sh start artifacts ${{ matrix.platform }} 6379
+        timeout-minutes: 5
       - run: dotnet test -c Release Redis.Server.Tests --filter FullyQualifiedName~PublishedProgramTests
+        timeout-minutes: 20
         env:
           REDIS_RAFT_SERVER: ${{ github.workspace }}/artifacts/program/${{ matrix.program }}
       - if: runner.os == 'Linux'
+        timeout-minutes: 20
         run: |
           .ci/install.sh builder artifacts/tools
           sudo buildah pull docker.io/library/debian:bookworm-slim
