@@ -388,6 +388,23 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void APatientRequest_AtABusyNode_WaitsForTheElection()
+    {
+        _cluster = SimulatedCluster.Start(
+            new ClusterSettings { Options = $"{LongTimeout} --busy-reply-threshold 100" });
+        Stall(_cluster[1], _cluster[1].Connect(), Isolate);
+        _cluster.RunUntil(() => !_cluster[1].KnowsLeader);
+        Assert.That(_cluster[1].Call("PING"), Does.StartWith("-BUSY"));
+
+        SimulatedClient[] clients = SendEach(1, "WAIT 1 10", "WAITAOF 1 1 10", "BLPOP jobs 0.01", Script);
+        _cluster.RunFor(500);
+        Assert.That(clients.Select(client => client.IsClosed), Has.All.False);
+
+        _cluster.Network.Heal();
+        _cluster.RunUntil(() => clients.All(client => client.Available > 0));
+    }
+
+    [Test]
     public void ALongRelayedScript_KeepsItsClient_WhileItsNodeAnswersOthers()
     {
         StartShards($"{ShortTimeout} --busy-reply-threshold 100");

@@ -13,6 +13,8 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     // Whether the client is a subscriber or a monitor (ReceivesPushes), or uses CLIENT TRACKING.
     private bool ObservesWrites => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
 
+    private bool IsBusyWithScript => Scripts.Of(node.Engine).Monitor.BusyError is not null;
+
     /// <summary>
     /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
     /// in Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
@@ -113,10 +115,10 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         if (node.Group.IsReplayingLog && node.Handlers.NeedsReplayedLog(command, args))
             return true;
 
-        // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
-        // forward requests. A data command needs a leader unless it is a read after READONLY.
+        // Of the other node-local commands, only WAIT may need a leader: BUSY would close its connection in an outage.
+        // A data command needs a leader unless it is a read after READONLY.
         if (command is LocalCommand local)
-            return local.Role == LocalRole.Wait && !node.Group.ForwardsRequests;
+            return local.Role == LocalRole.Wait && (!node.Group.ForwardsRequests || IsBusyWithScript);
         return command.EntersLog || !client.Requests.AllowsFollowerReads;
     }
 }
