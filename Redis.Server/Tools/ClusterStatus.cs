@@ -133,7 +133,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// this tool's login during a rollout.
     /// </summary>
     private static bool IsRunning(MemberStatus member) =>
-        member.Info is not null || LoginRefusal.IsLoginError(member.Failure);
+        member.Info is not null || LoginRefusal.IsLoginError(member.Failure)
+        || member.Failure == LoginRefusal.UnknownYet;
 
     /// <summary>Whether a member has caught up with a leader. RAFT.HEALTH reports that without a login.</summary>
     private bool IsReady(MemberStatus member)

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Tests.Frontend.Health;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Requests;
@@ -115,6 +116,30 @@ internal sealed class UnappliedLogTests : FreshSimulation
         Assert.That(Cluster[3].Connect().Pipeline(
                 "CONFIG SET requirepass one", "AUTH one", "CONFIG SET requirepass two", "AUTH wrong", "ECHO OK"),
             Is.EqualTo(["OK", "OK", "OK", "-WRONGPASS invalid username-password pair or user is disabled.", "OK"]));
+    }
+
+    [Test]
+    public void Status_WithAPasswordThatTheNodeDoesNotNeed_ShowsTheNode()
+    {
+        CrashAllAndStartOne();
+        using HealthViews views = new(Cluster);
+
+        Assert.That(views.Status(Cluster[3], "--password", "spare").Text, Is.EqualTo(views.Status(Cluster[3]).Text));
+    }
+
+    [Test]
+    public void AMemberThatDoesNotKnowTheToolsLogin_CountsAsRunning()
+    {
+        Cluster[3].Options = $"--user ops on >new {AllRights}";
+        CrashAllAndStartOne();
+        Cluster.Network.Cut(2, 3);
+        Cluster.Network.Cut(3, 2);
+        Cluster[2].Start();
+        Cluster.RunUntil(() => Cluster[2].IsLoaded);
+        using HealthViews views = new(Cluster);
+
+        Assert.That(views.Status(Cluster[3], "--can-stop", "--user", "ops", "--password", "new").Text,
+            Does.Contain("must not be stopped"));
     }
 
     private void CrashAllAndStartOne(params string[] more)

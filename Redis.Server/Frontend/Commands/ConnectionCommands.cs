@@ -19,8 +19,6 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         | CommandFlags.NoBarrier;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
     private const string WrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
-    private const string UnknownLogin =
-        "LOADING This node does not know that login, but has not applied its log since it started";
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -136,7 +134,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         bool isPasswordUnwanted = args.Count == 2 && users.Default.Rights.NeedsNoPassword;
         if (isPasswordUnwanted && logins.MayLackUsers)
         {
-            reply.Error(UnknownLogin);
+            reply.Error(LoginRefusal.UnknownYet);
             return;
         }
 
@@ -162,7 +160,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
 
             // Clients give up at WRONGPASS. Nodes need it, because no leader is elected until they agree on a password.
             bool mayBeNode = options.PeerCredentials is { } own && user.SequenceEqual(ByteText.Encode(own.User));
-            reply.Error(logins.MayLackUsers && !mayBeNode ? UnknownLogin : WrongPassword);
+            reply.Error(logins.MayLackUsers && !mayBeNode ? LoginRefusal.UnknownYet : WrongPassword);
             return false;
         }
 

@@ -3,6 +3,9 @@ namespace Redis.Server.Frontend.Peers;
 /// <summary>Recognizes the errors with which a peer refuses a login.</summary>
 internal static class LoginRefusal
 {
+    public const string UnknownYet =
+        "LOADING This node does not know that login, but has not applied its log since it started";
+
     public static bool IsLoginError(string reply) => reply.Split(' ')[0] is "NOAUTH" or "WRONGPASS" or "NOPERM";
 
     /// <summary>

@@ -40,7 +40,7 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
             {
                 string[] request = User.Length > 0 ? ["AUTH", User, Password] : ["AUTH", Password];
                 RespReply reply = connection.Call(request);
-                if (reply.IsError && !reply.Text.StartsWith(NoPasswordSet, StringComparison.Ordinal))
+                if (reply.IsError && !MayNeedNoPassword(reply.Text))
                     throw new NodeRefusalException($"{host}:{port}", reply.Text);
             }
 
@@ -52,4 +52,7 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
             throw;
         }
     }
+
+    private bool MayNeedNoPassword(string error) => error.StartsWith(NoPasswordSet, StringComparison.Ordinal)
+        || (User.Length == 0 && error == LoginRefusal.UnknownYet);
 }
