@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
+using Raft.Storage.Driver;
 using Raft.Storage.Log;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
@@ -129,6 +130,22 @@ internal sealed class DamagedSurvivorTests : IDisposable
 
         Assert.That(output, Does.Contain("The state could not be restored"));
         Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
+    }
+
+    [Test]
+    [LongInGate]
+    public void Verify_NoticesADamagedLease_AsAStartDoes()
+    {
+        CopySurvivor();
+        using (ReplicaFiles files = new(_directory.Path, "redisraft.db", "dump.rdb"))
+            new LeaseFile(files).Write(TimeSpan.FromSeconds(1));
+        Run(ExitCode.Success, "log", "verify", _directory.Path);
+
+        File.WriteAllBytes(_directory[LeaseFile.FileName], []);
+
+        Assert.That(Run(ExitCode.DataDamaged, "log", "verify", _directory.Path), Does.Contain(LeaseFile.FileName));
+        Recover();
+        AssertRecovered(Writes);
     }
 
     [Test]

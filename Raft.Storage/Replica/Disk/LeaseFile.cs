@@ -8,7 +8,12 @@ internal sealed class LeaseFile(ReplicaFiles files)
 {
     public const string FileName = "raft.lease";
 
-    private readonly NumberFile _file = new(files, FileName, "the granted lease");
+    private const string Subject = "the granted lease";
+
+    private readonly NumberFile _file = new(files, FileName, Subject);
+
+    public static void Verify(IDisk disk, string directory) =>
+        NumberFile.ReadVerified(disk, Path.Combine(directory, FileName), Subject);
 
     /// <inheritdoc cref="NumberFile.Read"/>
     public TimeSpan Read() => new(_file.Read());

@@ -14,24 +14,28 @@ internal sealed class NumberFile(ReplicaFiles files, string name, string subject
 {
     private const int Size = (2 * sizeof(long)) + sizeof(uint);
 
-    private IDisk Disk => files.Directory.Disk;
+    public static byte[]? ReadVerified(IDisk disk, string path, string subject)
+    {
+        if (!disk.Exists(path))
+            return null;
 
-    private string Path => files.Directory.PathOf(name);
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        byte[] bytes = new byte[Size];
+        if (file.Read(bytes, 0) < Size
+            || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
+        {
+            throw new LogDamagedException(path, 0, $"the record of {subject} cannot be read.");
+        }
+
+        return bytes;
+    }
 
     /// <summary>0 if the file is missing, or was left by an earlier member.</summary>
     /// <exception cref="LogDamagedException">The file is damaged.</exception>
     public long Read()
     {
-        if (!Disk.Exists(Path))
+        if (ReadVerified(files.Directory.Disk, files.Directory.PathOf(name), subject) is not { } bytes)
             return 0;
-
-        using IDiskFile file = Disk.Open(Path, DiskOpen.Read);
-        byte[] bytes = new byte[Size];
-        if (file.Read(bytes, 0) < Size
-            || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
-        {
-            throw new LogDamagedException(Path, 0, $"the record of {subject} cannot be read.");
-        }
 
         ByteReader reader = new(bytes.AsSpan(), 0);
         long storeId = reader.Long();

@@ -122,6 +122,7 @@ internal sealed class DirectoryCheck(string directory, SnapshotCheck loading, Te
             Check(() => CheckLog(log, isOnly: logs.Length == 1));
 
         Check(() => HoldFile.ReadVerified(Disk, Path.Combine(directory, HoldFile.FileName)));
+        Check(() => LeaseFile.Verify(Disk, directory));
         Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot(directory))));
         output.WriteLine(!_isIntact ? "A node cannot start from this directory."
             : _omission is null ? "The directory is sound."
