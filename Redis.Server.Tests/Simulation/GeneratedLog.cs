@@ -51,6 +51,7 @@ internal sealed class GeneratedLog : IDisposable
     private readonly SnapshotTwin _twin;
     private readonly EffectReplica _replica;
     private readonly ChangeStreamChecker _changes;
+    private readonly WaiterChecker _waiters;
     private readonly long[] _sessions = [1L << 32, 2L << 32, 3L << 32];
     private byte[] _lastWithToken = [EntryPayload.Tick];
     private Action? _onApplied;
@@ -71,6 +72,7 @@ internal sealed class GeneratedLog : IDisposable
         };
         _replica = new EffectReplica(Engine, compareEvery);
         _changes = new ChangeStreamChecker(_log, Engine) { ComparesValues = compareEvery == 1 };
+        _waiters = new WaiterChecker(_log, Engine);
         Append(EntryType.Noop, []);
         if (seed % 2 == 1)
         {
@@ -170,6 +172,7 @@ internal sealed class GeneratedLog : IDisposable
         _twin.OnApplied();
         _replica.OnApplied();
         _changes.OnApplied();
+        _waiters.OnApplied();
     }
 
     private ReadOnlyMemory<byte> PayloadOf(LogStep step, int node) => step.Kind switch

@@ -195,6 +195,74 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
     }
 
     [Test]
+    public void ALeaderInItsSecondTerm_BeginsTheUnfinishedComparisonAgain()
+    {
+        Task<StateComparison> call = _node.Replica.Digests.CompareAsync();
+        _node.RunApplyLoop();
+
+        LeadAgain();
+        _node.Time.Advance(_node.Options.Raft.HeartbeatInterval);
+        _node.Replica.Tick();
+        _node.RunApplyLoop();
+        ReplyFrom(2, _node.Applied, isConfirmed: true);
+        ReplyFrom(3, _node.Applied, isConfirmed: true);
+
+        Assert.That(call.IsCompleted);
+        Assert.That((call.Result.Outcome, call.Result.Index), Is.EqualTo((ComparisonOutcome.Equal, _node.Applied)));
+    }
+
+    [Test]
+    public void AVoterThatReloadedInAnEarlierTerm_CountsForTheMajorityAgain()
+    {
+        CompareEqualStates();
+        _node.Receive(3, queue => DigestCodec.WriteEmpty(queue, PeerFrame.ReloadWanted));
+        LeadAgain();
+
+        _ = _node.Replica.Digests.CompareAsync();
+        _node.RunApplyLoop();
+        _node.Receive(3, queue => DigestCodec.WriteReply(queue, _node.Applied, null, isConfirmed: false));
+        ReplyFrom(2, stateAt: 0, isConfirmed: false);
+
+        Assert.That(_node.Replica.Digests.Latest?.Outcome, Is.EqualTo(ComparisonOutcome.NoMajority));
+    }
+
+    [Test]
+    public void ALeaderInItsSecondTerm_SendsNoSnapshotThatSufficedInTheFirst()
+    {
+        CompareEqualStates();
+        SnapshotId older = StoreSnapshot(_node.Replica.Loop.LastApplied);
+        RequestSnapshot();
+        _node.Replica.Step(server => server.SnapshotTaken(older));
+
+        LeadAgain();
+        Assert.That(RequestSnapshot().SnapshotSize, Is.Null);
+
+        SnapshotId newer = StoreSnapshot(_node.Replica.Loop.LastApplied);
+        _node.Replica.Step(server => server.SnapshotTaken(newer));
+        Assert.That(RequestSnapshot().SnapshotSize, Is.EqualTo(newer.Size));
+    }
+
+    [Test]
+    public void AnUnconfirmedMember_AsksTheNextLeaderAtOnce()
+    {
+        _node.Disk.Delete($"/data/{StateConfirmation.FileName}");
+        _node.Replica.Step(server => _node.Replica.Digests.Start(server, isOrigin: false));
+        Assert.That((BeginsAComparison(), BeginsAComparison()), Is.EqualTo((true, false)));
+
+        LeadAgain();
+
+        Assert.That(BeginsAComparison());
+
+        bool BeginsAComparison()
+        {
+            _node.Sent.Clear();
+            _node.Time.Advance(_node.Options.Raft.HeartbeatInterval);
+            _node.Replica.Tick();
+            return _node.Sent.Exists(frame => PeerCodec.Kind(frame) == PeerFrame.DigestRequest);
+        }
+    }
+
+    [Test]
     public void AStop_EndsTheCopying_AndLeavesTheFolderIncomplete()
     {
         LoneMember node = new();
@@ -215,6 +283,24 @@ internal sealed class OwnDigestTests : IDigestSource, IDisposable
         _node.RunApplyLoop();
         return digests;
     }
+
+    private void LeadAgain()
+    {
+        _node.Replica.Step(
+            static server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
+        _node.WinElection();
+    }
+
+    private void CompareEqualStates()
+    {
+        _ = _node.Replica.Digests.CompareAsync();
+        _node.RunApplyLoop();
+        ReplyFrom(2, _node.Applied, isConfirmed: true);
+        ReplyFrom(3, _node.Applied, isConfirmed: true);
+    }
+
+    private void ReplyFrom(int member, long stateAt, bool isConfirmed) => _node.Receive(
+        member, queue => DigestCodec.WriteReply(queue, _node.Applied, LoneMember.DigestAt(stateAt), isConfirmed));
 
     private StateDigests AgreeWithMajority()
     {

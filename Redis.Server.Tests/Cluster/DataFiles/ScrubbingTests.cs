@@ -175,6 +175,26 @@ public sealed class ScrubbingTests
     }
 
     [Test]
+    [LongInGate]
+    public void ALeaderThatCannotRepair_HandsOverAgain_ForNewDamage()
+    {
+        using SimulatedCluster cluster = StartWithData(NoScrubbing);
+        cluster[1].Configure("raft.scrub-interval", "1");
+        for (int round = 0; round < 2; round++)
+        {
+            cluster[1].Configure("raft.snapshot-fail", "yes");
+            cluster[1].Damage.Flip(DamagedFile.Snapshot, place: 500 + round);
+            cluster.RunUntil(() => cluster[2].IsLeader || cluster[3].IsLeader);
+
+            cluster[1].Configure("raft.snapshot-fail", "no");
+            cluster.RunUntil(() => ScrubberOf(cluster[1]).DamagedFiles == 0);
+            Assert.That(cluster.Leader.Call($"RAFT.TRANSFER_LEADER {cluster[1].MemberId}"), Is.EqualTo("OK"));
+        }
+
+        Assert.That(cluster[1].Warnings, Has.Exactly(2).Contains("cannot replace its damaged files"));
+    }
+
+    [Test]
     public void DamagedEntriesAreKeptUntilTheyAreApplied()
     {
         using SimulatedCluster cluster = StartWithData("--raft.scrub-interval 500");
