@@ -149,7 +149,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly YesNoOption _followerProxy = table.Add(new YesNoOption(
         "raft.follower-proxy", true, OptionFlags.None,
-        "Every node serves all requests. With no, followers answer MOVED. The default is no with raft.sharding yes."));
+        "Every node serves all requests. With no, followers answer MOVED. The default is no with raft.sharding yes, unless raft.standalone is set."));
 
     public bool FollowerProxy => _followerProxy.Value;
 
