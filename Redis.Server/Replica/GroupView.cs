@@ -63,7 +63,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool IsFollower => nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;
 
     public bool IsReplayingLog => !_hasPassedBarrier && (nodeStatus.State is NodeState.Loading or NodeState.Up)
-        && (!IsStarted || AppliedIndex < LastIndexAtStartup);
+        && (!IsStarted || AppliedIndex < EndOfReplay);
 
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     public bool IsUpToDateLeader =>
@@ -113,6 +113,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     private long AppliedIndex => consensus.ApplyLoop.AppliedIndex;
 
     /// <summary>Whether this node has stopped before an entry that it cannot apply.</summary>
+    private long EndOfReplay =>
+        nodeStatus.Held is { } held ? Math.Min(LastIndexAtStartup, held.Index - 1) : LastIndexAtStartup;
+
     private bool IsHeld => nodeStatus.Held is not null;
 
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>

@@ -51,6 +51,19 @@ internal sealed class HeldNodeTests
     }
 
     [Test]
+    public void AHeldNode_ShowsTheStateBeforeItsEntry()
+    {
+        Start();
+        long index = HoldAll("SET fatal:throw x");
+        foreach (SimulatedNode node in Nodes)
+        {
+            _cluster.RunUntil(() => node.AppliedIndex == index - 1);
+            Assert.That(node.Call("INFO keyspace"), Does.Contain("db0:keys=1"));
+            Assert.That(node.Call("CONFIG GET *"), Does.Contain("change-stream"));
+        }
+    }
+
+    [Test]
     public void OfASharedEntry_OnlyTheFatalRequestsAreSkipped()
     {
         Start();
