@@ -38,6 +38,7 @@ internal sealed class EarlierClusterWalkTests
             $"test -z \"$(grep -L '{Edit}' haproxy.cfg admin.sh redis-raft-production.conf)\"");
         int leader = await cluster.LeaderAsync();
         int[] order = [.. Nodes.OrderBy(node => node == leader)];
+        HashSet<int> notUpgraded = [.. Nodes];
         foreach (int node in order)
             await InstallAsync(node, isRollback: false);
 
@@ -59,15 +60,21 @@ internal sealed class EarlierClusterWalkTests
 
         async Task InstallAsync(int node, bool isRollback)
         {
-            if (!isRollback)
+            if (isRollback)
             {
+                notUpgraded.Add(node);
+            }
+            else
+            {
+                notUpgraded.Remove(node);
                 await cluster.RunOnAsync($"node{node}",
                     $"echo {page.Inline(keeping, "raft.max-group-version")} >> /etc/redis-raft/redis-raft.conf");
             }
 
             await cluster.FollowAsync(page.Steps(isRollback ? "Roll back" : section, "redis-raft-server status")
                 .Select(step => step.With("node2", $"node{node}")));
-            await cluster.SettleAsync();
+            await cluster.SettleAsync(
+                notUpgraded.Count == 0 ? "All members of the cluster could run a higher …" : null);
             await cluster.Ledger.ProgressAsync();
             Assert.That((await cluster.RunAsync($"redis-cli -h node{node}.example INFO server", isQuiet: true))
                 .Contains($"redis_on_raft_version:{ServerVersion.Text}", StringComparison.Ordinal),

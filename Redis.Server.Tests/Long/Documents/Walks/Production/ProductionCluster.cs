@@ -97,13 +97,14 @@ internal sealed partial class ProductionCluster : IDisposable
         }
     }
 
-    /// <summary>Waits until the page's status command shows three voters and no warning, and all are ready.</summary>
-    public async Task SettleAsync()
+    /// <summary>Waits until the page's status command shows three voters and only this warning, if any.</summary>
+    public async Task SettleAsync(string? warning = null)
     {
         foreach (int node in Nodes)
             await ExpectAsync($"redis-cli -h node{node}.example RAFT.HEALTH", " ready");
         Example status = Page.Find(NodeSection, "redis-raft-server status");
-        await FollowAsync(status with { Output = "cluster …\nnode …\n… yes …\n… yes …\n… yes …" });
+        string lastLine = warning is null ? "" : $"\nWARNING: {warning}";
+        await FollowAsync(status with { Output = $"cluster …\nnode …\n… yes …\n… yes …\n… yes …{lastLine}" });
     }
 
     public async Task<int> LeaderAsync() => int.Parse(await Eventually.GetAsync("a leader", async () =>
