@@ -28,7 +28,7 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
             string[] theirs = await HeardFromAsync(OracleServer.Port, block);
             string[] old = await HeardFromAsync(OracleServer.PortOf(OracleRelease.Redis70), block);
             differences.AddRange(
-                from one in ours.Zip(theirs, old)
+                from one in ours.Zip(theirs.Select(WithValkeysSubcommand), old)
                 where one.First != one.Second && !OurOwn().IsMatch(one.First)
                     && !(one.First == one.Third && AsInRedis70().IsMatch(one.First))
                 select $"\n ours: {one.First}\nRedis: {one.Second}");
@@ -36,6 +36,9 @@ internal sealed partial class IntrospectionConversationTests() : SingleNode("--e
 
         Assert.That(string.Concat(differences), Is.Empty);
     }
+
+    private static string WithValkeysSubcommand(string exchange) =>
+        exchange.Replace("+CACHING, +GETNAME", "+CACHING, +CAPA, +GETNAME", StringComparison.Ordinal);
 
     private static async Task<string[]> HeardFromAsync(int port, string block)
     {
