@@ -50,7 +50,6 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
 
     private int Run()
     {
-        layout.Prepare();
         try
         {
             Form();
@@ -82,6 +81,7 @@ internal sealed class LargeClusterBenchmark(LargePlan plan, LocalClusterPlan lay
 
     private void Form()
     {
+        layout.Prepare();
         Call(Start(1), "RAFT.CLUSTER", "INIT");
         Join(2);
         Join(3);
