@@ -25,7 +25,7 @@ internal sealed class LostFileScene
 
     private readonly Victim _victim;
     private readonly Files[] _files;
-    private readonly Database[] _databases = [new(), new(), new()];
+    private readonly StoredCount[] _databases = [new(), new(), new()];
 
     public LostFileScene(Victim victim, bool isKilled)
     {
@@ -104,7 +104,7 @@ internal sealed class LostFileScene
     private static Files FilesOf(SimulatedMachine machine) =>
         new(machine.Disk.Contents()) { [MarkPath] = [.. machine.MarkFile] };
 
-    private SimulatedNodes<long> NewCluster(Database[] databases)
+    private SimulatedNodes<long> NewCluster(StoredCount[] databases)
     {
         SimulatedNodes<long> cluster = new(_victim == Victim.LoneNode ? 1 : 3,
             id => _victim == Victim.DurableVoter ? new DurableCounter(databases[id - 1]) : new Counter());
@@ -153,57 +153,5 @@ internal sealed class LostFileScene
         LastSegment = $"/data/raft.log.{LogOf(VictimId).Syncer.Durable.Segment:D10}";
 
         RaftLog LogOf(int id) => cluster[id].Node.Member.Replica.Files!.Log!;
-    }
-
-    private sealed record Database
-    {
-        public string? Checkpoint { get; set; }
-
-        public long Count { get; set; }
-    }
-
-    /// <summary>Counts its entries. Like a collection, it reads an empty snapshot as an empty state.</summary>
-    private class Counter : IStateMachine<long>, IResultFormat<long>
-    {
-        public long Count { get; protected set; }
-
-        public long Apply(in LogEntry entry) => ++Count;
-
-        public byte[] Write(long result) => BitConverter.GetBytes(result);
-
-        public long Read(ReadOnlySpan<byte> bytes) => BitConverter.ToInt64(bytes);
-
-        public void Save(Stream snapshot) => snapshot.Write(new byte[Count]);
-
-        public Action<Stream>? CaptureDigest()
-        {
-            byte[] bytes = Write(Count);
-            return stream => stream.Write(bytes);
-        }
-
-        public void Restore(Stream snapshot) => Count = snapshot.Length;
-    }
-
-    private sealed class DurableCounter : Counter, IDurableStateMachine<long>
-    {
-        private readonly Database _database;
-
-        public DurableCounter(Database database)
-        {
-            _database = database;
-            Count = database.Count;
-        }
-
-        public string? ReadCheckpoint() => _database.Checkpoint;
-
-        public void Commit(string checkpoint)
-        {
-            _database.Checkpoint = checkpoint;
-            _database.Count = Count;
-        }
-
-        public void SaveFiles(string directory) => File.WriteAllBytes(Path.Combine(directory, "count"), Write(Count));
-
-        public void RestoreFiles(string directory) => Count = Read(File.ReadAllBytes(Path.Combine(directory, "count")));
     }
 }

@@ -12,14 +12,6 @@ internal enum MachineKind
     Dictionary,
 }
 
-/// <summary>What survives the process of a state machine that has a database.</summary>
-internal sealed record StoredCount
-{
-    public string? Checkpoint { get; set; }
-
-    public long Count { get; set; }
-}
-
 /// <summary>The same calls for each kind of state machine. All of them count their writes.</summary>
 internal static class Workload
 {
@@ -94,46 +86,5 @@ internal static class Workload
             SetTimer(Later, TimeSpan.FromMilliseconds(100), "");
             return State;
         }
-    }
-
-    private class Counter : IStateMachine<long>, IResultFormat<long>
-    {
-        public long Count { get; protected set; }
-
-        public long Apply(in LogEntry entry) =>
-            entry.Payload.Length == 1 ? throw new ArgumentException(Invalid) : ++Count;
-
-        public bool IsRefusal(Exception exception) => exception is ArgumentException;
-
-        public byte[] Write(long result) => BitConverter.GetBytes(result);
-
-        public long Read(ReadOnlySpan<byte> bytes) => BitConverter.ToInt64(bytes);
-
-        public void Save(Stream snapshot) => snapshot.Write(new byte[Count]);
-
-        public void Restore(Stream snapshot) => Count = snapshot.Length;
-    }
-
-    private sealed class DurableCounter : Counter, IDurableStateMachine<long>
-    {
-        private readonly StoredCount _database;
-
-        public DurableCounter(StoredCount database)
-        {
-            _database = database;
-            Count = database.Count;
-        }
-
-        public string? ReadCheckpoint() => _database.Checkpoint;
-
-        public void Commit(string checkpoint)
-        {
-            _database.Checkpoint = checkpoint;
-            _database.Count = Count;
-        }
-
-        public void SaveFiles(string directory) => File.WriteAllBytes(Path.Combine(directory, "count"), Write(Count));
-
-        public void RestoreFiles(string directory) => Count = Read(File.ReadAllBytes(Path.Combine(directory, "count")));
     }
 }
