@@ -112,10 +112,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     private long AppliedIndex => consensus.ApplyLoop.AppliedIndex;
 
-    /// <summary>Whether this node has stopped before an entry that it cannot apply.</summary>
     private long EndOfReplay =>
         nodeStatus.Held is { } held ? Math.Min(LastIndexAtStartup, held.Index - 1) : LastIndexAtStartup;
 
+    /// <summary>Whether this node has stopped before an entry that it cannot apply.</summary>
     private bool IsHeld => nodeStatus.Held is not null;
 
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
