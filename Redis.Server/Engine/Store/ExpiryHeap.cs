@@ -1,6 +1,4 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Store;
 
@@ -79,7 +77,7 @@ internal sealed class ExpiryHeap
         key.ExpirySlot = 0;
         Count--;
         if (position != Count)
-            Sift(MoveGapToLeaf(position), ItemAt(Count));
+            Sift(position, ItemAt(Count));
         // Shrink once three quarters of the capacity, or two whole chunks, are unused.
         int shrinkBelow = Math.Max(_capacity / 4, _capacity - (2 * ChunkSize));
         if (_capacity > MinCapacity && Count < shrinkBelow)
@@ -93,7 +91,6 @@ internal sealed class ExpiryHeap
     /// </summary>
     public void UpdateKeyIndex(int slot, int entry) => ItemAt(slot - 1).Entry = entry;
 
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ref Item ItemAt(int position) => ref _chunks[position >> ChunkBits][position & (ChunkSize - 1)];
 
     /// <summary>Resizes the only chunk, or adds or removes one.</summary>
@@ -130,30 +127,12 @@ internal sealed class ExpiryHeap
         Place(position, item);
     }
 
-    /// <summary>
-    /// Moves the smallest child up at each level, and returns the leaf that is left empty. The last item nearly always
-    /// belongs there, so this saves a comparison at each level (Floyd), and gives the same heap.
-    /// </summary>
-    private int MoveGapToLeaf(int position)
-    {
-        while (TrySmallestChild(position, out int child))
-        {
-            Place(position, ItemAt(child));
-            position = child;
-        }
-
-        return position;
-    }
-
     private bool TrySmallestChild(int position, out int child)
     {
         child = position * Arity + 1;
         if (child >= Count)
             return false;
         int end = Math.Min(child + Arity, Count);
-        for (int next = child; next < end; next++)
-            PrefetchForSifting(next);
-
         for (int other = child + 1; other < end; other++)
         {
             if (ExpiresBefore(ItemAt(other), ItemAt(child)))
@@ -161,16 +140,6 @@ internal sealed class ExpiryHeap
         }
 
         return true;
-    }
-
-    /// <summary>Lets the cache misses of a level overlap: those of each item's key, and of its children.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void PrefetchForSifting(int position)
-    {
-        _keys.PrefetchEntry(ItemAt(position).Entry);
-        long lastChild = ((long)position * Arity) + Arity;
-        if (lastChild < Count)
-            Prefetch.Struct(ref ItemAt((int)lastChild));
     }
 
     private void Place(int position, Item item)
