@@ -90,9 +90,6 @@ internal sealed class RdbReader
     /// <summary>Receives a warning for each value that a known bug of an earlier release has damaged.</summary>
     public Action<string>? Repaired { get; init; }
 
-    /// <summary>The most keys to reserve space for, if the length of the source is unknown.</summary>
-    public long MaxKeysToPresize { init => _keysLeftToPresize = value; }
-
     /// <inheritdoc cref="RdbInput.Allocating"/>
     public Action<long>? Allocating
     {
@@ -501,7 +498,6 @@ internal sealed class RdbReader
             return;
         int keys = (int)Math.Min(claimed, (ulong)Math.Min(_keysLeftToPresize, int.MaxValue));
         _keysLeftToPresize -= keys;
-        Allocating?.Invoke((long)keys * sizeof(int));
         OpenSelectedDatabase().Reserve(keys);
     }
 

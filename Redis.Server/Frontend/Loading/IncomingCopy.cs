@@ -12,9 +12,6 @@ internal sealed class IncomingCopy : IDisposable
 {
     public const string ThreadName = "incoming copy";
 
-    // A wrong number of keys in the file thus wastes at most a sixteenth of the heap.
-    private const int HeapBytesPerPresizedKey = 128;
-
     // When more bytes than this wait to be parsed, the leader stops reading further chunks from the sender. At twice
     // this size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must
     // also hold both the old and the new dataset.
@@ -39,9 +36,6 @@ internal sealed class IncomingCopy : IDisposable
             GroupVersion = groupVersion,
             RestoresLayout = false,
             Repaired = repaired,
-            // Scripts of the oldest version see the number of buckets through SCAN.
-            MaxKeysToPresize =
-                groupVersion > GroupVersion.Oldest ? NodeHeap.OfProcess.Bytes / HeapBytesPerPresizedKey : 0,
             Allocating = new HeapGuard().OnAllocating,
         };
         _thread = BackgroundThread.Start(ThreadName, Load);

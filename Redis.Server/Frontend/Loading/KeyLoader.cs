@@ -72,8 +72,8 @@ internal sealed class KeyLoader : IKeyLoader
             // After a failure, keep draining the queue so that the producer never blocks.
             try
             {
-                for (int start = 0; start < batch.Count && _failure is null; start += Prefetch.MaxKeys)
-                    Load(batch.Keys.AsSpan(start, Math.Min(Prefetch.MaxKeys, batch.Count - start)));
+                for (int i = 0; i < batch.Count && _failure is null; i++)
+                    Load(batch.Keys[i]);
             }
             catch (Exception exception)
             {
@@ -86,19 +86,10 @@ internal sealed class KeyLoader : IKeyLoader
         }
     }
 
-    private static void Load(ReadOnlySpan<LoadedKey> keys)
+    private static void Load(in LoadedKey key)
     {
-        // Each key's bucket is a cache miss, and the prefetch lets these overlap.
-        Span<uint> hashes = stackalloc uint[keys.Length];
-        for (int i = 0; i < keys.Length; i++)
-            hashes[i] = KeyTable.HashOf(keys[i].Name);
-        keys[0].Keyspace.PrefetchKeys(hashes);
-
-        foreach (ref readonly LoadedKey key in keys)
-        {
-            if (!key.Keyspace.TryLoad(key.Name, key.Value, key.Expiry))
-                throw RdbReader.DuplicateKeyError(key.Name, key.Keyspace.Number);
-        }
+        if (!key.Keyspace.TryLoad(key.Name, key.Value, key.Expiry))
+            throw RdbReader.DuplicateKeyError(key.Name, key.Keyspace.Number);
     }
 
     private readonly record struct LoadedKey(Keyspace Keyspace, byte[] Name, RedisValue Value, long Expiry);
