@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Runtime.Intrinsics;
 
 namespace Redis.Server.Engine.Formats;
 
@@ -28,9 +27,6 @@ internal sealed class Lzf : ILzfCompressor
 
     private const int MinMatch = 3;
     private const int LongMatch = 9;
-
-    // Most runs are short, and copying a whole block costs less than copying an exact number of bytes.
-    private const int Block = 32;
 
     // No match begins in the last bytes of the input.
     private const int TailBytes = MinMatch - 1;
@@ -96,9 +92,7 @@ internal sealed class Lzf : ILzfCompressor
             {
                 length = control + 1;
                 encodedSize = 1 + length;
-                if (input.Length > Block && output.Length - written >= Block)
-                    CopyBlock(input[1..], output[written..]);
-                else if (encodedSize > input.Length || !input[1..encodedSize].TryCopyTo(output[written..]))
+                if (encodedSize > input.Length || !input[1..encodedSize].TryCopyTo(output[written..]))
                     return false;
             }
             else
@@ -129,14 +123,8 @@ internal sealed class Lzf : ILzfCompressor
         if (distance > at || length > output.Length - at)
             return false;
 
-        int source = at - distance;
-        if (length <= Math.Min(distance, Block) && output.Length - at >= Block)
-        {
-            CopyBlock(output[source..], output[at..]);
-            return true;
-        }
-
         // A match may overlap its source. Each copy then doubles the part that can be repeated.
+        int source = at - distance;
         int end = at + length;
         while (at < end)
         {
@@ -147,9 +135,6 @@ internal sealed class Lzf : ILzfCompressor
 
         return true;
     }
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static void CopyBlock(ReadOnlySpan<byte> from, Span<byte> to) => Vector256.Create(from).CopyTo(to);
 
     /// <summary>Returns the origin of a new input: the position that its first byte has in _lastSeen.</summary>
     private int ReservePositions(int inputLength)

@@ -20,7 +20,6 @@ internal sealed class RdbOutput : IDisposable
     private const int InitialCapacity = 4096;
     private const int MaxInt32Characters = 11;
     private const int MinLengthToCompress = 21;
-    private const int ScratchSize = 1024;
 
     // Longer strings are not compressed, because the result must be buffered whole before its length can be written.
     private const int MaxLengthToCompress = 16 << 20;
@@ -29,7 +28,6 @@ internal sealed class RdbOutput : IDisposable
     private readonly int _chunkSize;
     private readonly ILzfCompressor? _compressor;
     private byte[] _buffer;
-    private byte[]? _scratch; // for short strings, which compress in less time than a pooled buffer costs
     private int _length;
     private long _emittedBytes;
 
@@ -242,8 +240,7 @@ internal sealed class RdbOutput : IDisposable
 
     private bool TryWriteCompressed(ReadOnlySpan<byte> value)
     {
-        byte[] scratch =
-            value.Length <= ScratchSize ? _scratch ??= new byte[ScratchSize] : BufferPool.Rent(value.Length);
+        byte[] scratch = BufferPool.Rent(value.Length);
         // Compression must save at least 4 bytes, as in Redis. The result is 0 if the output does not fit.
         int length = _compressor!.Compress(value, scratch.AsSpan(0, value.Length - 4));
         if (length > 0)
@@ -254,8 +251,7 @@ internal sealed class RdbOutput : IDisposable
             Raw(scratch.AsSpan(0, length));
         }
 
-        if (scratch != _scratch)
-            BufferPool.Return(scratch);
+        BufferPool.Return(scratch);
         return length > 0;
     }
 
