@@ -79,7 +79,7 @@ internal static class ClusterFigures
     private static string AgainstEtcd(JsonElement root) => Section("Against etcd",
         """
         etcd 3.4.16 also has three nodes (`--etcd`). The benchmark's own client sends it `Put` and linearizable `Range`
-        calls over gRPC. That client takes 20 to 65 % of a core, so etcd would do better with its clients on another
+        calls over gRPC. That client takes up to 65 % of a core, so etcd would do better with its clients on another
         machine.
         """,
         ["load", "etcd, requests/s", "three nodes, requests/s", "ratio"],
