@@ -156,6 +156,7 @@ internal sealed class RollbackTests(string release, int version, int groupCount)
         await Task.WhenAll(_loads.Values.Select(load => load.ProgressAsync(20)));
         acknowledged = [.. _loads.Values.Select(load => load.Snapshot())];
         await Task.WhenAll(_groups.Groups.Select(ArchiveFurtherWritesAsync));
+        nodes = await OrderByGroupIdAsync(nodes);
         await AssertRestoredAsync("--until", "latest", "--replace");
 
         async Task AssertRestoredAsync(params string[] options)
@@ -171,6 +172,16 @@ internal sealed class RollbackTests(string release, int version, int groupCount)
                 await _workers[_groups.Groups[group]].AssertHeldByAsync(nodes[group]);
             }
         }
+    }
+
+    /// <summary>A restore fills new groups in the order of its arguments, and existing ones by id.</summary>
+    private static async Task<TestNode[]> OrderByGroupIdAsync(IReadOnlyList<TestNode> nodes)
+    {
+        SortedList<string, TestNode> byId = new(StringComparer.Ordinal);
+        foreach (TestNode node in nodes)
+            byId.Add((await node.InfoAsync()).Field("raft_dbid"), node);
+
+        return [.. byId.Values];
     }
 
     private async Task AssertIntactAsync(TestCluster group, int expectedVersion)
