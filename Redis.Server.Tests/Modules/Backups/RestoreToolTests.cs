@@ -23,6 +23,9 @@ internal sealed class RestoreToolTests
 {
     private const string All = RestoreRun.AllSlots;
 
+    // Stands for a path, which may have spaces, in a command line.
+    private const string SavedKeys = "SAVED";
+
     private TemporaryDirectory _directory = null!;
     private SimulatedCluster _cluster = null!;
     private SimulatedTools _tools = null!;
@@ -241,7 +244,7 @@ internal sealed class RestoreToolTests
             Does.Contain(BadSnapshots.Named).And.Contain("--skip-bad-keys").And.Contain(good));
         Assert.That(_cluster[1].IsUninitialized, Is.True);
 
-        string skip = $"--skip-bad-keys {_directory["saved"]}";
+        const string skip = $"--skip-bad-keys {SavedKeys}";
         Assert.That(Run($"restore --dry-run {skip}", ExitCode.Success), Does.Contain("loads without those keys"));
         Assert.That(Restore($"1 {skip}"), Does.Contain(Directory.GetFiles(_directory["saved"]).Single()));
         Assert.That((_cluster[1].Call("DBSIZE"), _cluster[1].Call("GET k")), Is.EqualTo(("1", "b")));
@@ -299,7 +302,7 @@ internal sealed class RestoreToolTests
         if (firstEntry <= 6)
             PutSegment(Store, 'a', firstEntry, 6);
 
-        string skip = option.Length > 0 ? $" {option} {_directory["saved"]}" : "";
+        string skip = option.Length > 0 ? $" {option} {SavedKeys}" : "";
         Assert.That(Run($"restore --dry-run --until latest{skip}", exitCode),
             Does.Contain(text).And.Contain(BadSnapshots.Named));
     }
@@ -482,7 +485,8 @@ internal sealed class RestoreToolTests
     private int Execute(string[] words)
     {
         using StringWriter output = new();
-        int exitCode = Tool.Run(words[0], [.. words[1..], "--from", _directory.Path], output);
+        IEnumerable<string> arguments = words[1..].Select(word => word == SavedKeys ? _directory["saved"] : word);
+        int exitCode = Tool.Run(words[0], [.. arguments, "--from", _directory.Path], output);
         _output = $"{output}";
         return exitCode;
     }
