@@ -131,15 +131,21 @@ internal sealed class EffectReplica : IDisposable
         Scripts.Of(_master.Context).Libraries.Save(extras);
         Scripts.Of(_replica.Context).Libraries.Restore(extras);
         using DumpPayload dump = new();
+        DataOptions options = _replica.Context.Options;
         foreach (Keyspace keyspace in _master.Context.Databases.Used)
         {
             for (int i = 0; i < keyspace.Count; i++)
             {
+                // As in Redis, a load packs a small sorted set, which drops the sign of 0. Keep the master's encoding.
+                bool isSkipList = keyspace.ValueAt(i).Encoding == "skiplist";
+                _replica.Context.Options = isSkipList ? options with { ZsetMaxListpackEntries = 0 } : options;
                 Run(keyspace.Number, new Request("RESTORE", Encoding.Latin1.GetString(keyspace.KeyAt(i)),
                     $"{Math.Max(0, keyspace.ExpiryAt(i))}", Encoding.Latin1.GetString(dump.Write(keyspace.ValueAt(i))),
                     "ABSTTL"));
             }
         }
+
+        _replica.Context.Options = options;
     }
 
     private void Replay(ReadOnlySpan<byte> commands)
