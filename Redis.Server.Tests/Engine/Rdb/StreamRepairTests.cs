@@ -115,6 +115,30 @@ internal sealed class StreamRepairTests
         AssertIsSound(group, entries: 120);
     }
 
+    [TestCase(GroupVersion.AscendingStreamIds, 0, 3)]
+    [TestCase(Before, 0, 3)]
+    [TestCase(Before, 3, 0)]
+    [TestCase(Before, 120, 0)]
+    public void ADeletedEntryAboveALowerLastId_HidesNoLaterEntry(int version, int beforeRaise, int afterRaise)
+    {
+        using EngineGroup group = new(version);
+        group.Run(["XADD s 1-0 f v", "XADD s 1000-0 f v", "XDEL s 1000-0", "XSETID s 1000-0 MAXDELETEDID 0-1",
+            "XSETID s 1-0", .. Add(2, beforeRaise)]);
+        group.Load(group.Save());
+        if (version == Before)
+        {
+            Assert.That(group.Run("XDEL s 2-0").AsString, Is.EqualTo("0"), "Members of 0.9.0 do not find it either.");
+            group.Raise(GroupVersion.AscendingStreamIds);
+        }
+
+        group.Run([.. Add(2 + beforeRaise, afterRaise), "XGROUP CREATE s g 0"]);
+
+        Assert.That(group.Run("XRANGE s 1 3").Elements, Has.Length.EqualTo(3));
+        Assert.That(group.Run("XCLAIM s g c 0 2-0 FORCE JUSTID").Elements, Has.Length.EqualTo(1));
+        Assert.That(group.Run("XDEL s 3-0").AsString, Is.EqualTo("1"));
+        AssertIsSound(group, entries: beforeRaise + afterRaise);
+    }
+
     private static IEnumerable<string> Add(int first, int count) =>
         Enumerable.Range(first, count).Select(id => $"XADD s {id}-0 f v");
 

@@ -358,6 +358,9 @@ internal static class GroupVersion
     /// </summary>
     public const int WholeSnapshots = 10;
 
+    /// <summary>A lower XSETID removes the deleted entries above it, which hid later entries from searches.</summary>
+    public const int AscendingStreamIds = 10;
+
     /// <summary>A lone group records changes with raft.sharding yes too, and then refuses a second group.</summary>
     public const int ChangeStreamWithSharding = 10;
 

@@ -158,6 +158,8 @@ internal static class StreamCommands
         else
         {
             stream.LastId = last;
+            if (context.Version >= GroupVersion.AscendingStreamIds)
+                stream.RemoveDeletedAboveLastId(context.Options);
             if (added >= 0)
                 stream.EntriesAdded = added;
             if (maxDeleted != StreamId.Min)

@@ -108,6 +108,21 @@ internal ref struct StreamCursor
         }
     }
 
+    /// <summary>Whether an entry of a new cursor's first node, deleted or not, follows one with a higher id.</summary>
+    public bool FindDescendingId()
+    {
+        TryEnterNextNode();
+        for (int at = NextEntryPosition(); at != ListPack.None; at = NextEntryPosition())
+        {
+            StreamId previous = Id;
+            ReadEntry(at);
+            if (Id < previous)
+                return true;
+        }
+
+        return false;
+    }
+
     public bool MoveNextField()
     {
         if (_remainingFields == 0)

@@ -44,6 +44,8 @@ internal struct StreamNode
     /// <summary>Whether the node has not even a deleted entry, which Redis does not accept.</summary>
     public readonly bool IsEmpty => Entries == 0 && DeletedEntries == 0;
 
+    public readonly bool HasDeletedEntries => DeletedEntries > 0;
+
     public readonly long MemoryBytes => HeapSize.Array(_pack.Capacity);
 
     private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));

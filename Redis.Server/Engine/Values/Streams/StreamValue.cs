@@ -293,6 +293,13 @@ internal sealed class StreamValue : RedisObject
             group.RenumberReleases(static index => index + 1, last: group.ReleasedCount);
     }
 
+    /// <summary>Removes the deleted entries above <see cref="LastId"/>, at which a later search would stop.</summary>
+    public void RemoveDeletedAboveLastId(DataOptions options)
+    {
+        if (_nodes.Count > 0 && HidesLaterEntries(_nodes.Last))
+            RebuildNodes(options);
+    }
+
     public void UpdateFirstId()
     {
         StreamCursor first = Range(StreamId.Min, StreamId.Max);
@@ -390,7 +397,7 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
-    /// <summary>Whether a node is empty, or has an entry below its own id, which no search finds.</summary>
+    /// <summary>Whether a node is empty, or keeps a search from finding an entry.</summary>
     private bool HasMisplacedNodes()
     {
         for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
@@ -398,9 +405,22 @@ internal sealed class StreamValue : RedisObject
             StreamCursor entries = new(_nodes, at);
             if (_nodes.ValueAt(at).IsEmpty || (entries.MoveNext() && entries.Id < _nodes.IdAt(entries.Node)))
                 return true;
+            if (HidesLaterEntries(at))
+                return true;
         }
 
         return false;
+    }
+
+    /// <summary>Whether a deleted entry has a higher id than what follows it, which takes a lower XSETID.</summary>
+    private bool HidesLaterEntries(IdPosition node)
+    {
+        if (!_nodes.ValueAt(node).HasDeletedEntries)
+            return false;
+
+        IdPosition next = _nodes.Next(node);
+        StreamId following = _nodes.IsNone(next) ? LastId : _nodes.IdAt(next);
+        return LastIdOf(node) > following || new StreamCursor(_nodes, node).FindDescendingId();
     }
 
     private void RebuildNodes(DataOptions options)
