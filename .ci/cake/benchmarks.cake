@@ -58,9 +58,9 @@ BenchmarkTask("Bystander", "bystander", ["rounds", "only"],
 BenchmarkTask("Density", "density", ["only", "server"],
     "Compares the items that a full node holds in containers of 128 MB to 1 GB with redis-server's; --only=TEXT, "
     + "--server=SERVER.");
-BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait"],
+BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait", "server"],
     "Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, "
-    + "--wait=SECONDS.");
+    + "--wait=SECONDS, --server=SERVER.");
 
 Task("LibraryBenchmark")
     .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, "
