@@ -162,8 +162,13 @@ internal sealed class PublishingTests
         string image = CommandsWith("docker run").Split(' ')[^1];
         string container = await _hosts.OutputAsync($"buildah from --quiet {image}");
 
-        await AssertServesAsync(
+        using Process buildah = StartServer(
             $"buildah run {container} -- entrypoint.sh redis-server --bind 127.0.0.1 --port {port}", port);
+        await AssertServesAsync(buildah, port);
+
+        // The container's process would outlive buildah.
+        await _hosts.OutputAsync($"redis-cli -p {port} shutdown");
+        await Eventually.TrueAsync("the node to stop", () => Task.FromResult(buildah.HasExited));
     }
 
     [Test]
@@ -298,19 +303,20 @@ internal sealed class PublishingTests
             Assert.That(SourceTree.PathOf(link[tag.Length..]), Does.Exist);
     }
 
-    private Task AssertRunsAClusterAsync(string commands)
+    private async Task AssertRunsAClusterAsync(string commands)
     {
         int port = FreePorts.Next(3);
-        return AssertServesAsync($"cd $(mktemp -d -p .)\n{commands} --port {port}", port + 2);
+        using Process cluster = StartServer($"cd $(mktemp -d -p .)\n{commands} --port {port}", port + 2);
+        await AssertServesAsync(cluster, port + 2);
     }
 
-    private async Task AssertServesAsync(string commands, int port)
-    {
-        using Process server = _hosts.Start($"exec >{_hosts[$"{port}.log"]} 2>&1\n{commands}");
-        await Eventually.TrueAsync("the reply of a script", async () => server.HasExited
+    private ExternalProcess StartServer(string commands, int port) =>
+        _hosts.Start($"exec >{_hosts[$"{port}.log"]} 2>&1\n{commands}");
+
+    private Task AssertServesAsync(Process server, int port) =>
+        Eventually.TrueAsync("the reply of a script", async () => server.HasExited
             ? throw new InvalidOperationException(await File.ReadAllTextAsync(_hosts[$"{port}.log"]))
             : await RunsScriptAsync(port), 4 * Eventually.Limit);
-    }
 
     private async Task AssertRefusedAsync(string script, string reason)
     {
