@@ -19,6 +19,9 @@ internal sealed class StreamRepairTests
         "XSETID s 1001-0 MAXDELETEDID 0-1", "XSETID s 1-0",
     ];
 
+    private static readonly string[] LowerLastIdBehindAnEntry =
+        ["XADD s 1-0 f v", "XADD s 1000-0 f v", "XDEL s 1000-0", "XSETID s 1000-0 MAXDELETEDID 0-1", "XSETID s 1-0"];
+
     private readonly List<string> _warnings = [];
 
     [SetUp]
@@ -122,8 +125,7 @@ internal sealed class StreamRepairTests
     public void ADeletedEntryAboveALowerLastId_HidesNoLaterEntry(int version, int beforeRaise, int afterRaise)
     {
         using EngineGroup group = new(version);
-        group.Run(["XADD s 1-0 f v", "XADD s 1000-0 f v", "XDEL s 1000-0", "XSETID s 1000-0 MAXDELETEDID 0-1",
-            "XSETID s 1-0", .. Add(2, beforeRaise)]);
+        group.Run([.. LowerLastIdBehindAnEntry, .. Add(2, beforeRaise)]);
         group.Load(group.Save());
         if (version == Before)
         {
@@ -137,6 +139,40 @@ internal sealed class StreamRepairTests
         Assert.That(group.Run("XCLAIM s g c 0 2-0 FORCE JUSTID").Elements, Has.Length.EqualTo(1));
         Assert.That(group.Run("XDEL s 3-0").AsString, Is.EqualTo("1"));
         AssertIsSound(group, entries: beforeRaise + afterRaise);
+    }
+
+    [Test]
+    public void ADeletedEntryThatArrivesOutOfOrder_HidesNoLaterEntry([Values(3, 250)] int later)
+    {
+        using EngineGroup earlier = new(Before);
+        earlier.Run([.. LowerLastIdBehindAnEntry, .. Add(2, later), $"XADD s {2 + later}-0 other 007 g -1"]);
+        string restore = $"RESTORE s 0 {Request.Quote(earlier.Run("DUMP s").Text)} REPLACE";
+        using EngineGroup group = new(GroupVersion.AscendingStreamIds);
+
+        earlier.Run(restore);
+        group.Run(restore);
+
+        Assert.That(group.Run("XRANGE s 1 3").Elements, Has.Length.EqualTo(3));
+        Assert.That(group.Run("XREVRANGE s + -").ToString(), Is.EqualTo(earlier.Run("XREVRANGE s + -").ToString()));
+        AssertIsSound(group, entries: later + 2);
+        Assert.That(Load(earlier.Save(), restoresLayout: false).Contains(new StreamId(2, 0)), "A backup's stream");
+
+        Assert.That(earlier.Run("XRANGE s 1 3").Elements, Has.Length.EqualTo(1), "As on members of 0.9.0");
+        Assert.That(Load(earlier.Save()).Contains(new StreamId(2, 0)), Is.False, "As on members that did not restart");
+    }
+
+    [Test]
+    public void AGroup_ReadsOn_WhenALowerLastIdHasMovedTheEntries()
+    {
+        using EngineGroup group = new(GroupVersion.AscendingStreamIds);
+        group.Run([.. Add(1, 5), "XADD s 1000-0 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS s >",
+            "XDEL s 1-0 1000-0", "XSETID s 1000-0 MAXDELETEDID 0-1", "XSETID s 5-0", .. Add(6, 1)]);
+
+        group.Run("XREADGROUP GROUP g other STREAMS s >");
+
+        Assert.That(group.Run("XPENDING s g - + 10 other").Elements.Select(entry => entry.Elements[0].AsString),
+            Is.EqualTo(["4-0", "5-0", "6-0"]));
+        AssertIsSound(group, entries: 5);
     }
 
     private static IEnumerable<string> Add(int first, int count) =>

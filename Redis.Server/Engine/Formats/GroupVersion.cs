@@ -358,7 +358,7 @@ internal static class GroupVersion
     /// </summary>
     public const int WholeSnapshots = 10;
 
-    /// <summary>A lower XSETID removes the deleted entries above it, which hid later entries from searches.</summary>
+    /// <summary>A lower XSETID, RESTORE and imports remove the deleted entries that hide later ones.</summary>
     public const int AscendingStreamIds = 10;
 
     /// <summary>A lone group records changes with raft.sharding yes too, and then refuses a second group.</summary>

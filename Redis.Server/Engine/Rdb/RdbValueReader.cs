@@ -97,6 +97,9 @@ internal sealed class RdbValueReader(DataOptions options)
             Repaired?.Invoke("it has empty blocks, which are removed at group version 10, and loses no entry");
         }
 
+        bool isFromLog = Origin == RdbOrigin.Client || !RestoresLayout;
+        if (isFromLog && GroupVersion >= Formats.GroupVersion.AscendingStreamIds)
+            stream.RemoveHidingEntries();
         return new RedisValue(stream);
     }
 

@@ -157,9 +157,10 @@ internal static class StreamCommands
         }
         else
         {
+            bool isLower = last < stream.LastId;
             stream.LastId = last;
-            if (context.Version >= GroupVersion.AscendingStreamIds)
-                stream.RemoveDeletedAboveLastId(context.Options);
+            if (isLower && context.Version >= GroupVersion.AscendingStreamIds)
+                stream.RemoveHidingEntries();
             if (added >= 0)
                 stream.EntriesAdded = added;
             if (maxDeleted != StreamId.Min)

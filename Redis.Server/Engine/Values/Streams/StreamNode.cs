@@ -131,6 +131,33 @@ internal struct StreamNode
         _pack.Replace(_pack.Next(liveCountAt), new PackedElement(DeletedEntries + marked));
     }
 
+    /// <summary>Copies the master entry and the live entries to a listpack of the node's own.</summary>
+    public void RemoveDeletedEntries()
+    {
+        int deletedCountAt = _pack.Next(_pack.First);
+        int at = _pack.Next(deletedCountAt);
+        long fields = _pack.IntegerAt(at);
+        ListPack live = ListPack.Create();
+        live.Append(_pack[_pack.First]);
+        live.Append(new PackedElement(0L));
+
+        // The rest of the master entry is the field count, the field names and the final 0.
+        for (long left = fields + 2; left > 0; left--, at = _pack.Next(at))
+            live.Append(_pack[at]);
+
+        while (at != ListPack.None)
+        {
+            int element = at;
+            _ = TrySkipEntry(_pack, ref at, fields, out long flags);
+            if ((flags & Deleted) != 0)
+                continue;
+            for (; element != at; element = _pack.Next(element))
+                live.Append(_pack[element]);
+        }
+
+        _pack = live;
+    }
+
     /// <summary>Returns the id of the last entry, deleted or not, given the node's id.</summary>
     public readonly StreamId LastIdFrom(StreamId nodeId)
     {

@@ -43,7 +43,7 @@ internal sealed class StreamValue : RedisObject
     // The ExcessBytes that the last TrimExcess could not free. It tries again only when the excess has grown.
     private long _unfreeableExcess;
 
-    // Counts the nodes removed so far. A bookmark is valid only while this count is unchanged.
+    // Counts the nodes removed or replaced so far. A bookmark is valid only while this count is unchanged.
     private long _removedNodeCount;
 
     public StreamValue()
@@ -293,11 +293,20 @@ internal sealed class StreamValue : RedisObject
             group.RenumberReleases(static index => index + 1, last: group.ReleasedCount);
     }
 
-    /// <summary>Removes the deleted entries above <see cref="LastId"/>, at which a later search would stop.</summary>
-    public void RemoveDeletedAboveLastId(DataOptions options)
+    /// <summary>Removes the deleted entries at which a search would stop too early.</summary>
+    public void RemoveHidingEntries()
     {
-        if (_nodes.Count > 0 && HidesLaterEntries(_nodes.Last))
-            RebuildNodes(options);
+        List<StreamId>? hiding = null;
+        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
+        {
+            if (HidesLaterEntries(at))
+                (hiding ??= []).Add(_nodes.IdAt(at));
+        }
+
+        if (hiding is null)
+            return;
+        foreach (StreamId node in hiding)
+            RemoveDeletedEntries(_nodes.SeekBack(node));
     }
 
     public void UpdateFirstId()
@@ -421,6 +430,21 @@ internal sealed class StreamValue : RedisObject
         IdPosition next = _nodes.Next(node);
         StreamId following = _nodes.IsNone(next) ? LastId : _nodes.IdAt(next);
         return LastIdOf(node) > following || new StreamCursor(_nodes, node).FindDescendingId();
+    }
+
+    private void RemoveDeletedEntries(IdPosition place)
+    {
+        if (_nodes.ValueAt(place).Entries == 0)
+        {
+            RemoveNode(place);
+            return;
+        }
+
+        ref StreamNode node = ref BeginNodeChange(place);
+        _blocks.OnNodeLeaving(node);
+        node.RemoveDeletedEntries();
+        EndNodeChange(node);
+        _removedNodeCount++; // the other entries have moved, so no bookmark is valid
     }
 
     private void RebuildNodes(DataOptions options)
