@@ -113,8 +113,17 @@ internal sealed class RollbackTests(string release, int version, int groupCount)
         }
     }
 
-    private static async Task CompactAsync(TestNode node) =>
-        Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+    /// <summary>A node also takes snapshots by itself, and refuses another one meanwhile.</summary>
+    private static async Task CompactAsync(TestNode node)
+    {
+        string reply = await Eventually.GetAsync($"{node.Address} to finish its own snapshot", async () =>
+        {
+            string attempt = await node.AskAsync("RAFT.DEBUG", "COMPACT");
+            return attempt == "-ERR a snapshot is in progress already" ? null : attempt;
+        });
+
+        Assert.That(reply, Is.EqualTo("+OK"));
+    }
 
     private async Task KillLeaderAndSendItASnapshotAsync(TestCluster group, string? program, string[] options)
     {
