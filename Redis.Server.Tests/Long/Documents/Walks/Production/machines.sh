@@ -9,12 +9,13 @@ share() {
 
 # erase N: installs an empty system on a machine.
 erase() {
-    local disk=$ROOT/$1 file
+    local disk=$ROOT/$1 file linked=()
     rm -rf "${disk:?}"/{data,etc,programs,home,services}
     mkdir -p "$disk"/{data,etc/systemd/system,etc/haproxy,programs,home,services}
     for file in /run/host/etc/*; do
-        case ${file##*/} in systemd | haproxy | redis-raft | passwd | group) ;; *) ln -s "$file" "$disk/etc" ;; esac
+        case ${file##*/} in systemd | haproxy | redis-raft | passwd | group) ;; *) linked+=("$file") ;; esac
     done
+    ln -s "${linked[@]}" "$disk/etc"
     printf 'root:x:0:0::/root:/bin/bash\n' >"$disk/etc/passwd"
     printf 'root:x:0:\n' >"$disk/etc/group"
 }
