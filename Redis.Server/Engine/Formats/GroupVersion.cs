@@ -18,7 +18,7 @@ internal static class GroupVersion
     public const int OldestPeer = 4;
 
     /// <summary>The highest version that this release supports.</summary>
-    public const int Newest = 10;
+    public const int Newest = 11;
 
     /// <summary>
     /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="Rdb.HashFieldExpiries"/>).
