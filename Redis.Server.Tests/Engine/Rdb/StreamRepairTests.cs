@@ -63,9 +63,9 @@ internal sealed class StreamRepairTests
     }
 
     [Test]
-    public void EmptyNodes_Load_AndAllMembersRemoveThemAtTheSameEntry()
+    public void EmptyNodes_Load_AndAllMembersRemoveThemAtTheSameEntry([Values(Before - 1, Before)] int former)
     {
-        using EngineGroup group = new(Before);
+        using EngineGroup group = new(former);
         group.Run([.. LowerLastId, "XGROUP CREATE s g 0", .. Add(2, 120)]);
         group.Run("XREADGROUP GROUP g c COUNT 110 STREAMS s >");
         group.Load(group.Save());
@@ -89,7 +89,7 @@ internal sealed class StreamRepairTests
         using EngineGroup group = new(Before);
         group.Run([.. LowerLastId, .. Add(2, 120)]);
 
-        StreamValue restored = Load(group.Save(), restoresLayout: false);
+        StreamValue restored = Load(group.Save(), GroupVersion.WholeSnapshots, restoresLayout: false);
 
         Assert.That((restored.Count, restored.NodeCount, restored.EntriesAdded), Is.EqualTo((120, 2, 122L)));
         Assert.That(restored.Contains(new StreamId(105, 0)));
@@ -155,7 +155,8 @@ internal sealed class StreamRepairTests
         Assert.That(group.Run("XRANGE s 1 3").Elements, Has.Length.EqualTo(3));
         Assert.That(group.Run("XREVRANGE s + -").ToString(), Is.EqualTo(earlier.Run("XREVRANGE s + -").ToString()));
         AssertIsSound(group, entries: later + 2);
-        Assert.That(Load(earlier.Save(), restoresLayout: false).Contains(new StreamId(2, 0)), "A backup's stream");
+        StreamValue ofBackup = Load(earlier.Save(), GroupVersion.AscendingStreamIds, restoresLayout: false);
+        Assert.That(ofBackup.Contains(new StreamId(2, 0)));
 
         Assert.That(earlier.Run("XRANGE s 1 3").Elements, Has.Length.EqualTo(1), "As on members of 0.9.0");
         Assert.That(Load(earlier.Save()).Contains(new StreamId(2, 0)), Is.False, "As on members that did not restart");

@@ -170,9 +170,10 @@ internal sealed class UnsavedStateTests
     }
 
     [Test]
-    public void MembersThatLoadedEarlierSnapshots_HaveOneDigest_AndAreEqualFromTheUpgradeOn()
+    public void MembersThatLoadedEarlierSnapshots_HaveOneDigest_AndAreEqualFromTheUpgradeOn(
+        [Values(Before - 2, Before - 1, Before)] int former, [Values(Aligned, GroupVersion.Newest)] int raised)
     {
-        using EngineGroup group = new(Before);
+        using EngineGroup group = new(former);
         group.Run([.. Regrant, $"RAFT.SETUSER reader 0 0 \"\" on ~* +get|{Cafe}"]);
         LoadAsFromEarlierRelease(group);
         group.Run(ReleaseBesideEarlyClaim);
@@ -185,7 +186,7 @@ internal sealed class UnsavedStateTests
         Assert.That(group.Engines.Skip(1).Select(one => EngineGraph.FindDifference(group.Engines[0], one)),
             Is.All.Not.Null);
 
-        group.Raise(Aligned);
+        group.Raise(raised);
 
         Assert.That(group.Digests, Has.Exactly(1).Items);
         Assert.That(group.Engines.Select(one => EngineGraph.FindDifference(group.Engines[0], one)), Is.All.Null);

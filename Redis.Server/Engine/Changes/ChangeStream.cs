@@ -402,7 +402,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         if (before > maxLength)
         {
             bool byNodes = before - maxLength <= maxLength / LengthSlackDivisor;
-            stream.Trim(StreamTrim.ByLength(maxLength, isApproximate: byNodes));
+            stream.Trim(StreamTrim.ByLength(maxLength, isApproximate: byNodes), removed: null, context.Version);
         }
 
         stream.TrimToBytes(ByteLimit);

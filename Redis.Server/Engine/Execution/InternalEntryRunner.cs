@@ -93,9 +93,7 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
         if (proposed > former && payload.Length > MemoryAt)
             context.Budget.Members.Apply(payload[MemoryAt..]);
 
-        if (former < GroupVersion.WholeSnapshots && proposed >= GroupVersion.WholeSnapshots)
-            StateAlignment.Apply(context);
-
+        StateAlignment.Apply(context, former);
         context.State.VersionRaised?.Invoke(former);
     }
 }

@@ -1,17 +1,39 @@
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Execution;
 
 /// <summary>
-/// Runs in the entry that raises the group to <see cref="Formats.GroupVersion.WholeSnapshots"/>. Earlier snapshots lack
-/// some state, so the members may differ in it. Each derives that state anew from what all of them have.
+/// Converts state of a former group version to the present one. A raise may skip any number of versions.
 /// </summary>
 internal static class StateAlignment
 {
-    public static void Apply(CommandContext context)
+    public static void Apply(CommandContext context, int former)
+    {
+        if (HasCrossed(context, former, GroupVersion.WholeSnapshots))
+            DeriveUnsavedState(context);
+
+        ConvertValues(context, former);
+    }
+
+    /// <summary>The part that also applies to the keys of a file that began to arrive before the raise.</summary>
+    public static void ConvertValues(CommandContext context, int former)
+    {
+        if (HasCrossed(context, former, GroupVersion.SoundStreams))
+            ChangeEachStream(context, static stream => stream.NeedsRepair, stream => stream.Repair(context.Version));
+    }
+
+    private static bool HasCrossed(CommandContext context, int former, int version) =>
+        former < version && context.Version >= version;
+
+    /// <summary>
+    /// Earlier snapshots lack some state, so the members may differ in it. Each derives that state anew from what all
+    /// of them have.
+    /// </summary>
+    private static void DeriveUnsavedState(CommandContext context)
     {
         ReplicatedUsers.Of(context).Reparse();
 
@@ -19,12 +41,19 @@ internal static class StateAlignment
         foreach (BlockedClient waiter in waiters.InArrivalOrder.Where(static waiter => waiter.HasWakeTimer))
             waiters.WakeLater(waiter, time: 0);
 
+        ChangeEachStream(context,
+            stream => stream.NeedsAlignment(context.Version), stream => stream.Align(context.Options, context.Version));
+    }
+
+    private static void ChangeEachStream(
+        CommandContext context, Func<StreamValue, bool> needsChange, Action<StreamValue> change)
+    {
         foreach (Keyspace keyspace in context.Databases.Used)
         {
             for (int index = 0; index < keyspace.Count; index++)
             {
-                if (keyspace.OutOfLineObjectAt(index) is StreamValue { NeedsAlignment: true })
-                    ((StreamValue)keyspace.ValueForWriteAt(index).Object!).Align(context.Options);
+                if (keyspace.OutOfLineObjectAt(index) is StreamValue stream && needsChange(stream))
+                    change((StreamValue)keyspace.ValueForWriteAt(index).Object!);
             }
         }
     }

@@ -378,4 +378,9 @@ internal static class GroupVersion
 
     /// <summary>Redis replicas keep a pending entry that XNACK releases after its stream entry was deleted.</summary>
     public const int ReleasedDeletedEntries = 10;
+
+    /// <summary>
+    /// Every node of a stream has a live entry, and a search finds each one (<see cref="Values.StreamValue.Repair"/>).
+    /// </summary>
+    public const int SoundStreams = 11;
 }

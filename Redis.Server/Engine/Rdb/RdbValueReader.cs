@@ -93,13 +93,13 @@ internal sealed class RdbValueReader(DataOptions options)
         {
             // A member must equal those that have not loaded this file, so it keeps the nodes until StateAlignment.
             if (!RestoresLayout)
-                stream.Align(options);
+                stream.Align(options, GroupVersion);
             Repaired?.Invoke("it has empty blocks, which are removed at group version 10, and loses no entry");
         }
 
         bool isFromLog = Origin == RdbOrigin.Client || !RestoresLayout;
-        if (isFromLog && GroupVersion >= Formats.GroupVersion.AscendingStreamIds)
-            stream.RemoveHidingEntries();
+        if (isFromLog)
+            stream.Repair(GroupVersion);
         return new RedisValue(stream);
     }
 

@@ -28,6 +28,7 @@ internal sealed class IncomingCopy : IDisposable
     public IncomingCopy(DataOptions options, long now, int groupVersion, Action<string>? repaired = null)
     {
         Databases = new Databases { Now = now };
+        Version = groupVersion;
         _reader = new RdbReader(_chunks, options)
         {
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
@@ -40,6 +41,9 @@ internal sealed class IncomingCopy : IDisposable
         };
         _thread = BackgroundThread.Start(ThreadName, Load);
     }
+
+    /// <summary>The group version by whose rules the file is read.</summary>
+    public int Version { get; }
 
     /// <summary>The loaded keys. Valid after <see cref="Complete"/>.</summary>
     public Databases Databases { get; private set; }

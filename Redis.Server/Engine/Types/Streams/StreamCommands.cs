@@ -159,8 +159,8 @@ internal static class StreamCommands
         {
             bool isLower = last < stream.LastId;
             stream.LastId = last;
-            if (isLower && context.Version >= GroupVersion.AscendingStreamIds)
-                stream.RemoveHidingEntries();
+            if (isLower)
+                stream.Repair(context.Version);
             if (added >= 0)
                 stream.EntriesAdded = added;
             if (maxDeleted != StreamId.Min)

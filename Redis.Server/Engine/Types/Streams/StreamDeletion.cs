@@ -22,9 +22,9 @@ internal static class StreamDeletion
     public static long Trim(CommandContext context, ReadOnlySpan<byte> key, StreamValue stream, in StreamTrim rule)
     {
         if (rule.References == StreamReferences.Keep)
-            return stream.Trim(rule);
+            return stream.Trim(rule, removed: null, context.Version);
         List<StreamId> removed = [];
-        long count = stream.Trim(rule, removed);
+        long count = stream.Trim(rule, removed, context.Version);
 
         // Redis replicas get a trim as the stream's new length, which removes only the oldest entries. So also report
         // DELREF's changes to the pending lists, and each deletion of ACKED, which may have skipped older entries.

@@ -123,6 +123,30 @@ internal ref struct StreamCursor
         return false;
     }
 
+    /// <summary>
+    /// Whether the ids of a new cursor's first node ascend from the node's own id to at most a limit. Live entries are
+    /// in order among themselves, so the search ends after the last deleted one.
+    /// </summary>
+    public bool AscendsUpTo(StreamId limit)
+    {
+        TryEnterNextNode();
+        Id = _nodeId;
+        int deletedLeft = _nodes.ValueAt(_nodePosition).DeletedEntries;
+        for (int at = NextEntryPosition(); at != ListPack.None; at = NextEntryPosition())
+        {
+            StreamId previous = Id;
+            bool isLive = ReadEntry(at);
+            if (Id < previous)
+                return false;
+            if (!isLive)
+                deletedLeft--;
+            else if (deletedLeft == 0)
+                break;
+        }
+
+        return Id <= limit;
+    }
+
     public bool MoveNextField()
     {
         if (_remainingFields == 0)

@@ -48,7 +48,7 @@ internal struct StreamNode
 
     public readonly long MemoryBytes => HeapSize.Array(_pack.Capacity);
 
-    private readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
+    public readonly int DeletedEntries => (int)_pack.IntegerAt(_pack.Next(_pack.First));
 
     /// <summary>
     /// Creates a node by writing the master entry, with the field names of <paramref name="pairs"/>, into an empty
@@ -131,8 +131,10 @@ internal struct StreamNode
         _pack.Replace(_pack.Next(liveCountAt), new PackedElement(DeletedEntries + marked));
     }
 
-    /// <summary>Copies the master entry and the live entries to a listpack of the node's own.</summary>
-    public void RemoveDeletedEntries()
+    /// <summary>
+    /// Copies the master entry and the live entries to a listpack of the node's own, with deltas from its new id.
+    /// </summary>
+    public void RemoveDeletedEntries(StreamId nodeId, StreamId newId)
     {
         int deletedCountAt = _pack.Next(_pack.First);
         int at = _pack.Next(deletedCountAt);
@@ -151,7 +153,13 @@ internal struct StreamNode
             _ = TrySkipEntry(_pack, ref at, fields, out long flags);
             if ((flags & Deleted) != 0)
                 continue;
-            for (; element != at; element = _pack.Next(element))
+
+            int idAt = _pack.Next(element);
+            StreamId id = IdAt(idAt, nodeId);
+            live.Append(new PackedElement(flags));
+            live.Append(new PackedElement(unchecked((long)(id.Milliseconds - newId.Milliseconds))));
+            live.Append(new PackedElement(unchecked((long)(id.Sequence - newId.Sequence))));
+            for (element = _pack.Next(_pack.Next(idAt)); element != at; element = _pack.Next(element))
                 live.Append(_pack[element]);
         }
 

@@ -103,9 +103,20 @@ internal sealed class StreamValue : RedisObject
 
     public IdTable<StreamNode> Nodes => _nodes;
 
-    /// <summary>Whether <see cref="Align"/> may change anything.</summary>
-    public bool NeedsAlignment => Producers is not null || _groups.Any(static group => group.LastReleaseSequence > 0)
-        || HasMisplacedNodes() || _countedNodeBytes != SumCountedNodeBytes();
+    /// <summary>Whether a node has no live entry, or has ids that are out of order.</summary>
+    public bool NeedsRepair
+    {
+        get
+        {
+            for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
+            {
+                if (HasNoLiveEntry(at) || !new StreamCursor(_nodes, at).AscendsUpTo(IdAfter(at)))
+                    return true;
+            }
+
+            return false;
+        }
+    }
 
     private long EstimatedHeapBytes => MemoryBytes + (UnreportedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes;
 
@@ -196,15 +207,20 @@ internal sealed class StreamValue : RedisObject
     /// Trims the oldest entries, and returns their number. Their ids are added to <paramref name="removed"/>, if given.
     /// A rule with ACKED (trim only what all groups have acknowledged) requires that list, and it must be empty.
     /// </summary>
-    public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
+    public long Trim(in StreamTrim rule, List<StreamId>? removed = null, int groupVersion = GroupVersion.Newest)
     {
         int before = _count;
         if (rule.References == StreamReferences.Acknowledged)
             TrimAcknowledged(rule, removed!);
         else
             TrimOldest(rule, removed);
-        if (_count < before)
-            UpdateFirstId();
+        if (_count == before)
+            return 0;
+
+        // MINID spares a node whose last entry is high enough, even if that entry is deleted.
+        if (groupVersion >= GroupVersion.SoundStreams && _nodes.Count > 0 && HasNoLiveEntry(_nodes.First))
+            RemoveNode(_nodes.First);
+        UpdateFirstId();
         return before - _count;
     }
 
@@ -281,10 +297,15 @@ internal sealed class StreamValue : RedisObject
         return _nodes.TryAdd(id, node);
     }
 
+    /// <summary>Whether <see cref="Align"/> may change anything.</summary>
+    public bool NeedsAlignment(int groupVersion) =>
+        Producers is not null || _groups.Any(static group => group.LastReleaseSequence > 0)
+        || NeedsRebuild(groupVersion) || _countedNodeBytes != SumCountedNodeBytes();
+
     /// <summary>Gives the stream a form that depends only on what every earlier snapshot has kept of it.</summary>
-    public void Align(DataOptions options)
+    public void Align(DataOptions options, int groupVersion)
     {
-        if (HasMisplacedNodes())
+        if (NeedsRebuild(groupVersion))
             RebuildNodes(options);
 
         _countedNodeBytes = SumCountedNodeBytes(); // a node whose id was taken has been counted too
@@ -293,20 +314,25 @@ internal sealed class StreamValue : RedisObject
             group.RenumberReleases(static index => index + 1, last: group.ReleasedCount);
     }
 
-    /// <summary>Removes the deleted entries at which a search would stop too early.</summary>
-    public void RemoveHidingEntries()
+    /// <summary>
+    /// Removes the nodes without live entries, for which Redis refuses a whole file, and all that keeps a search from
+    /// finding an entry. Only the faulty nodes are copied. Earlier group versions get what their releases did.
+    /// </summary>
+    public void Repair(int groupVersion)
     {
-        List<StreamId>? hiding = null;
-        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
+        if (groupVersion >= GroupVersion.SoundStreams)
         {
-            if (HidesLaterEntries(at))
-                (hiding ??= []).Add(_nodes.IdAt(at));
+            if (!NeedsRepair)
+                return;
+
+            // These come first, because what a deleted entry hides depends on the id of the following node.
+            ChangeNodes(HasNoLiveEntry, RemoveNode);
+            ChangeNodes(at => FirstLiveIdOf(at) < _nodes.IdAt(at), MoveToFirstLiveId);
+            UpdateFirstId();
         }
 
-        if (hiding is null)
-            return;
-        foreach (StreamId node in hiding)
-            RemoveDeletedEntries(_nodes.SeekBack(node));
+        if (groupVersion >= GroupVersion.AscendingStreamIds)
+            ChangeNodes(HidesLaterEntries, at => RemoveDeletedEntries(at, newId: _nodes.IdAt(at)));
     }
 
     public void UpdateFirstId()
@@ -406,6 +432,8 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
+    private bool NeedsRebuild(int groupVersion) => groupVersion < GroupVersion.SoundStreams && HasMisplacedNodes();
+
     /// <summary>Whether a node is empty, or keeps a search from finding an entry.</summary>
     private bool HasMisplacedNodes()
     {
@@ -427,14 +455,54 @@ internal sealed class StreamValue : RedisObject
         if (!_nodes.ValueAt(node).HasDeletedEntries)
             return false;
 
-        IdPosition next = _nodes.Next(node);
-        StreamId following = _nodes.IsNone(next) ? LastId : _nodes.IdAt(next);
-        return LastIdOf(node) > following || new StreamCursor(_nodes, node).FindDescendingId();
+        return LastIdOf(node) > IdAfter(node) || new StreamCursor(_nodes, node).FindDescendingId();
     }
 
-    private void RemoveDeletedEntries(IdPosition place)
+    private bool HasNoLiveEntry(IdPosition node) => _nodes.ValueAt(node).Entries == 0;
+
+    /// <summary>The id that no entry of a node may exceed.</summary>
+    private StreamId IdAfter(IdPosition node)
     {
-        if (_nodes.ValueAt(place).Entries == 0)
+        IdPosition next = _nodes.Next(node);
+        return _nodes.IsNone(next) ? LastId : _nodes.IdAt(next);
+    }
+
+    private StreamId FirstLiveIdOf(IdPosition node)
+    {
+        StreamCursor entries = new(_nodes, node);
+        entries.MoveNext();
+        return entries.Id;
+    }
+
+    // The nodes are selected first, and found again by id, because a change may invalidate all positions.
+    private void ChangeNodes(Func<IdPosition, bool> needsChange, Action<IdPosition> change)
+    {
+        List<StreamId> selected = [];
+        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
+        {
+            if (needsChange(at))
+                selected.Add(_nodes.IdAt(at));
+        }
+
+        foreach (StreamId node in selected)
+            change(_nodes.SeekBack(node));
+    }
+
+    private void MoveToFirstLiveId(IdPosition place)
+    {
+        StreamId id = FirstLiveIdOf(place);
+        if (_nodes.TryFind(id, out _))
+            return; // RESTORE accepts a payload that has an id twice
+
+        RemoveDeletedEntries(place, id);
+        StreamNode node = _nodes.ValueAt(place);
+        _nodes.RemoveAt(place);
+        _nodes.TryAdd(id, node);
+    }
+
+    private void RemoveDeletedEntries(IdPosition place, StreamId newId)
+    {
+        if (HasNoLiveEntry(place))
         {
             RemoveNode(place);
             return;
@@ -442,7 +510,7 @@ internal sealed class StreamValue : RedisObject
 
         ref StreamNode node = ref BeginNodeChange(place);
         _blocks.OnNodeLeaving(node);
-        node.RemoveDeletedEntries();
+        node.RemoveDeletedEntries(_nodes.IdAt(place), newId);
         EndNodeChange(node);
         _removedNodeCount++; // the other entries have moved, so no bookmark is valid
     }
@@ -455,8 +523,18 @@ internal sealed class StreamValue : RedisObject
         _count = 0;
         FirstId = StreamId.Min;
 
+        // Each node is dropped once it is copied, because the heap may not hold the stream twice.
+        for (IdTable<StreamNode> rest = former._nodes; rest.Count > 0; rest.RemoveAt(rest.First))
+            AppendEntries(new StreamCursor(rest, rest.First), rest.ValueAt(rest.First).Entries, options);
+
+        LastId = former.LastId;
+        EntriesAdded = former.EntriesAdded;
+    }
+
+    private void AppendEntries(StreamCursor at, int count, DataOptions options)
+    {
         using RespWriter pairs = new();
-        for (StreamCursor at = former.Range(StreamId.Min, StreamId.Max); at.MoveNext(); pairs.Clear())
+        for (; count > 0 && at.MoveNext(); count--, pairs.Clear())
         {
             pairs.ArrayHeader(2 * at.FieldCount);
             while (at.MoveNextField())
@@ -467,9 +545,6 @@ internal sealed class StreamValue : RedisObject
 
             Append(at.Id, RequestParser.ArgsOf(pairs.Written.ToArray()), options);
         }
-
-        LastId = former.LastId;
-        EntriesAdded = former.EntriesAdded;
     }
 
     private long SumCountedNodeBytes()
