@@ -58,6 +58,7 @@ internal sealed class ShardedWorkload : IDisposable
         if (hasSteadyClocks)
             Repeat(UseExpiry);
 
+        Repeat(PipelineTransactions);
         Repeat(Push);
         foreach (int slot in Enumerable.Range(0, tags.Length))
             Repeat(next => Pop(slot, next));
@@ -277,6 +278,23 @@ internal sealed class ShardedWorkload : IDisposable
                 Fail("wrong expiry", $"{read} gets {left}, and the key expires between {earliest} and {latest}");
 
             _count("times to live");
+        });
+    }
+
+    private void PipelineTransactions(Action next)
+    {
+        int slot = AnySlot;
+        int losses = _losses[slot];
+        TransactionPipeline pipeline = new($"{{{_tags[slot]}}}{++_numbers}");
+        _client.Send(_cluster.Nodes[_random.Next(_cluster.Nodes.Count)], pipeline.Requests, replies =>
+        {
+            if (losses == _losses[slot] && pipeline.FindViolation(replies) is { } violation)
+                Fail("order of transactions", violation);
+
+            if (replies.Exists(reply => reply.Kind == '*'))
+                _count("pipelines");
+
+            next();
         });
     }
 

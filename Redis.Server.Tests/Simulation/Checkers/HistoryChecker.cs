@@ -92,6 +92,7 @@ internal sealed class HistoryChecker
             CheckCopies(operation);
         }
 
+        _history.Clients.ForEach(CheckOrderOfTransactions);
         foreach (IGrouping<string?, Operation> sameToken in _history.Operations
             .Where(operation => operation.Token is not null).GroupBy(operation => operation.Token))
         {
@@ -119,6 +120,28 @@ internal sealed class HistoryChecker
             && (Replies.IsRefusal(reply.Raw) || (operation.Name == "exec" && reply.IsNull)))
         {
             throw new SimulationException("false refusal", $"{operation} took effect in entry {entries[0]}");
+        }
+    }
+
+    /// <summary>A connection's transactions take effect in order and once, even those that got no reply.</summary>
+    private static void CheckOrderOfTransactions(ClientHistory client)
+    {
+        long previous = 0;
+        bool writes = false;
+        foreach (Operation operation in client.Operations)
+        {
+            writes = operation.Name != "multi" && (writes || LogReplay.Writes(operation));
+            if (!writes || operation is not { Name: "exec", SharesEntries: false })
+                continue;
+
+            Outcome[] effects = [.. operation.Outcomes.Where(one => TookEffect(operation, one))];
+            if (effects.Length > 1 || effects.Any(one => one.Index <= previous))
+            {
+                throw new SimulationException("order of transactions",
+                    $"{operation} ran in {string.Join(", ", effects.Select(one => one.Index))}, after {previous}");
+            }
+
+            previous = effects.FirstOrDefault()?.Index ?? previous;
         }
     }
 

@@ -28,7 +28,7 @@ internal sealed class JobChecker : IKeyspaceObserver
         if (_engine.Context.Databases.Blocked.Reservations.Count > 0)
             throw new SimulationException("lost job", "elements are still reserved after all clients have left");
 
-        Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop"
+        Operation[] pops = [.. _history.Operations.Where(one => one.Name is "blpop" or "blmpop" or "lmpop" or "lpop"
             || (one is { Name: "eval", Request.Args: [_, _, _, var key, ..] } && IsQueue(key)))];
         foreach (Operation push in _history.Operations)
         {

@@ -85,7 +85,7 @@ internal sealed class Workload
             () => [FromFamily()], () => [FromFamily()],
             Counters, Expiring, Cardinality, Transaction, Optimistic, Queues,
             Scripts, Functions, Tokens, Session, Mistakes, Publishing, AnyCommand, Introspection, ConsumerGroups,
-            Conditional, Jobs, RunOfWrites,
+            Conditional, Jobs, RunOfWrites, SharedConnection,
         ];
         _mix = [Counters, .. kinds.SelectMany(kind => Enumerable.Repeat(kind, random.Next(2) * random.Next(1, 5)))];
         if (features.HasFlag(Features.Subscribers))
@@ -378,6 +378,19 @@ internal sealed class Workload
         : Lines(Pick("EXEC", "DISCARD", "GET", "NOSUCH a", $"LPUSH n1 {++_counter}", $"RAFT INCRBY n2 {_counter}"));
 
     private Request[] Transaction() => Multi([.. Enumerable.Range(0, _random.Next(1, 5)).SelectMany(_ => Queued())]);
+
+    /// <summary>Many callers, whose transactions are in flight together, between other requests.</summary>
+    private Request[] SharedConnection() => [.. Enumerable.Range(0, _random.Next(3, 9)).SelectMany(_ => Caller())];
+
+    private Request[] Caller() => _random.Next(12) switch
+    {
+        < 4 => Multi(Counters()),
+        4 => Multi([.. Lines(Local()), .. Expiring()]),
+        5 => Multi(Pick(Scripts, Queues)()),
+        6 => Lines($"WATCH {Key()}", $"GET {Key()}", Pick("UNWATCH", Local())),
+        7 => Lines(Pick($"RPUSH {JobChecker.QueuePrefix}all <{++_counter}>", $"LPOP {JobChecker.QueuePrefix}all")),
+        _ => Pick(Counters, Counters, Scripts, Functions, Publishing, Optimistic)(),
+    };
 
     private Request[] Queued() => _random.Next(9) switch
     {

@@ -7,6 +7,7 @@ namespace Redis.Server.Tests.Chaos.Workloads;
 internal sealed class CounterWorkload(string prefix, Journal journal, Tally tally)
     : Workload("counters", prefix, journal, tally)
 {
+    private const int Callers = 3;
     private const string Increment = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
 
     private readonly Lock _lock = new();
@@ -28,12 +29,13 @@ internal sealed class CounterWorkload(string prefix, Journal journal, Tally tall
         string key = _keys.Draw(client.Random);
         int add = client.Random.Next(1, 10);
         Request plain = new("INCRBY", key, $"{add}");
-        await (client.Random.Next(4) switch
+        await (client.Random.Next(5) switch
         {
             0 => NoteAsync(client, key, 0, reply => reply, new Request("GET", key)),
             1 => NoteAsync(client, key, add, reply => reply, plain),
             2 => NoteAsync(client, key, add, reply => reply.Elements[0], new Request("MULTI"), plain,
                 new Request("EXEC")),
+            3 => PipelineTransactionsAsync(client, add),
             _ => NoteAsync(client, key, add, reply => reply, new Request("EVAL", Increment, "1", key, $"{add}")),
         });
     }
@@ -73,7 +75,29 @@ internal sealed class CounterWorkload(string prefix, Journal journal, Tally tall
         params Request[] requests)
     {
         long invoked = Journal.Now;
-        Answer answer = await AskUnwatchedAsync(client, add > 0, requests);
+        Note(key, invoked, add, sum, await AskUnwatchedAsync(client, add > 0, requests));
+    }
+
+    /// <summary>Several callers share the connection, and each sends a read and a transaction.</summary>
+    private async Task PipelineTransactionsAsync(ChaosClient client, int add)
+    {
+        string[] keys = [.. Enumerable.Range(0, Callers).Select(_ => _keys.Draw(client.Random))];
+        Request[] requests = [.. keys.SelectMany(
+            key => new Request[] { new("GET", key), new("MULTI"), new("INCRBY", key, $"{add}"), new("EXEC") })];
+        long invoked = Journal.Now;
+        Answer all = await AskUnwatchedAsync(client, true, requests);
+        int each = requests.Length / Callers;
+        foreach ((int caller, string key) in keys.Index())
+        {
+            Note(key, invoked, 0, reply => reply, AnswerAt(caller * each));
+            Note(key, invoked, add, reply => reply.Elements[0], AnswerAt((caller * each) + each - 1));
+        }
+
+        Answer AnswerAt(int position) => all.Replies.Length == 0 ? all : Answer.Of([all.Replies[position]]);
+    }
+
+    private void Note(string key, long invoked, int add, Func<Reply, Reply> sum, Answer answer)
+    {
         if (answer.Fate == RequestOutcome.Done)
         {
             _history.Answered(key, invoked, new CounterCall(add, Number(sum(answer.Last))));
