@@ -342,9 +342,13 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return false;
 
         // Until the outage has lasted that long (Expired), an ordinary (Plain) write fails at its timeout. The others,
-        // such as transactions, scripts and pops, keep waiting.
+        // such as transactions, scripts and pops, keep waiting. A write in doubt fails the reads before it, and so
+        // waits with a transaction among them. Its error could not be sent any earlier.
         if (Group.Outage != OutageStage.Expired && waiter.Request!.Action == OutageAction.Wait)
-            return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit);
+        {
+            return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit)
+                || (mayCommit && OutageRules.HasPatientRead(queue, waiter.Number));
+        }
 
         waiter.Request!.GiveUp(OutageEvent.Expiry);
 
@@ -457,17 +461,16 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     /// <summary>
-    /// Returns an action that fails the reads of a batch. If the batch ends with a transaction that may keep waiting,
-    /// that transaction requests another read index instead of failing.
+    /// Returns an action that fails the reads of a batch. Transactions that may keep waiting request
+    /// another read index instead of failing.
     /// </summary>
     private Action BindReadFailure(RaftWaiter reader) => () =>
     {
         RequestQueue queue = reader.Queue!;
 
-        bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last
-            && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && OutageRules.MayRepeatRead(queue, Group)
+        bool waits = OutageRules.HasPatientRead(queue, reader.Number) && OutageRules.MayRepeatRead(queue, Group)
             && Replica.TryRead(reader);
-        queue.FailReads(waits ? reader.Number - 1 : reader.Number, includesConfirmed: false);
+        queue.FailReads(reader.Number, includesConfirmed: false, sparesPatient: waits);
     };
 
     /// <summary>The proposal may get another entry, so CLIENT UNBLOCK must no longer refer to its old one.</summary>

@@ -36,14 +36,14 @@ internal sealed class ConnectionEndTests
 
     [TestCase("BLPOP list 0")]
     [TestCase("WAIT 5 0")]
-    [TestCase("WATCH k")]
+    [TestCase("WATCH k;MULTI;SET k v;EXEC")]
     public void AKilledClient_DoesNotRunTheRestOfItsPipeline(string first)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         SimulatedClient client = cluster[2].Connect();
         string id = client.Call("CLIENT ID");
         cluster.Network.Hold(2, 1);
-        client.Send(first, "SET k v");
+        client.Send([.. first.Split(';'), "SET k v"]);
         cluster.RunFor(20);
         Assert.That(cluster[2].Call($"CLIENT KILL ID {id}"), Is.EqualTo("1"));
         cluster.Network.Heal();

@@ -226,7 +226,9 @@ internal sealed class CommandRunner
         EngineClient? client, bool skipsWriteBack = false)
     {
         SetUpContextFor(request);
-        _context.Request.Watches = client?.Watches;
+        if (request.Command?.Has(CommandTraits.Watches) == true)
+            _context.Request.Watches = client?.WatchesToExtend;
+
         _context.Request.SkipsWriteBack = skipsWriteBack;
         Databases databases = _context.Databases;
         _context.Step.BeginRead(at, clusterTime);

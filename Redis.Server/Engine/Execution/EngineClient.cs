@@ -24,6 +24,9 @@ internal abstract class EngineClient
     /// <summary>The keys of WATCH; null if the client cannot watch.</summary>
     public WatchSet? Watches { get; set; }
 
+    /// <summary>The set to which the running WATCH adds. In a pipeline, Watches may already be a later one.</summary>
+    public virtual WatchSet? WatchesToExtend => Watches;
+
     /// <summary>Receives invalidation messages; null if another node sends them.</summary>
     public abstract ISubscriber? Subscriber { get; }
 

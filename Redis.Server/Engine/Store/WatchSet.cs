@@ -20,8 +20,9 @@ internal sealed class WatchSet(Action? onChange = null)
     private readonly List<WatchedKeys> _databases = [];
     private volatile bool _isDirty;
 
-    // The number of WATCH commands that the client has sent, and that are still in flight or have failed.
-    private volatile int _unconfirmed;
+    // The number of WATCH commands that the client has sent, and of those that have succeeded. Each has one writer.
+    private volatile int _sent;
+    private volatile int _confirmed;
 
     /// <summary>Whether the set belongs to a local client rather than to the replicated state.</summary>
     public bool IsLocal => onChange is null;
@@ -40,7 +41,7 @@ internal sealed class WatchSet(Action? onChange = null)
     /// Whether the client has sent a WATCH that is not known to have succeeded, so that changes to its keys may have
     /// been missed.
     /// </summary>
-    public bool HasUnconfirmedWatch => _unconfirmed > 0;
+    public bool HasUnconfirmedWatch => _sent > _confirmed;
 
     /// <summary>Whether EXEC must reply with null, judging by the entries that this node has applied.</summary>
     public bool AbortsExec => _isDirty || HasUnconfirmedWatch;
@@ -59,10 +60,10 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>
     /// Records that the client sent a WATCH, which counts as failed until <see cref="OnWatchConfirmed"/>.
     /// </summary>
-    public void OnWatchSent() => _unconfirmed++;
+    public void OnWatchSent() => _sent++;
 
-    /// <summary>The client's latest WATCH has succeeded.</summary>
-    public void OnWatchConfirmed() => _unconfirmed = Math.Max(_unconfirmed - 1, 0);
+    /// <summary>A WATCH of the client has succeeded.</summary>
+    public void OnWatchConfirmed() => _confirmed = Math.Min(_confirmed + 1, _sent);
 
     /// <summary>
     /// Encodes the keys for a transaction's log entry or a snapshot. Each has its database (4 bytes), whether it
@@ -151,7 +152,8 @@ internal sealed class WatchSet(Action? onChange = null)
         Count = 0;
         Bytes = 0;
         _isDirty = false;
-        _unconfirmed = 0;
+        _sent = 0;
+        _confirmed = 0;
         EarliestExpiry = long.MaxValue;
     }
 }

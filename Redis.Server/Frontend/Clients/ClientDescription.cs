@@ -19,21 +19,18 @@ internal static class ClientDescription
     /// command received.
     /// </summary>
     public static string DescribeWithRunningCommand(ClientConnection client) =>
-        Describe(client, client.Requests.Head?.Command?.FullName ?? client.Session.LastCommand);
+        client.Requests.Head is { } running ? Describe(client, running.Command?.FullName ?? "exec") : Describe(client);
 
     private static string Describe(ClientConnection client, string command)
     {
         ClientSession session = client.Session;
         Subscriptions subscriptions = client.ApplySide.Subscriptions;
-        TransactionQueue transaction = client.Transaction;
         long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
         Traffic traffic = client.Traffic;
         long waiting = client.Output.QueuedBytes;
         long overflow = Math.Max(0, waiting - ReplyBuffer);
-        // InFlight describes an EXEC that awaits its reply. Its count is -1 if there is no such EXEC.
-        (int multi, long multiBytes) = transaction.IsOpen
-            ? (transaction.Frames.Count, transaction.Bytes) : transaction.InFlight;
+        (int multi, long multiBytes) = SizeOfTransaction(client);
         return string.Create(CultureInfo.InvariantCulture,
             $"id={session.Id} addr={session.Address} laddr={session.LocalAddress} fd={client.Handle} name={session.Name} age={session.AgeSeconds} " +
             $"idle={(now - session.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
@@ -47,6 +44,17 @@ internal static class ClientDescription
             $"read-events={traffic.Reads} avg-pipeline-len-sum={traffic.Requests} avg-pipeline-len-cnt={traffic.Reads}");
     }
 
+    /// <summary>A transaction is shown from MULTI until its reply. The count is -1 if there is none.</summary>
+    private static (int Count, long Bytes) SizeOfTransaction(ClientConnection client)
+    {
+        TransactionQueue transaction = client.Transaction;
+        if (transaction.IsOpen)
+            return (transaction.Frames.Count, transaction.Bytes);
+
+        (long number, int count, long bytes) = transaction.LastExec;
+        return number > client.Requests.LastAnswered ? (count, bytes) : (-1, 0);
+    }
+
     /// <summary>The flags field, in Redis's order.</summary>
     private static string Flags(ClientConnection client)
     {
@@ -54,7 +62,7 @@ internal static class ClientDescription
             client.IsReplica ? "S" : "",
             client.ApplySide.IsMonitor ? "O" : "",
             client.ApplySide.Subscriptions.Total > 0 ? "P" : "",
-            client.Transaction.IsOpen || client.Transaction.InFlight.Count >= 0 ? "x" : "",
+            SizeOfTransaction(client).Count >= 0 ? "x" : "",
             client.IsPaused || client.Requests.Blocking.BlockedEntry is not null
                 || client.Requests.Blocking.Wait is not null ? "b" : "",
             client.Requests.Tracking is not null ? "t" : "",

@@ -23,6 +23,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         [
             new Local("get", -3, Admin, AclCategories.None, self => self.Get)
             {
+                AllowsPipelining = true,
                 Role = LocalRole.GetOptions,
                 NeedsReplayedLogIf = self => args => PatternsIn(args).Exists(self.NeedsReplayedLog),
             },

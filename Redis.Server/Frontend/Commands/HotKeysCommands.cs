@@ -13,7 +13,7 @@ internal sealed class HotKeysCommands(CommandMeter meter, ModuleHooks hooks)
     [
         new("hotkeys", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("get", 2, Admin, AclCategories.None, self => self.Get),
+            new Local("get", 2, Admin, AclCategories.None, self => self.Get) { AllowsPipelining = true },
             HelpSubcommand.Create("HOTKEYS"),
             new Local("reset", 2, Admin, AclCategories.None, self => self.Reset),
             new Local("start", -2, Admin, AclCategories.None, self => self.Start),

@@ -16,13 +16,13 @@ internal sealed class LatencyCommands(ServerOptions options, CommandTable comman
     [
         new("latency", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("doctor", 2, Admin, AclCategories.None, self => self.Doctor),
-            new Local("graph", 3, Admin, AclCategories.None, self => self.Graph),
+            new Local("doctor", 2, Admin, AclCategories.None, self => self.Doctor) { AllowsPipelining = true },
+            new Local("graph", 3, Admin, AclCategories.None, self => self.Graph) { AllowsPipelining = true },
             HelpSubcommand.Create("LATENCY"),
-            new Local("histogram", -2, Admin, AclCategories.None, self => self.Histogram),
-            new Local("history", 3, Admin, AclCategories.None, self => self.History),
-            new Local("latest", 2, Admin, AclCategories.None, self => self.Latest),
-            new Local("reset", -2, Admin, AclCategories.None, self => self.Reset),
+            new Local("histogram", -2, Admin, AclCategories.None, self => self.Histogram) { AllowsPipelining = true },
+            new Local("history", 3, Admin, AclCategories.None, self => self.History) { AllowsPipelining = true },
+            new Local("latest", 2, Admin, AclCategories.None, self => self.Latest) { AllowsPipelining = true },
+            new Local("reset", -2, Admin, AclCategories.None, self => self.Reset) { AllowsPipelining = true },
         ]),
     ];
 

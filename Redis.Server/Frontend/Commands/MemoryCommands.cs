@@ -11,13 +11,15 @@ internal sealed class MemoryCommands(Databases databases, Scripts scripts, Memor
     [
         new("memory", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("doctor", 2, CommandFlags.None, AclCategories.None, self => self.Doctor),
+            new Local("doctor", 2, CommandFlags.None, AclCategories.None, self => self.Doctor)
+            { AllowsPipelining = true },
             HelpSubcommand.Create("MEMORY"),
             new Local("malloc-stats", 2, CommandFlags.None, AclCategories.None,
-                _ => (_, reply) => reply.BulkString("Stats not supported for the current allocator"u8)),
+                _ => (_, reply) => reply.BulkString("Stats not supported for the current allocator"u8))
+            { AllowsPipelining = true },
             new Local("purge", 2, CommandFlags.None, AclCategories.None, _ => Purge),
             new Local("stats", 2, CommandFlags.None, AclCategories.None, self => self.Stats)
-            { WaitsAtFollowers = true },
+            { AllowsPipelining = true, WaitsAtFollowers = true },
             new Command("usage", -3, CommandFlags.ReadOnly, AclCategories.None, Usage, Keys.At(2, KeyFlags.ReadOnly))
             { Traits = CommandTraits.NodeLocalReply },
         ]),

@@ -16,7 +16,7 @@ internal static class RefusedCommands
         Row("failover", -1, Admin | CommandFlags.Stale, "hand leadership over with RAFT.TRANSFER_LEADER"),
         new("module", -2, CommandFlags.None, AclCategories.None,
         [
-            new LocalCommand<object>("list", 2, Admin, AclCategories.None, _ => List),
+            new LocalCommand<object>("list", 2, Admin, AclCategories.None, _ => List) { AllowsPipelining = true },
             HelpSubcommand.Create("MODULE"),
             Row("load", -3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),
             Row("loadex", -3, Admin | CommandFlags.NoAsyncLoading, NoModulesReason),

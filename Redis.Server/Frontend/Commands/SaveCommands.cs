@@ -36,7 +36,7 @@ internal sealed class SaveCommands(IGroupView group, SnapshotManager snapshots)
             NeedsReplayedLogIf = _ => Command.Always,
         },
         new Local("lastsave", 1, CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale,
-            AclCategories.Admin | AclCategories.Dangerous, self => self.LastSave),
+            AclCategories.Admin | AclCategories.Dangerous, self => self.LastSave) { AllowsPipelining = true },
     ];
 
     private LocalResult Save(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -19,9 +19,10 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new Local("time", 1, Always, AclCategories.None,
-            self => self.Time) { AllowsPipelining = true },
+            self => self.Time) { AllowsPipelining = true, Role = LocalRole.Time },
         new Local("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, self => self.Info)
         {
+            AllowsPipelining = true,
             InScript = self => self.InfoForScript,
             // Only INFO keyspace waits until this node, even as a follower, has applied all acknowledged writes.
             // Monitoring tools send a plain INFO, which must not wait, because they need it most when commits stall.
@@ -30,9 +31,9 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
             NeedsReplayedLogIf = self => self.CountsKeysAfterLoading,
         },
         new Local("role", 1, Always | CommandFlags.NoScript, AclCategories.Admin | AclCategories.Dangerous,
-            self => self.Role),
+            self => self.Role) { AllowsPipelining = true },
         new Local("lolwut", -1, CommandFlags.ReadOnly | CommandFlags.Fast | CommandFlags.NoBarrier,
-            AclCategories.None, self => self.Lolwut),
+            AclCategories.None, self => self.Lolwut) { AllowsPipelining = true },
         new Local("shutdown", -1, Admin | CommandFlags.NoMulti | CommandFlags.AllowBusy, AclCategories.None,
             self => self.Shutdown)
         { NeedsAllWritesIf = static args => HasArgument(args, "save"u8), WaitsAtFollowers = true },

@@ -13,9 +13,9 @@ internal sealed class SlowLogCommands(CommandMeter meter)
     [
         new("slowlog", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("get", -2, Admin, AclCategories.None, self => self.Get),
-            new Local("len", 2, Admin, AclCategories.None, self => self.Length),
-            new Local("reset", 2, Admin, AclCategories.None, self => self.Reset),
+            new Local("get", -2, Admin, AclCategories.None, self => self.Get) { AllowsPipelining = true },
+            new Local("len", 2, Admin, AclCategories.None, self => self.Length) { AllowsPipelining = true },
+            new Local("reset", 2, Admin, AclCategories.None, self => self.Reset) { AllowsPipelining = true },
             HelpSubcommand.Create("SLOWLOG"),
         ]),
     ];

@@ -17,10 +17,11 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     public static IReadOnlyList<Command> Rows { get; } =
     [
         GroupClients.Row<TrackingCommands>("tracking", -3, Flags, self => self.Track, LocalRole.Observe),
-        new Local("caching", 3, Flags, AclCategories.Connection, _ => SetCaching),
+        new Local("caching", 3, Flags, AclCategories.Connection, _ => SetCaching) { AllowsPipelining = true },
         new Local("getredir", 2, Flags, AclCategories.Connection,
-            _ => (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1)),
-        new Local("trackinginfo", 2, Flags, AclCategories.Connection, _ => Describe),
+            _ => (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1))
+        { AllowsPipelining = true },
+        new Local("trackinginfo", 2, Flags, AclCategories.Connection, _ => Describe) { AllowsPipelining = true },
     ];
 
     private bool ForwardsToOtherGroups => hooks.Topology is { Groups.Count: > 1 } && options.Raft.FollowerProxy;

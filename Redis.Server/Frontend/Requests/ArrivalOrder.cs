@@ -23,6 +23,22 @@ internal enum Ordering : byte
 /// <para>
 /// Second, connections that have waited would resume in any order. So they queue here, and later ones queue after them.
 /// </para>
+/// <para>
+/// A connection passes its own state, a Place, to these calls:
+/// <code>
+/// 1. TryPass             before a request; if it fails, the connection is queued and its batch ends there
+/// 2. DropTicketsBefore   after submitting that batch, so that the next connection can run
+/// 3. WaitForTurnAsync    then back to 1; meanwhile, OnReceived reports any further input
+/// 4. Leave               instead of 2, if no request is left waiting or the connection gives up its place
+/// </code>
+/// A connection is queued while it has a ticket. It waits in one of three ways, and continues at 1 afterwards:
+/// <code>
+/// after     it waits for                       later connections
+/// TryPass   its turn                           wait behind it
+/// Hold      its own replies, or a read index   wait behind it, until OnTick finds it stuck
+/// Park      the end of a pause                 may overtake it during the pause
+/// </code>
+/// </para>
 /// </remarks>
 internal sealed class ArrivalOrder
 {

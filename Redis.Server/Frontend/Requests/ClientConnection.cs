@@ -244,20 +244,8 @@ internal sealed class ClientConnection
         // Read _drained before InFlight. It was set after its requests were published, so InFlight then covers them. In
         // the other order, it could belong to a request that the network thread has submitted in between.
         TaskCompletionSource? drained = _drained;
-        if (Requests.InFlight > 0)
-            return;
-
-        ForgetAnsweredExec();
-
-        if (drained is not null)
+        if (Requests.InFlight == 0 && drained is not null)
             EndDrain(drained);
-    }
-
-    // CLIENT LIST shows the size of an EXEC until it is answered, and a count of -1 otherwise.
-    private void ForgetAnsweredExec()
-    {
-        if (Transaction.InFlight.Count >= 0)
-            Transaction.InFlight = (Count: -1, Bytes: 0);
     }
 
     private void EndTimingIfAnswered()

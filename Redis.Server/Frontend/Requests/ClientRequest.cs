@@ -113,6 +113,15 @@ internal sealed class ClientRequest
     /// <summary>The watched keys that EXEC depends on. They are unwatched when this request is answered.</summary>
     public WatchSet? Watches { get; set; }
 
+    /// <summary>For WATCH, the set to which it adds. The client may have begun another before it runs.</summary>
+    public WatchSet? WatchesToExtend { get; set; }
+
+    /// <summary>For EXEC, its commands as they were sent. Null unless one of them is a local command.</summary>
+    public (Command Command, byte[] Frame)[]? OriginalCommands { get; set; }
+
+    /// <summary>Whether no later request is staged until it is answered, so that its reply may be deferred.</summary>
+    public bool IsFollowedByDrain { get; set; }
+
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
@@ -287,7 +296,9 @@ internal sealed class ClientRequest
         Become(RequestState.Free);
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
         (Policy, Action, Refusal) = (OutagePolicy.Plain, OutageAction.Wait, null);
-        MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = false;
+        MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = IsFollowedByDrain = false;
+        WatchesToExtend = null;
+        OriginalCommands = null;
         _parsed.Clear();
         if (_rented is { } rented)
         {

@@ -73,12 +73,6 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// </summary>
     public Refusal? LoginRefusal { get; set; }
 
-    /// <summary>
-    /// The commands of the current EXEC with their RESP bytes as they were sent, for UnloggedRequestAt. Null unless one
-    /// of them is a local command, which runs only on this node.
-    /// </summary>
-    public (Command Command, byte[] Frame)[]? OriginalCommands { get; set; }
-
     // The next properties are changed on the apply thread only.
 
     /// <summary>The RESP version (HELLO).</summary>
@@ -118,19 +112,6 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     }
 
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
-
-    /// <summary>
-    /// Returns the original bytes of the command at a position in the running transaction, if it is a local command;
-    /// otherwise null. The engine runs them in place of the logged bytes, in which passwords are redacted.
-    /// </summary>
-    public override byte[]? UnloggedRequestAt(int position)
-    {
-        if (OriginalCommands is not { } commands || position < 0 || position >= commands.Length)
-            return null;
-
-        (Command command, byte[] frame) = commands[position];
-        return command.Has(CommandFlags.Local) ? frame : null;
-    }
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);

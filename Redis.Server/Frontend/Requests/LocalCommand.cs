@@ -17,6 +17,10 @@ internal enum LocalRole
     GetOptions,
     Ping,
     Reset,
+    Time,
+
+    /// <summary>CLUSTER SLOTS and the like, which may defer their replies after a restart.</summary>
+    SlotQuery,
 
     /// <summary>MONITOR or CLIENT TRACKING, which change what a client is told about others' writes.</summary>
     Observe,
@@ -79,8 +83,9 @@ internal abstract class LocalCommand(
     public abstract bool RunsInScripts { get; }
 
     /// <summary>
-    /// Whether the command leaves the user, the protocol and the options unchanged. If so, the requests pipelined after
-    /// it can be checked without waiting for its reply.
+    /// Whether the requests pipelined after it are staged without waiting for its reply. Its handler must not defer
+    /// that reply. It must neither change what staging reads, such as the user, the protocol or the options, nor use
+    /// what staging changes, as CLIENT INFO and ACL LOG do.
     /// </summary>
     public bool AllowsPipelining { get; init; }
 

@@ -123,7 +123,7 @@ internal static class OutageRules
 
         // Closing would dismiss the later requests too. If one of them must outlast a dismissal, such as a pop that may
         // commit, the client gets the error instead.
-        if (request.Action == OutageAction.Close && (isLastToRun || !AnyWaits(OutageEvent.Dismissal, queue)))
+        if (request.Action == OutageAction.Close && !OwesLaterReply(queue, group, isLastToRun))
             return OutageAction.Close;
 
         return endsOnError ? OutageAction.ErrorThenClose : OutageAction.Error;
@@ -146,6 +146,19 @@ internal static class OutageRules
         return false;
     }
 
+    /// <summary>Whether a transaction of reads, up to the given request number, waits for a read index.</summary>
+    public static bool HasPatientRead(RequestQueue queue, long through)
+    {
+        for (long number = through; number > queue.LastAnswered; number--)
+        {
+            ClientRequest? request = queue.Find(number);
+            if (request?.State == RequestState.Confirming && Waits(OutageEvent.Timeout, request.Policy))
+                return true;
+        }
+
+        return false;
+    }
+
     /// <summary>Whether a request that outlasts a timeout may ask for another read index.</summary>
     public static bool MayRepeatRead(RequestQueue queue, IGroupView group) => group.ForwardsRequests
         && group.Outage != OutageStage.Expired && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn;
@@ -159,6 +172,16 @@ internal static class OutageRules
         command.Pops(args) ? PolicyOfPop(command) : PolicyWithoutPop(command, args);
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
+
+    private static bool OwesLaterReply(RequestQueue queue, IGroupView group, bool isLastToRun)
+    {
+        // A write waits with the pops after it, but a read expires although they may be in a leader's log.
+        bool hasExpired = isLastToRun || group.Outage == OutageStage.Expired;
+        if (hasExpired && queue.Head!.Kind == RequestKind.Read)
+            return AnyWaits(OutageEvent.Expiry, queue);
+
+        return !isLastToRun && AnyWaits(OutageEvent.Dismissal, queue);
+    }
 
     /// <summary>Whether a request in flight may still take effect, or has done so and its reply is unsent.</summary>
     private static bool MayTakeEffect(ClientRequest request, RequestQueue queue) => request.State switch

@@ -66,7 +66,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return ConvertToWrite(queue, read);
 
         // A node-local command, such as CLIENT KILL, may have side effects, so its transaction must not run twice.
-        bool runsOnce = IsTransactionWithLocalCommand(queue, read);
+        bool runsOnce = read.OriginalCommands is not null;
         if (NeedsTickFirst(read, runsOnce) && retries.TryWaitForTick(queue, read))
             return ReadOutcome.Waiting;
 
@@ -161,9 +161,6 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         responder.LeftForDedicatedThread = queue;
         return ReadOutcome.Waiting;
     }
-
-    private static bool IsTransactionWithLocalCommand(RequestQueue queue, ClientRequest read) =>
-        read.Command is null && queue.OriginalCommands is not null;
 
     /// <summary>Whether the read is an EXEC whose watched keys have changed or expired.</summary>
     private static bool IsAbortedByWatch(ClientRequest read, long now) =>

@@ -18,18 +18,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// <summary>Whether commands are renamed or ignored, so that even plain ones (IsPlain) need this class.</summary>
     public bool ChangesPlainCommands => node.Commands.HasRenamed || node.Options.Raft.IgnoredCommands.Count > 0;
 
-    /// <summary>
-    /// Whether a request is known to be a read, so that it may be staged while the pipeline holds back writes.
-    /// </summary>
-    public static bool IsKnownRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args)
-    {
-        if (client.Transaction.IsOpen || command is null || !command.Accepts(args.Count))
-            return false;
-        if (command is ScriptCommand script)
-            return script.IsRead(scripts, args);
-        return command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args);
-    }
-
     /// <summary>Whether raft.ignored-commands makes the command run on this node only, bypassing the log.</summary>
     public bool IsIgnored(Command command) => node.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
         && ignored.Contains(command.FullName.Split('|')[0]);
@@ -107,11 +95,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         if (token.AclChangeToken is { } userToken)
             frame = OnceRules.WithToken(client, userToken, frame);
 
-        if (TryQueueInMulti(logCommand, args, frame))
-            return;
-
-        StageWithHeaders(logCommand, args, frame, token.IsInFrame);
-        pipeline.DrainAfterThis();
+        if (!TryQueueInMulti(logCommand, args, frame))
+            StageWithHeaders(logCommand, args, frame, token.IsInFrame);
     }
 
     /// <summary>Returns false if no MULTI is open, or the command runs at once even within one.</summary>
@@ -159,18 +144,12 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             pipeline.Stage(RequestKind.Local, command, frame);
             if (ChangesSubscriptions(command))
                 pipeline.HoldBackAllButSubscriptions();
-            else if (command is not LocalCommand { AllowsPipelining: true })
+            else if (command is not LocalCommand || !pipeline.Rules.AllowsPipelining(command))
                 pipeline.DrainAfterThis();
         }
         else if (command is ScriptCommand script)
         {
-            bool isRead = script.IsRead(Scripts.Of(node.Engine), args);
-            frame = LimitsPayload.Wrap(node.Capacity.ScriptLimits, frame);
-            pipeline.Stage(isRead ? RequestKind.Read : RequestKind.Write, command, frame);
-
-            // The function of an FCALL may be replaced by one that writes before the call runs.
-            if (isRead && script.IsReadStateDependent)
-                pipeline.HoldBackWrites();
+            StageScript(script, args, LimitsPayload.Wrap(node.Capacity.ScriptLimits, frame));
         }
         else if (command.MayWait(args))
         {
@@ -179,10 +158,41 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         else
         {
             pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
-            if (command.IsForAllGroups) // its reply waits until the effect has reached all shard groups
+            if (!pipeline.Rules.AllowsPipelining(command))
                 pipeline.DrainAfterThis();
         }
     }
+
+    private void StageScript(ScriptCommand script, CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        // While writes are held back, the call was admitted as a read. It stays one if its script has changed since.
+        bool mustRead = pipeline.HoldsBackWrites;
+        if (!mustRead && !script.IsRead(Scripts.Of(node.Engine), args))
+        {
+            pipeline.Stage(RequestKind.Write, script, frame);
+        }
+        else if (!script.IsReadStateDependent)
+        {
+            pipeline.Stage(RequestKind.Read, script, frame);
+        }
+        else if (!mustRead && PrefersLogForFunction(frame.Length))
+        {
+            pipeline.StageLoggedRead(script, frame);
+        }
+        else
+        {
+            // The function of an FCALL may be replaced by one that writes before the call runs.
+            pipeline.Stage(RequestKind.Read, script, frame);
+            pipeline.HoldBackWrites();
+        }
+    }
+
+    /// <summary>
+    /// Between pipelined writes, each FCALL that starts as a read would cost the connection a round trip. It gets an
+    /// entry instead, except where a write may be refused although a read is served.
+    /// </summary>
+    private bool PrefersLogForFunction(int length) =>
+        pipeline.HasUnansweredWrite && !client.Requests.AllowsFollowerReads && node.Capacity.HasDiskSpaceFor(length);
 
     private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
     {
@@ -205,11 +215,12 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         pipeline.Stage(RequestKind.Reply, command: null, Queued);
     }
 
-    /// <summary>Records what a queued command means for its EXEC: in an outage, and for the log.</summary>
+    /// <summary>Records what a queued command means for its EXEC.</summary>
     private void UpdateTransaction(Command command, CommandArgs args)
     {
         TransactionQueue queue = client.Transaction;
         queue.Policy = OutageRules.Max(queue.Policy, OutageRules.PolicyOf(command, args));
+        queue.NeedsDrain |= !pipeline.Rules.AllowsPipeliningInTransaction(command);
 
         // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that
         // have arrived before it.

@@ -50,6 +50,10 @@ internal sealed class RequestPipeline
     // Later writes must wait until the request with this number is answered (see HoldBackWrites).
     private long _writesWaitFor;
 
+    // The numbers of the latest WATCH, and of the latest write other than a read that goes through the log.
+    private long _lastWatch;
+    private long _lastWrite;
+
     public RequestPipeline(PipelineContext node, ClientConnection client)
     {
         _node = node;
@@ -86,6 +90,12 @@ internal sealed class RequestPipeline
 
     /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>
     public bool IsCrossShard => _requests.Watches is not null && _route is { IsCrossShard: true };
+
+    public PipeliningRules Rules => new(_node, _client);
+
+    public bool HoldsBackWrites => _writesWaitFor > _requests.LastAnswered;
+
+    public bool HasUnansweredWrite => _lastWrite > _requests.LastAnswered;
 
     public bool MustWait => _client.WaitsFor != WaitReason.None || IsWindowFull;
 
@@ -126,7 +136,11 @@ internal sealed class RequestPipeline
         if (kind is RequestKind.Local or RequestKind.Reply)
             return _requests.Stage(kind, command, bytes);
 
-        _batchHasWrite |= kind == RequestKind.Write;
+        if (kind == RequestKind.Write)
+        {
+            _batchHasWrite = true;
+            _lastWrite = _requests.LastStaged + 1;
+        }
 
         // From now on, this connection's unread writes hold no place in the ArrivalOrder.
         _arrival.HasUsedData = true;
@@ -156,6 +170,22 @@ internal sealed class RequestPipeline
         DrainAfterThis();
     }
 
+    /// <summary>Stages a read as a write, which does not count for <see cref="HasUnansweredWrite"/>.</summary>
+    public void StageLoggedRead(Command command, ReadOnlyMemory<byte> bytes)
+    {
+        long lastWrite = _lastWrite;
+        Stage(RequestKind.Write, command, bytes);
+        _lastWrite = lastWrite;
+    }
+
+    public void StageWatch(Command watch, ReadOnlyMemory<byte> bytes)
+    {
+        WatchSet watches = _requests.Watches ??= new WatchSet();
+        watches.OnWatchSent(); // the WATCH counts as failed until its read has succeeded
+        Stage(RequestKind.Read, watch, bytes).WatchesToExtend = watches;
+        _lastWatch = _requests.LastStaged;
+    }
+
     /// <summary>Stages EXEC, DISCARD or UNWATCH, and moves the client's watched keys to that request.</summary>
     public ClientRequest StageEndOfWatch(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
@@ -169,11 +199,16 @@ internal sealed class RequestPipeline
     /// Makes later requests wait for the reply to the latest staged request, because that request may change their
     /// meaning, as AUTH does.
     /// </summary>
-    public void DrainAfterThis() => _client.WaitsFor = WaitReason.Replies;
+    public void DrainAfterThis()
+    {
+        _client.WaitsFor = WaitReason.Replies;
+        if (_requests.StagedCount > 0)
+            _requests[_requests.LastStaged].IsFollowedByDrain = true;
+    }
 
     /// <summary>
-    /// Holds back later writes until the latest staged request is answered. That request is an FCALL that starts as a
-    /// read, but may turn out to write. Later reads can still be staged.
+    /// Holds back later writes until the latest staged request is answered, because it may yet need an entry, which
+    /// they must not overtake. Later reads can still be staged.
     /// </summary>
     public void HoldBackWrites() => _writesWaitFor = _requests.LastStaged;
 
@@ -340,7 +375,9 @@ internal sealed class RequestPipeline
         CommandArgs innerArgs = args;
         Command? inner = Gate.Unwrap(_client, command, ref innerArgs); // without the prefixes RAFT and RAFT.ONCE
         Ordering ordering = _gate.OrderingOf(inner);
-        WaitReason reason = Admit(command, args, ordering, endInInput);
+        WaitReason reason = NeedsEarlierReply(inner, innerArgs)
+            ? WaitReason.Replies
+            : Admit(command, args, ordering, endInInput);
         _client.WaitsFor = reason;
         if (reason != WaitReason.None)
             return false;
@@ -361,11 +398,20 @@ internal sealed class RequestPipeline
         if ((ordering & Ordering.Observer) != 0)
             _node.Clients.Order.BlockWrites(_client.Place, _requests.LastStaged);
 
-        // A request for a migrating slot may be redirected, and later requests must not overtake it.
+        // Later requests must not overtake one that may be redirected.
         if (_route is { MustDrainAfter: true })
             DrainAfterThis();
 
         return true;
+    }
+
+    private bool NeedsEarlierReply(Command? command, CommandArgs args)
+    {
+        bool isWatchUnanswered = _requests.Watches is not null && _lastWatch > _requests.LastAnswered;
+        if (isWatchUnanswered && command is not null && TransactionControl.IsExec(command))
+            return true;
+
+        return HoldsBackWrites && !Rules.IsKnownNotToWrite(command, args);
     }
 
     /// <summary>
@@ -386,10 +432,6 @@ internal sealed class RequestPipeline
             _arrival.QueueForPause(endInInput);
             return WaitReason.Pause;
         }
-
-        bool holdsBackWrites = _writesWaitFor > _requests.LastAnswered;
-        if (holdsBackWrites && !RequestClassifier.IsKnownRead(_client, Scripts.Of(_node.Engine), command, args))
-            return WaitReason.Replies;
 
         return _arrival.TryTakeTurn(ordering, endInInput) ? WaitReason.None : WaitReason.Turn;
     }

@@ -85,6 +85,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <summary>The last request in flight. Off the apply thread, its slot may be freed at any moment.</summary>
     public ClientRequest? Newest => Find(LastPublished);
 
+    /// <summary>A WATCH that another node has relayed is not parsed on arrival, and so has no set of its own.</summary>
+    public override WatchSet? WatchesToExtend => Head?.WatchesToExtend ?? Watches;
+
     /// <summary>The slot of a request that is staged or in flight.</summary>
     public ClientRequest this[long number]
     {
@@ -108,6 +111,19 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
             policy = OutageRules.Max(policy, this[first + i].Policy);
 
         return policy;
+    }
+
+    /// <summary>
+    /// Returns the original bytes of the command at a position in the running transaction, if it is a local command;
+    /// otherwise null. The engine runs them in place of the logged bytes, in which passwords are redacted.
+    /// </summary>
+    public override byte[]? UnloggedRequestAt(int position)
+    {
+        if (Head?.OriginalCommands is not { } commands || position < 0 || position >= commands.Length)
+            return null;
+
+        (Command command, byte[] frame) = commands[position];
+        return command.Has(CommandFlags.Local) ? frame : null;
     }
 
     /// <summary>Adds a request to the next batch. Network thread only.</summary>
@@ -205,13 +221,16 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
     /// <summary>
     /// Fails reads up to a request number: those that still lack a read index or, with includesConfirmed, all that have
-    /// no reply yet. Apply thread only.
+    /// no reply yet. With sparesPatient, those that outlast a timeout keep waiting. Apply thread only.
     /// </summary>
-    public void FailReads(long through, bool includesConfirmed)
+    public void FailReads(long through, bool includesConfirmed, bool sparesPatient = false)
     {
         for (long number = _lastAnswered + 1; number <= Math.Min(through, LastPublished); number++)
         {
             ClientRequest request = this[number];
+            if (sparesPatient && OutageRules.Waits(OutageEvent.Timeout, request.Policy))
+                continue;
+
             bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;
             bool isUnanswered = request.Kind == RequestKind.Read
                 && request.State is RequestState.Confirming or RequestState.Ready or RequestState.Repeating;
@@ -229,6 +248,18 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         for (long number = _lastAnswered + 1; number <= LastPublished; number++)
         {
             if (matches(this[number].State))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Apply thread only.</summary>
+    public bool HasReadOrWriteAfterHead()
+    {
+        for (long number = _lastAnswered + 2; number <= LastPublished; number++)
+        {
+            if (this[number].Kind is RequestKind.Read or RequestKind.Write)
                 return true;
         }
 

@@ -96,9 +96,9 @@ internal sealed class Responder
             "an entry answers the request that proposed it, once");
         while (queue.Head is { } request && request != write)
         {
-            // An earlier request may have been redirected to another shard group just as this write was submitted. Its
+            // An earlier request may have come to wait for another shard group after this write was submitted. Its
             // reply must come first, but a committed entry cannot wait for it, so the request gets TIMEOUT.
-            if (request.State == RequestState.Relayed)
+            if (request is { State: RequestState.Relayed } or { State: RequestState.Deferred, Kind: RequestKind.Write })
                 request.ResolveUncounted(Refusal.NoReply);
 
             if (request.State == RequestState.Resolved)
@@ -186,11 +186,10 @@ internal sealed class Responder
 
     /// <summary>
     /// Lets another shard group answer a request that has just been refused for its hash slot. The request is
-    /// redirected only if the client has no other request in flight, because a later request would otherwise overtake
-    /// the redirected request.
+    /// redirected only if the client has no other read or write in flight, which could otherwise overtake it.
     /// </summary>
     public bool TryRedirect(RequestQueue queue, ReadOnlyMemory<byte> payload) =>
-        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && queue.InFlight == 1
+        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && !queue.HasReadOrWriteAfterHead()
             && _loop.Router?.TryRedirect(queue, refusal, payload) == true;
 
     /// <summary>
@@ -205,7 +204,7 @@ internal sealed class Responder
     public bool TryDelayNewPassword(RequestQueue queue, ClientRequest write, long entryTime)
     {
         // LockedAt is the timestamp of the entry that set the password.
-        if (!MayDeferForPassword(queue, write) || ReplicatedUsers.Of(_context).LockedAt != entryTime)
+        if (!MayDeferForPassword(write) || ReplicatedUsers.Of(_context).LockedAt != entryTime)
             return false;
 
         write.MarkDeferred();
@@ -280,14 +279,14 @@ internal sealed class Responder
         queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied);
 
     /// <summary>
-    /// Only ACL SETUSER and EXEC can set a password. Their replies can be deferred, because the connection submits
-    /// nothing more until they are answered. That does not hold for a proxied client.
+    /// Only ACL SETUSER and an EXEC with it can set a password. Their replies can be deferred, because the connection
+    /// submits nothing more until they are answered. That does not hold for a proxied client.
     /// </summary>
-    private static bool MayDeferForPassword(RequestQueue queue, ClientRequest write)
+    private static bool MayDeferForPassword(ClientRequest write)
     {
         // Command is null for an EXEC, and for every request of a proxied client.
         if (write.Command is null)
-            return !queue.Client.IsProxied;
+            return write.IsFollowedByDrain;
 
         // ACL SETUSER is logged as an internal command, whose Form names the command that the client sent.
         return write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
@@ -325,7 +324,7 @@ internal sealed class Responder
 
     private bool TryAnswerResolved(RequestQueue queue, ClientRequest request, bool isInline)
     {
-        if (isInline && IsSlowToWrite(queue, request))
+        if (isInline && IsSlowToWrite(request))
         {
             LeftForDedicatedThread = queue;
             return false;
@@ -341,11 +340,10 @@ internal sealed class Responder
 
     /// <summary>
     /// Whether a reply is too slow to write on a network thread: it is large, or it answers a relayed transaction
-    /// (Command is null) whose local commands have yet to run.
+    /// whose local commands have yet to run.
     /// </summary>
-    private static bool IsSlowToWrite(RequestQueue queue, ClientRequest request) =>
-        request.Reply.Length > MaxInlineReply
-            || (request is { WasRelayed: true, Command: null } && queue.OriginalCommands is not null);
+    private static bool IsSlowToWrite(ClientRequest request) =>
+        request.Reply.Length > MaxInlineReply || request is { WasRelayed: true, OriginalCommands: not null };
 
     /// <summary>Runs a local command. Returns false if the command has deferred its reply.</summary>
     private bool TryRunLocal(RequestQueue queue, ClientRequest request)

@@ -285,7 +285,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
                 break;
             case WorkKind.ConfirmReads:
-                work.Queue!.ConfirmedThrough = work.Number; // the reads up to this request may now run
+                // A batch that has requested another read index may be confirmed after a later one.
+                work.Queue!.ConfirmedThrough = Math.Max(work.Queue.ConfirmedThrough, work.Number);
                 break;
             case WorkKind.FailWrite:
                 work.Queue!.ResolveLostWrite(work.Number, work.Reply);

@@ -58,6 +58,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public ITopology? Topology => State.Table;
 
+    public bool MayDeferSlotQueries => IsEnabled && !_slotQueries.HasPassed;
+
     public void Tick()
     {
         _proxy.Tick();

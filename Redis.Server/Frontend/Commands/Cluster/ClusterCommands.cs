@@ -28,13 +28,16 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             SlotOwnershipCommand("shards", self => self.UnlessTopologyHidden(self.Shards)),
             SlotOwnershipCommand("nodes", self => self.UnlessTopologyHidden(self.Nodes)),
             new Local("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None,
-                self => self.RequireMembership(self.Replicas)),
+                self => self.RequireMembership(self.Replicas)) { AllowsPipelining = true },
             new Local("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None,
-                self => self.RequireMembership(self.Replicas)),
+                self => self.RequireMembership(self.Replicas)) { AllowsPipelining = true },
             SlotOwnershipCommand("info", self => self.Info),
-            new Local("myid", 2, Flags, AclCategories.None, self => self.ClientIndependent(MyId)),
-            new Local("myshardid", 2, Flags, AclCategories.None, self => self.ClientIndependent(MyShardId)),
-            new Local("keyslot", 3, Flags, AclCategories.None, self => self.ClientIndependent(KeySlotOf)),
+            new Local("myid", 2, Flags, AclCategories.None, self => self.ClientIndependent(MyId))
+            { AllowsPipelining = true },
+            new Local("myshardid", 2, Flags, AclCategories.None, self => self.ClientIndependent(MyShardId))
+            { AllowsPipelining = true },
+            new Local("keyslot", 3, Flags, AclCategories.None, self => self.ClientIndependent(KeySlotOf))
+            { AllowsPipelining = true },
             SlotKeysCommand("countkeysinslot", 3, CommandFlags.Stale, self => self.CountKeysInSlot),
             SlotKeysCommand("getkeysinslot", 4, CommandFlags.Stale, self => self.GetKeysInSlot),
             SlotKeysCommand("slot-stats", -4, CommandFlags.Loading | CommandFlags.Stale, self => self.SlotStats),
@@ -44,8 +47,8 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         new Local("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             self => (client, _, reply) => self.SetFollowerReads(client, takesFollowerReads: false, reply)),
         new Local("asking", 1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection,
-            self => self.SetAsking)
-        { IsNeverQueued = true },
+            self => self.ConfirmAsking)
+        { AllowsPipelining = true, IsNeverQueued = true, OnArrival = _ => (client, _) => client.IsAsking = true },
     ];
 
     private delegate void GroupHandler(ClientConnection client, GroupMembers members, CommandArgs args,
@@ -53,13 +56,11 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private delegate void ClientIndependentHandler(GroupMembers members, CommandArgs args, RespWriter reply);
 
-    private void SetAsking(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void ConfirmAsking(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (RefuseIfStandalone(client.Session, reply))
-            return;
-
-        client.IsAsking = true;
-        reply.Ok();
+        // The flag was set on arrival. It has no effect at a standalone node.
+        if (!RefuseIfStandalone(client.Session, reply))
+            reply.Ok();
     }
 
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
@@ -113,7 +114,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private static Local SlotOwnershipCommand(
         string name, Func<ClusterCommands, GroupHandler> handler) =>
         new(name, 2, Flags, AclCategories.None, self => self.WhenCaughtUp(handler(self)))
-        { InTransaction = self => self.RequireMembership(handler(self)) };
+        { Role = LocalRole.SlotQuery, InTransaction = self => self.RequireMembership(handler(self)) };
 
     private LocalHandler WhenCaughtUp(GroupHandler handler) => (client, _, reply) =>
     {
@@ -121,7 +122,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             return LocalResult.Replied;
 
         void Answer(RespWriter writer) => handler(client, group.Members, args: default, writer);
-        if (hooks.Router is { IsEnabled: true } router)
+
+        // Sharding may have been turned on since the request arrived, and it can then no longer be deferred.
+        if (hooks.Router is { IsEnabled: true } router && client.Requests.Head is { IsFollowedByDrain: true })
             return router.AnswerWhenCaughtUp(client, reply, Answer);
 
         Answer(reply);

@@ -14,6 +14,9 @@ internal interface IShardRouter : IReplyRouter
     /// <summary>The groups and their slots; null while this group is alone and has all slots. Thread-safe.</summary>
     ITopology? Topology { get; }
 
+    /// <summary>Whether a reply about slot ownership may have to wait for this node to catch up. Thread-safe.</summary>
+    bool MayDeferSlotQueries { get; }
+
     /// <summary>Gives a new cluster its slots. Called on its first member, once the first entry is committed.</summary>
     Task OnBootstrappedAsync();
 
@@ -53,8 +56,8 @@ internal interface IConnectionRoute
     bool IsRemote { get; }
 
     /// <summary>
-    /// Whether the latest request must be answered before the next one is staged. A request for a migrating slot may be
-    /// redirected, and later requests must not overtake it.
+    /// Whether the latest request must be answered before the next one is staged, because it may be redirected, as one
+    /// for a migrating slot may.
     /// </summary>
     bool MustDrainAfter { get; }
 

@@ -125,7 +125,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
                 _reply.Raw(Scripts.Of(runner.Context).Monitor.BusyError);
                 return true;
             case RequestState.Ready when request.Kind == RequestKind.Read:
-                RunRead(request, queue.Watches);
+                RunRead(request, queue.WatchesToExtend);
                 return true;
             case RequestState.Ready:
                 LocalResult result = queue.Client.ExecuteLocal(request, _reply);

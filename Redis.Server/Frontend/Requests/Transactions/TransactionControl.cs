@@ -35,7 +35,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
     // Inside MULTI, UNWATCH is queued like any other command and then does nothing, because EXEC has ended WATCH.
     private static readonly LocalCommand<object> Unwatch = new("unwatch", 1, Flags | CommandFlags.Fast,
-        AclCategories.Transaction, _ => (_, _, reply) => reply.Ok());
+        AclCategories.Transaction, _ => (_, _, reply) => reply.Ok())
+    { AllowsPipelining = true };
 
     public static IReadOnlyList<Command> Rows { get; } = [Multi, Exec, Discard, Unwatch];
 
@@ -73,7 +74,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else
         {
-            StageWatch(command, frame);
+            pipeline.StageWatch(command, frame);
         }
     }
 
@@ -93,14 +94,6 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             client.Transaction.HasQueueError = true;
 
         pipeline.Stage(RequestKind.Reply, command, reply).Refusal = kind;
-    }
-
-    private void StageWatch(Command watch, ReadOnlyMemory<byte> frame)
-    {
-        WatchSet watches = client.Requests.Watches ??= new WatchSet();
-        watches.OnWatchSent(); // the WATCH counts as failed until its read has succeeded
-        pipeline.Stage(RequestKind.Read, watch, frame);
-        pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
     }
 
     /// <summary>
@@ -189,13 +182,12 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         // A queued CLIENT UNBLOCK may have to become an internal command, which all nodes apply.
         UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
         ReadOnlyMemory<byte> payload = BuildPayload(queue, conditions);
-
-        // Local commands, such as AUTH, run on this node alone, from their unredacted frames. InFlight lets CLIENT LIST
-        // show the transaction until its reply.
-        client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
-        queue.InFlight = (queue.Frames.Count, queue.Bytes);
         RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
         ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
+        queue.LastExec = (exec.Number, queue.Frames.Count, queue.Bytes);
+
+        // Local commands, such as AUTH, run on this node alone, from their unredacted frames.
+        exec.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
 
         // The token travels in the payload. The request keeps its own flag, because the transaction is closed before
         // the request is answered.
@@ -203,7 +195,10 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
         // In an outage, EXEC is treated like the queued command that is most costly to abandon (Policy).
         exec.Classify(queue.Policy, getsNoError: true); // an outage closes the connection instead
-        pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
+        if (queue.NeedsDrain)
+            pipeline.DrainAfterThis();
+        else if (exec is { Kind: RequestKind.Write, Watches: not null })
+            pipeline.HoldBackWrites(); // its entry may leave it undecided (ReplicatedWatches)
     }
 
     private ReadOnlyMemory<byte> BuildPayload(TransactionQueue queue, ReadOnlyMemory<byte> conditions)
@@ -226,7 +221,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
     /// <summary>
     /// Returns a queued command as it is written to the log. Passwords in local commands are redacted; the unredacted
-    /// commands stay on this node in <see cref="ClientSettings.OriginalCommands"/>.
+    /// commands stay on this node in <see cref="ClientRequest.OriginalCommands"/>.
     /// </summary>
     private byte[] RedactForLog(Command command, byte[] frame) =>
         command is LocalCommand ? new SecretArguments(client.Options.Table).Redact(command, frame) : frame;

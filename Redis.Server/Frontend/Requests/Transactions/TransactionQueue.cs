@@ -20,6 +20,9 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; set; }
 
+    /// <summary>Whether a queued command, such as AUTH, makes later requests wait for the reply to EXEC.</summary>
+    public bool NeedsDrain { get; set; }
+
     /// <summary>How EXEC is treated in an outage: like the queued command that is most costly to give up on.</summary>
     public OutagePolicy Policy { get; set; }
 
@@ -72,11 +75,10 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     }
 
     /// <summary>
-    /// The number of commands in the EXEC that awaits its reply, and their memory. The count is -1 if there is no such
-    /// EXEC. Other threads may read it, but not atomically, so CLIENT LIST may show a count and a size from different
-    /// moments.
+    /// The request number of the latest EXEC, the number of its commands, and their memory. Other threads may read it,
+    /// but not atomically, so CLIENT LIST may show a count and a size from different moments.
     /// </summary>
-    public (int Count, long Bytes) InFlight { get; set; } = (-1, 0);
+    public (long Number, int Count, long Bytes) LastExec { get; set; }
 
     public void Open() => IsOpen = true;
 
@@ -103,6 +105,7 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
         HasQueueError = false;
         Token = null;
         HasWrite = false;
+        NeedsDrain = false;
         Policy = OutagePolicy.Plain;
         Rights = null;
         _frames.Clear();

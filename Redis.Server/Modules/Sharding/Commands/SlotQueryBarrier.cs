@@ -8,6 +8,8 @@ internal sealed class SlotQueryBarrier(IReadBarrier readBarrier)
 {
     private volatile bool _wasCaughtUp;
 
+    public bool HasPassed => _wasCaughtUp;
+
     public LocalResult Answer(ClientConnection client, RespWriter reply, Action<RespWriter> answer)
     {
         if (_wasCaughtUp)

@@ -109,7 +109,8 @@ internal sealed class MetadataService : IDisposable
         if (isError)
             return false;
 
-        queue.Head!.MarkDeferred();
+        long number = queue.Head!.Number;
+        queue.Head.MarkDeferred();
         _ = ReplyAsync(reply.Written.ToArray(), Coordination.Position);
         return true;
 
@@ -118,13 +119,20 @@ internal sealed class MetadataService : IDisposable
             Task<string?> waiting =
                 _node.Group.IsUpToDateLeader ? WaitForAllAsync(position) : AskLeaderToWaitAsync(position);
             string? missing = await waiting.ConfigureAwait(false);
-            _node.ApplyLoop.Complete(queue, writer =>
+            _node.ApplyLoop.Post(() =>
+            {
+                // If the request arrived while this group was alone, a later write may have ended its wait.
+                if (queue.LastAnswered < number)
+                    _node.ApplyLoop.Responder.Complete(queue, WriteReply);
+            });
+
+            void WriteReply(RespWriter writer)
             {
                 if (missing is null)
                     writer.Raw(held);
                 else
                     writer.Error(UnconfirmedChangeError(missing));
-            });
+            }
         }
     }
 

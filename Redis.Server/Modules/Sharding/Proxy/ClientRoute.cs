@@ -83,8 +83,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (!isIdle && (isMoving || changesRoute))
             return false;
 
+        // A redirect of WATCH replaces the client's watched keys, and a relayed EXEC may be refused and sent again.
+        MustDrainAfter = isMoving || command.Has(CommandTraits.Watches) || (isExec && link is not null);
         Link = link;
-        MustDrainAfter = isMoving;
         _table = table;
         client.IsAsking |= needsAsking;
         return true;

@@ -19,8 +19,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         if (request.MayBlock && remote.SequenceEqual(queue.NullReply))
             queue.Lifecycle.CloseIfGone();
 
-        bool isTransaction = request.Command is null;
-        if (isTransaction && queue.OriginalCommands is { } commands)
+        if (request.OriginalCommands is { } commands)
             WriteTransaction(queue, commands, remote, reply);
         else
             reply.Raw(remote);

@@ -1,0 +1,59 @@
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Decides which requests of one connection may be in flight together. Many callers may share the connection, so a
+/// request waits for an earlier one's reply only if that reply can change its meaning. Network thread only.
+/// </summary>
+/// <remarks>
+/// A committed entry cannot wait, so no write may follow a request whose reply can come after that entry. A read can,
+/// because it runs only when all earlier requests are answered.
+/// <code>
+/// unanswered request                          what waits                 because it may
+/// a local command without AllowsPipelining    everything                 change the session, or defer its reply
+/// a change of users                           everything                 change permissions
+/// a change of metadata, with several groups   everything                 wait for the other groups
+/// a transaction with one of these or SELECT   everything                 do the same
+/// a blocking command                          everything                 block
+/// a change of subscriptions                   all but more of them       begin or end the subscribed mode
+/// WATCH                                       its EXEC                   fail, or add keys to that entry
+/// an EXEC that writes and has watched keys    writes                     need a second entry
+/// an FCALL that starts as a read              writes                     turn out to write
+/// </code>
+/// The <see cref="IConnectionRoute"/> adds the waits for requests that another shard group may answer.
+/// </remarks>
+internal readonly struct PipeliningRules(PipelineContext node, ClientConnection client)
+{
+    /// <summary>Whether requests may be staged after a call that does not block, before it is answered.</summary>
+    public bool AllowsPipelining(Command command) => command switch
+    {
+        LocalCommand { Role: LocalRole.SlotQuery } => node.Hooks.Router is not { MayDeferSlotQueries: true },
+        LocalCommand local => local.AllowsPipelining,
+        { IsForAllGroups: true } => !command.Has(CommandFlags.Admin) && node.Hooks.Topology is null,
+        _ => true,
+    };
+
+    /// <summary>
+    /// The same for the EXEC of a transaction with this command. There, SELECT cannot take effect on arrival, because
+    /// the transaction may abort.
+    /// </summary>
+    public bool AllowsPipeliningInTransaction(Command command) =>
+        AllowsPipelining(command) && !command.RunsOnReceipt && !command.Has(CommandFlags.Admin);
+
+    /// <summary>Whether a request needs no log entry, so that it may be staged while writes are held back.</summary>
+    public bool IsKnownNotToWrite(Command? command, CommandArgs args)
+    {
+        if (command is null || !command.Accepts(args.Count))
+            return true; // it gets an error
+
+        TransactionQueue queue = client.Transaction;
+        if (TransactionControl.IsExec(command))
+            return !queue.HasWrite && !queue.NeedsDrain;
+        if (command is LocalCommand)
+            return AllowsPipelining(command);
+        if (queue.IsOpen)
+            return true; // it is only queued
+        if (command is ScriptCommand script)
+            return script.IsRead(Scripts.Of(node.Engine), args);
+        return !command.EntersLog && !command.MayWait(args);
+    }
+}
