@@ -3,7 +3,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.PubSub;
 
 /// <summary>The subscriptions of one client. Modified only by <see cref="Channels"/>, on the apply thread.</summary>
-internal sealed class Subscriptions
+/// <param name="onChanged">Called after each change, with whether any subscription is left.</param>
+internal sealed class Subscriptions(Action<bool>? onChanged = null)
 {
     // A subscription is in the client's table, in the channel table with a set of subscribers, in the node's last
     // report, and in two tables of replicated counts. All but the report have their own copy of the name.
@@ -51,6 +52,7 @@ internal sealed class Subscriptions
 
         _total++;
         Bytes += BytesOf(name);
+        onChanged?.Invoke(true);
         return true;
     }
 
@@ -61,6 +63,7 @@ internal sealed class Subscriptions
             return false;
         _total--;
         Bytes -= BytesOf(name);
+        onChanged?.Invoke(_total > 0);
         return true;
     }
 

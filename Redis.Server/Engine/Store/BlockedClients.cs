@@ -62,8 +62,8 @@ internal sealed class BlockedClients
     private long NextTimeoutCheck => EarliestDeadline > long.MaxValue - TimeoutResolution
         ? long.MaxValue : (EarliestDeadline + TimeoutResolution - 1) / TimeoutResolution * TimeoutResolution;
 
-    public int GroupKeyCount => _byDatabaseAndKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
-        .Count(key => byKey.ValueAt(key).Exists(static client => client.IsGroupRead)));
+    /// <summary>The keys on which an XREADGROUP waits.</summary>
+    public int GroupKeyCount { get; private set; }
 
     public bool HasReady => _readyKeys.Count > 0;
 
@@ -101,8 +101,12 @@ internal sealed class BlockedClients
             if (!existed)
                 waiting = [];
             // A command may list the same key twice.
-            if (waiting.Count == 0 || !ReferenceEquals(waiting[^1], client))
-                waiting.Add(client);
+            if (waiting.Count > 0 && ReferenceEquals(waiting[^1], client))
+                continue;
+
+            if (client.IsGroupRead && !HasGroupRead(waiting))
+                GroupKeyCount++;
+            waiting.Add(client);
         }
     }
 
@@ -126,8 +130,12 @@ internal sealed class BlockedClients
         foreach (byte[] key in client.Keys)
         {
             int index = byKey.IndexOf(key);
-            bool wasWaiting = index >= 0 && byKey.ValueAt(index).Remove(client);
-            if (wasWaiting && byKey.ValueAt(index).Count == 0)
+            if (index < 0 || !byKey.ValueAt(index).RemoveInstance(client))
+                continue;
+
+            if (client.IsGroupRead && !HasGroupRead(byKey.ValueAt(index)))
+                GroupKeyCount--;
+            if (byKey.ValueAt(index).Count == 0)
                 byKey.RemoveAt(index);
         }
 
@@ -193,7 +201,7 @@ internal sealed class BlockedClients
             return;
 
         int index = byKey.IndexOf(key);
-        if (index >= 0 && byKey.ValueAt(index).Exists(static client => client.IsGroupRead))
+        if (index >= 0 && HasGroupRead(byKey.ValueAt(index)))
             EnqueueReady(database, byKey.KeyArrayAt(index));
     }
 
@@ -269,6 +277,9 @@ internal sealed class BlockedClients
             }
         }
     }
+
+    private static bool HasGroupRead(List<BlockedClient> waiting) =>
+        waiting.Exists(static client => client.IsGroupRead);
 
     private void EnqueueReady(int database, byte[] key)
     {

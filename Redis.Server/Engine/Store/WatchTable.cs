@@ -32,7 +32,7 @@ internal sealed class WatchTable(int database)
         for (int i = 0; i < keys.Keys.Count; i++)
         {
             int index = _watchers.IndexOf(keys.Keys.KeyAt(i));
-            if (index < 0 || !_watchers.ValueAt(index).Remove(watches))
+            if (index < 0 || !_watchers.ValueAt(index).RemoveInstance(watches))
                 continue;
             if (IsOnlyLocalWatcher(watches, _watchers.ValueAt(index)))
                 Count--;

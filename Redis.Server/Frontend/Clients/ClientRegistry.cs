@@ -21,7 +21,9 @@ internal sealed class ClientRegistry(string seed)
 
     private readonly long _firstId = MinId + (long)(SipHash.Hash(Encoding.UTF8.GetBytes(seed)) % FirstIdRange);
     private readonly ConcurrentDictionary<long, ClientConnection> _clients = new();
+    private readonly Lock _removing = new();
     private long _issuedIds;
+    private int _count;
     private int _encrypted;
     private long _accepted;
     private long _rejected;
@@ -29,10 +31,6 @@ internal sealed class ClientRegistry(string seed)
     private long _inputLimitDisconnects;
     private long _outputLimitDisconnects;
     private long _queuedBytes;
-    private readonly Lock _trafficLock = new();
-
-    // The total traffic of the connections that have closed.
-    private Traffic _closedTraffic;
 
     // The queues of clients whose requests another shard group relays to this node. Each has a sequence number, so that
     // they are enumerated in a reproducible order.
@@ -55,7 +53,10 @@ internal sealed class ClientRegistry(string seed)
     public IEnumerable<RequestQueue> Relayed =>
         _relayed.ToArray().OrderBy(static pair => pair.Value).Select(static pair => pair.Key);
 
-    public int Count => _clients.Count;
+    // The dictionary's own Count takes all of its locks, whose number grows with the clients.
+    public int Count => Volatile.Read(ref _count);
+
+    public ClientCounters Counters { get; } = new();
 
     /// <summary>The clients that use TLS.</summary>
     public int EncryptedCount => Volatile.Read(ref _encrypted);
@@ -67,22 +68,15 @@ internal sealed class ClientRegistry(string seed)
     public long Rejected => Volatile.Read(ref _rejected);
 
     /// <summary>The traffic of all connections since startup, including closed ones.</summary>
-    public Traffic Traffic
-    {
-        get
-        {
-            lock (_trafficLock)
-                return _clients.Values.Aggregate(_closedTraffic, (sum, client) => sum + client.Traffic);
-        }
-    }
+    public Traffic Traffic => Counters.Traffic;
 
     /// <summary>Memory of all clients' buffers.</summary>
-    public long BufferBytes => _clients.Values.Sum(client => client.MemoryBytes);
+    public long BufferBytes => MeasureBuffers().Bytes;
 
-    /// <summary>The largest input and output buffers among the connected clients.</summary>
-    public (long Input, long Output) LargestBuffers => (
-        _clients.Values.Select(client => (long)client.QueryBuffer.Used).DefaultIfEmpty().Max(),
-        _clients.Values.Select(client => client.Output.QueuedBytes).DefaultIfEmpty().Max());
+    /// <summary>A recent sample of the clients' buffers. Apply thread only.</summary>
+    public BufferUsage RecentBuffers => Buffers.Read(Count);
+
+    private SampledFigure<BufferUsage> Buffers => field ??= new(MeasureBuffers);
 
     /// <summary>All clients, oldest first.</summary>
     public IEnumerable<ClientConnection> All => _clients.Values.OrderBy(client => client.Session.Id);
@@ -111,6 +105,8 @@ internal sealed class ClientRegistry(string seed)
     public void Add(ClientConnection client)
     {
         Interlocked.Increment(ref _accepted);
+        Interlocked.Increment(ref _count);
+        client.Counted.OnActive(Platform.TickCount);
         if (client.TlsState.IsEncrypted)
             Interlocked.Increment(ref _encrypted);
 
@@ -135,12 +131,14 @@ internal sealed class ClientRegistry(string seed)
 
     public void Remove(ClientConnection client)
     {
-        lock (_trafficLock)
+        // Two threads may remove a client at once, and neither may return while it is still counted.
+        lock (_removing)
         {
             if (!_clients.TryRemove(client.Session.Id, out _))
                 return;
 
-            _closedTraffic += client.Traffic;
+            client.Counted.Withdraw();
+            Interlocked.Decrement(ref _count);
             if (client.TlsState.IsEncrypted)
                 Interlocked.Decrement(ref _encrypted);
         }
@@ -154,10 +152,22 @@ internal sealed class ClientRegistry(string seed)
         Volatile.Write(ref _evicted, 0);
         Volatile.Write(ref _inputLimitDisconnects, 0);
         Volatile.Write(ref _outputLimitDisconnects, 0);
-        lock (_trafficLock)
-        {
-            // Subtract the traffic of open connections, so that the total restarts at zero.
-            _closedTraffic = _clients.Values.Aggregate(default(Traffic), (sum, client) => sum - client.Traffic);
-        }
+        Counters.ResetTraffic();
     }
+
+    private BufferUsage MeasureBuffers()
+    {
+        BufferUsage usage = default;
+        foreach ((_, ClientConnection client) in _clients)
+        {
+            usage = new BufferUsage(
+                usage.Bytes + client.MemoryBytes,
+                Math.Max(usage.LargestInput, client.QueryBuffer.Used),
+                Math.Max(usage.LargestOutput, client.Output.QueuedBytes));
+        }
+
+        return usage;
+    }
+
+    internal readonly record struct BufferUsage(long Bytes, long LargestInput, long LargestOutput);
 }

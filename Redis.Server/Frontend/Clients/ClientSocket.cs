@@ -1,4 +1,5 @@
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Clients;
 
@@ -18,6 +19,7 @@ internal sealed class ClientSocket : ISendTarget
 
     private readonly TransportReader _input;
     private readonly ClientSession _session;
+    private readonly ClientCounters.Contribution _counted;
     private readonly ServerOptions _options;
     private readonly Func<bool> _readsAfterEnd;
     private long _lastSendAt;
@@ -29,16 +31,18 @@ internal sealed class ClientSocket : ISendTarget
 
     /// <param name="transport">The connection.</param>
     /// <param name="session">The session whose last-activity time is updated on each read and send.</param>
+    /// <param name="counted">Counts the traffic for INFO.</param>
     /// <param name="options">The server's options.</param>
     /// <param name="readsAfterEnd">Whether to go on receiving after <see cref="Output"/> has ended the stream.</param>
     /// <param name="onOutOfMemory">Called if a reply cannot be queued. The connection then ends.</param>
-    public ClientSocket(Transport transport, ClientSession session, ServerOptions options, Func<bool> readsAfterEnd,
-        Action onOutOfMemory)
+    public ClientSocket(Transport transport, ClientSession session, ClientCounters.Contribution counted,
+        ServerOptions options, Func<bool> readsAfterEnd, Action onOutOfMemory)
     {
         _readsAfterEnd = readsAfterEnd;
         Transport = transport;
         _input = transport.Reader;
         _session = session;
+        _counted = counted;
         _options = options;
         Output = new SendQueue(this, exception =>
         {
@@ -96,7 +100,8 @@ internal sealed class ClientSocket : ISendTarget
     /// <summary>Appends the received bytes to <see cref="Unread"/>; false at the end of the input.</summary>
     public bool TryAppendReceived(int received)
     {
-        _session.LastActiveAt = Platform.TickCount;
+        OnActive(Platform.TickCount);
+        _counted.CountRead(received);
         _bytesReceived += received;
         _reads++;
         _hasInputEnded |= received == 0;
@@ -176,6 +181,7 @@ internal sealed class ClientSocket : ISendTarget
             return ValueTask.FromException(NoMemory());
 
         OnSendProgress();
+        _counted.CountWrite(bytes.Length);
         return bytes.Length > PieceBytes && _options.ClientTimeout > TimeSpan.Zero
             ? SendInPiecesAsync(bytes) : Transport.SendAsync(bytes);
     }
@@ -204,7 +210,13 @@ internal sealed class ClientSocket : ISendTarget
     private void OnSendProgress()
     {
         long now = Platform.TickCount;
-        _session.LastActiveAt = now;
+        OnActive(now);
         Volatile.Write(ref _lastSendAt, now);
+    }
+
+    private void OnActive(long now)
+    {
+        _session.LastActiveAt = now;
+        _counted.OnActive(now);
     }
 }

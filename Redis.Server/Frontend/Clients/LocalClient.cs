@@ -29,7 +29,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public bool UsesTls => connection.TlsState.IsEncrypted;
 
-    public Subscriptions Subscriptions { get; } = new();
+    public Subscriptions Subscriptions { get; } = new(connection.Counted.SetSubscribed);
 
     /// <summary>
     /// The channels that the client can subscribe to. A module that listens on a separate port may have its own.
@@ -277,6 +277,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public void OnAnswered()
     {
+        node.Clients.Counters.CountRequest();
         connection.OnAnswered();
         connection.EndIfIdle();
         KillIfTooSlow();

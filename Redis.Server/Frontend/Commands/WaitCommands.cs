@@ -79,6 +79,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
 
         hooks.ExternalReplication?.RequestAcknowledgements();
         TaskCompletionSource<UnblockReason> unblocked = client.Requests.Blocking.Wait ??= new();
+        client.Counted.SetWaiting(true);
         _ = WaitAsync(client, wanted, unblocked);
         return LocalResult.Deferred;
     }
@@ -94,6 +95,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         }
         while (!wanted.IsMetOrTimedOut(copies) && !client.Lifecycle.IsGone && !unblocked.Task.IsCompleted);
         client.Requests.Blocking.Wait = null;
+        client.Counted.SetWaiting(false);
         // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
         // option, the WAIT replies with an error.
         bool wasUnblocked = !unblocked.TrySetCanceled();

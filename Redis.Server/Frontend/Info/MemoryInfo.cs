@@ -11,7 +11,11 @@ namespace Redis.Server.Frontend.Info;
 internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scripts scripts, IGroupView group,
     NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
 {
-    public MemoryUsage Measure() => new(options, databases, scripts, group, capacity, clients, meter);
+    // Reading it from the system would be the largest part of each INFO in a crowd.
+    private readonly SampledFigure<long> _resident = new(static () => ProcessUsage.ResidentBytes);
+
+    public MemoryUsage Measure() =>
+        new(options, databases, scripts, group, capacity, clients, meter, _resident.Read(clients.Count));
 
     public void Write(StringBuilder text)
     {

@@ -14,18 +14,18 @@ namespace Redis.Server.Frontend.Info;
 internal sealed class MemoryUsage
 {
     public MemoryUsage(ServerOptions options, Databases databases, Scripts scripts, IGroupView group,
-        NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
+        NodeCapacity capacity, ClientRegistry clients, CommandMeter meter, long resident)
     {
         Used = capacity.UsedMemory;
         StoredReplyBytes = databases.StoredReplies.CountedBytes;
         Overhead = databases.TableBytes + scripts.Bytes + StoredReplyBytes;
         Peak = Math.Max(meter.Sampler.PeakMemory, Used);
         Keys = databases.Count;
-        Resident = ProcessUsage.ResidentBytes;
+        Resident = resident;
         Allocated = ProcessUsage.ObjectBytes;
         Committed = Math.Max(ProcessUsage.CommittedBytes, Allocated);
         System = NodeHeap.OfProcess.Bytes;
-        Clients = clients.BufferBytes;
+        Clients = clients.RecentBuffers.Bytes;
         LogCache = group.Statistics.CacheBytes;
         Limit = options.Data.MaxMemory > 0 && capacity.MaxMemory < MemoryBudget.Unlimited
             ? capacity.MaxMemory : options.Data.MaxMemory;

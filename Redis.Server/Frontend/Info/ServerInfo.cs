@@ -14,9 +14,6 @@ namespace Redis.Server.Frontend.Info;
 /// </summary>
 internal sealed class ServerInfo
 {
-    // As in Redis, a client counts as active for this long after a request.
-    private const int ActiveMilliseconds = 512;
-
     private readonly InfoSection[] _sections;
     private readonly ServerOptions _options;
     private readonly Databases _databases;
@@ -28,6 +25,8 @@ internal sealed class ServerInfo
     private readonly INodeControl _control;
     private readonly ClientRegistry _clients;
     private readonly CommandMeter _meter;
+    private readonly Dictionary<int, SampledFigure<double>> _averageTtls = []; // by database
+    private readonly StringBuilder _text = new();
     private readonly string _runId =
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
 
@@ -90,7 +89,7 @@ internal sealed class ServerInfo
         _asFollower = asFollower;
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");
-        StringBuilder text = new();
+        StringBuilder text = _text.Clear();
         IEnumerable<InfoSection> sections = port is null ? _sections : SectionsOf(port);
         foreach ((string name, bool isDefault, Action<StringBuilder> write) in sections)
         {
@@ -171,7 +170,7 @@ internal sealed class ServerInfo
 
     private void WriteClients(StringBuilder text)
     {
-        (long input, long output) = _clients.LargestBuffers;
+        (_, long input, long output) = _clients.RecentBuffers;
         // The table of blocked clients is replicated, so it includes the clients of all nodes. Report its figures only
         // if one of this node's own clients is blocked.
         BlockedClients? waiting = _applyLoop.Blocked.Count > 0 ? _databases.Blocked : null;
@@ -181,20 +180,16 @@ internal sealed class ServerInfo
             ("maxclients", _options.MaxClients),
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
-            ("blocked_clients", _applyLoop.Blocked.Count + _clients.Pause.PausedClients + CountClientsInWaitCommand()),
+            ("blocked_clients", _applyLoop.Blocked.Count + _clients.Pause.PausedClients + _clients.Counters.Waiting),
             ("tracking_clients", _invalidations.ClientCount),
-            ("pubsub_clients", _clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),
+            ("pubsub_clients", _clients.Counters.Subscribed),
             ("watching_clients", _databases.Watchers),
-            ("active_clients", _clients.InAnyOrder.Count(
-                client => Platform.TickCount - client.Session.LastActiveAt < ActiveMilliseconds)),
+            ("active_clients", _clients.Counters.Active),
             ("clients_in_timeout_table", waiting?.CountWithDeadline ?? 0),
             ("total_watched_keys", _databases.WatchedKeys),
             ("total_blocking_keys", waiting?.KeyCount ?? 0),
             ("total_blocking_keys_on_nokey", waiting?.GroupKeyCount ?? 0));
     }
-
-    private int CountClientsInWaitCommand() =>
-        _clients.InAnyOrder.Count(client => client.Requests.Blocking.Wait is not null);
 
     // An entry counts once for each of its requests, and not at all if it is only bookkeeping.
     private long CountRequestsSinceSnapshot()
@@ -289,17 +284,28 @@ internal sealed class ServerInfo
     private static string Seconds(TimeSpan time) =>
         time.TotalSeconds.ToString("0.000000", CultureInfo.InvariantCulture);
 
+    private long AverageTtlOf(Keyspace keyspace)
+    {
+        int number = keyspace.Number;
+        if (!_averageTtls.TryGetValue(number, out SampledFigure<double>? average))
+        {
+            average = new SampledFigure<double>(() => _databases[number].AverageTtl(_group.Time));
+            _averageTtls.Add(number, average);
+        }
+
+        return (long)average.Read(keyspace.ExpiringCount);
+    }
+
     private void WriteKeyspace(StringBuilder text)
     {
         InfoText.Section(text, "Keyspace");
-        long now = _group.Time;
         foreach (Keyspace keyspace in _databases.Used)
         {
             if (keyspace.Count > 0)
             {
                 text.Append(CultureInfo.InvariantCulture,
                     $"db{keyspace.Number}:keys={keyspace.Count},expires={keyspace.ExpiringCount}," +
-                    $"avg_ttl={(long)keyspace.AverageTtl(now)},subexpiry={keyspace.HashesWithExpiry}\r\n");
+                    $"avg_ttl={AverageTtlOf(keyspace)},subexpiry={keyspace.HashesWithExpiry}\r\n");
             }
         }
     }

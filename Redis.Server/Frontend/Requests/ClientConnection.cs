@@ -57,7 +57,8 @@ internal sealed class ClientConnection
     public ClientConnection(ConnectionContext node, Transport transport, ClientSession session)
     {
         _node = node;
-        Socket = new ClientSocket(transport, session, node.Options, () => Lifecycle.ReadsAfterEnd,
+        Counted = new ClientCounters.Contribution(node.Clients.Counters);
+        Socket = new ClientSocket(transport, session, Counted, node.Options, () => Lifecycle.ReadsAfterEnd,
             () => LogOutOfMemory("reply"));
         Session = session;
         ApplySide = new LocalClient(node, this);
@@ -72,6 +73,8 @@ internal sealed class ClientConnection
     public RequestQueue Requests { get; }
 
     public ClientSocket Socket { get; }
+
+    public ClientCounters.Contribution Counted { get; }
 
     /// <summary>The connection's state in the queue that orders requests across this node's connections.</summary>
     public ArrivalOrder.Place Place { get; }

@@ -20,8 +20,12 @@ internal static class InfoText
     {
         foreach ((string name, object value) in fields)
         {
-            object parsable = value is string words ? MakeParsable(words) : value;
-            text.Append(CultureInfo.InvariantCulture, $"{name}:{parsable}\r\n");
+            text.Append(name).Append(':');
+            if (value is string words)
+                text.Append(MakeParsable(words));
+            else
+                text.Append(CultureInfo.InvariantCulture, $"{value}");
+            text.Append("\r\n");
         }
     }
 
@@ -50,12 +54,7 @@ internal static class InfoText
     /// </summary>
     private static string MakeParsable(string value)
     {
-        // The round trip replaces bytes that are not UTF-8, as in a binary name. Clients that decode replies would
-        // fail on them.
-        string line = Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(value));
-        foreach (char lineBreak in LineBreaks)
-            line = line.Replace(lineBreak, ' ');
-
+        string line = value.AsSpan().ContainsAnyExceptInRange(' ', '~') ? ToOneLine(value) : value;
         if (!line.Contains('=') || line.Split(',').All(IsPair))
             return line;
 
@@ -66,6 +65,16 @@ internal static class InfoText
         // A remaining comma is part of a path or a key, and replacing it would name a different one. Escape "="
         // instead, in the notation of redis-cli.
         return line.Replace("=", @"\x3d", StringComparison.Ordinal);
+    }
+
+    private static string ToOneLine(string value)
+    {
+        // The round trip replaces bytes that are not UTF-8, as in a binary name. Clients that decode replies would
+        // fail on them.
+        string line = Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(value));
+        foreach (char lineBreak in LineBreaks)
+            line = line.Replace(lineBreak, ' ');
+        return line;
     }
 
     private static bool IsPair(string part) => part.Split('=', 2) is [string name, _] && !name.Contains(' ');
