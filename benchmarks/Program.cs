@@ -3,6 +3,7 @@ using BenchmarkDotNet.Diagnosers;
 using BenchmarkDotNet.Jobs;
 using BenchmarkDotNet.Running;
 using Benchmarks;
+using Benchmarks.ClientLibraries;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.Endurance;
 using Benchmarks.LargeData;
@@ -17,6 +18,8 @@ try
 {
     if (args is ["allocations", .. string[] options])
         return AllocationCheck.Run(options);
+    if (args is ["client-libraries", .. string[] libraries])
+        return ClientLibraryBenchmark.Run(libraries);
     if (args is ["cluster", .. string[] rest])
         return ClusterBenchmark.Run(rest);
     if (args is ["bystander", .. string[] work])

@@ -36,6 +36,9 @@ BenchmarkTask("Limping", "limping", ["only", "etcd", "server"],
 BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "baseline", "server"],
     "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, "
     + "--only=NAME, --quick, --tls, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("ClientLibraries", "client-libraries", ["rounds", "only", "quick", "baseline", "server"],
+    "Measures client libraries with 100 callers on one connection against redis-server; --rounds=N, --only=NAME, "
+    + "--quick, --baseline=SERVER, --server=SERVER.");
 BenchmarkTask("FirstSeconds", "first-seconds", ["quick", "rounds", "server", "baseline"],
     "Measures the write rate of a new cluster and of a new leader, as a share of the warm rate; --quick, --rounds=N, "
     + "--server=SERVER, --baseline=SERVER.");

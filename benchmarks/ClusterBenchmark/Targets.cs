@@ -1,6 +1,8 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using Benchmarks.Measuring;
+using Redis.Server.Frontend.Peers;
+using Redis.Server.Protocol;
 using Redis.Server.Tests.Harness;
 using Redis.Server.Tools;
 
@@ -108,6 +110,15 @@ internal sealed class Targets : IDisposable
     public IEnumerable<(string Host, int Port)> NodesOf(int target) =>
         (target == Replicated ? _replicated!.Ports : _clusters.GetValueOrDefault(target)?.Nodes.Select(n => n.Port))
             ?.Select(port => (LocalClusterPlan.Host, port)) ?? [AddressOf(target)];
+
+    /// <exception cref="IOException">The target has replied with an error.</exception>
+    public RespReply Call(int target, params IReadOnlyList<string> words)
+    {
+        (string host, int port) = AddressOf(target);
+        using RespClient client = RespDialer.Open(host, port, TimeSpan.FromSeconds(30), ClientTls);
+        RespReply reply = client.Call(words);
+        return reply.IsError ? throw new IOException($"{NameOf(target)} refuses {words[0]}: {reply}") : reply;
+    }
 
     public void Dispose()
     {

@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using Benchmarks.ClusterBenchmark;
 using Benchmarks.Measuring;
-using Redis.Server.Frontend.Peers;
-using Redis.Server.Protocol;
 
 namespace Benchmarks.Workloads;
 
@@ -59,7 +57,7 @@ internal static class WorkloadBenchmark
     private static Measurement Measure(BenchmarkPlan plan, Targets targets, Workload row)
     {
         (int, Load)[] loads =
-            [.. targets.Started.Select(target => (target, row.Prepare(words => Call(targets, target, words))))];
+            [.. targets.Started.Select(target => (target, row.Prepare(words => targets.Call(target, words))))];
         long start = Stopwatch.GetTimestamp();
         do
         {
@@ -89,20 +87,12 @@ internal static class WorkloadBenchmark
     private static Figures RunChecked(Targets targets, int target, Load load, int requests)
     {
         int? leader = targets.ProcessOf(target);
-        string before = Call(targets, target, "INFO", "errorstats").Text;
+        string before = targets.Call(target, "INFO", "errorstats").Text;
         Figures figures = ClusterBenchmark.ClusterBenchmark.RunOn(targets, target, load, requests);
         if (targets.ProcessOf(target) != leader)
             throw new IOException("the leader has changed during the measurement");
 
-        string after = Call(targets, target, "INFO", "errorstats").Text;
+        string after = targets.Call(target, "INFO", "errorstats").Text;
         return after == before ? figures : throw new IOException($"{Targets.NameOf(target)} answers errors: {after}");
-    }
-
-    private static RespReply Call(Targets targets, int target, params IReadOnlyList<string> words)
-    {
-        (string host, int port) = targets.AddressOf(target);
-        using RespClient client = RespDialer.Open(host, port, TimeSpan.FromSeconds(30), targets.ClientTls);
-        RespReply reply = client.Call(words);
-        return reply.IsError ? throw new IOException($"{Targets.NameOf(target)} refuses {words[0]}: {reply}") : reply;
     }
 }
