@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # The checks of .ci/run, and the stages that they form.
 : "${work:?the temporary folder of .ci/run}" "${results:?steps.sh comes first}"
-previous_release=52c898eb
 benchmarks=benchmarks/bin/Release/net10.0/benchmarks
 tools=$(realpath -m "${CI_TOOLS:-artifacts/tools}")
 # An image has links into /proc, which a tool that searches the sources would follow. So it is not kept among them.
@@ -117,9 +116,15 @@ build_image() {
 
 build_image_from_source() { check "Build the image from source" .ci/image.sh source "$images"; }
 
-build_release() { DOTNET_TieredPGO=0 server_harness build-release "$1"; }
+commit_of_release() { # constant of Released.cs, which may name another one
+    local value
+    value=$(sed -n "s/.* string $1 = \(.*\);/\1/p" Raft.Core.Tests/Support/Released.cs)
+    if [[ $value == V* ]]; then commit_of_release "$value"; else echo "${value//\"/}"; fi
+}
 
-build_previous_release() { build_release "$previous_release"; }
+build_release() { DOTNET_TieredPGO=0 server_harness build-release "$(commit_of_release "$1")"; }
+
+build_previous_release() { build_release Previous; }
 
 build_library_benchmark() {
     DOTNET_TieredPGO=0 dotnet build benchmarks/LibraryBenchmark -c Release --artifacts-path "$work/library"

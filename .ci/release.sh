@@ -36,7 +36,7 @@ checks_of_part() {
 checks_of_subject() {
     prepare_long_tests
     case $part in
-        upgrades) build_earlier_releases ;;
+        upgrades | rollbacks) build_earlier_releases ;;
         walks) check "Build the previous release" build_previous_release ;;
         publishing) prepare_base_image ;;
         image)
@@ -51,9 +51,9 @@ checks_of_subject() {
 
 # A fixture would build its release itself, but the compiler would then compete with the servers of other fixtures.
 build_earlier_releases() {
-    local commits commit
-    commits=$(grep -ohP 'TestFixture\("\K[0-9a-f]{7,}' Redis.Server.Tests/Long/Releases/*UpgradeTests.cs | sort -u)
-    for commit in $commits; do check "Build the release $commit" build_release "$commit"; done
+    local names name
+    names=$(grep -ohP 'TestFixture\(Released\.\K\w+' Redis.Server.Tests/Long/Releases/*UpgradeTests.cs | sort -u)
+    for name in $names; do check "Build the release $name" build_release "$name"; done
 }
 
 recorded() { # part field

@@ -18,13 +18,16 @@ Task("Pack")
     }
 });
 
+string ReleasedConstant(string name) => System.IO.File.ReadAllText("Raft.Core.Tests/Support/Released.cs")
+    .Split($" string {name} = ")[1].Split(';')[0].Trim('"');
+
 Task("ApiCompatibility")
     .Description("Validates that the packages break no public API of the previous release, which it packs from the "
         + "history; --release=COMMIT.")
     .IsDependentOn("Build")
     .Does(() =>
 {
-    var commit = Argument("release", "52c898eb");
+    var commit = Argument("release", ReleasedConstant(ReleasedConstant("Previous")));
     var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");

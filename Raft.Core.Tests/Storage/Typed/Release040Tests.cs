@@ -10,7 +10,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// <summary>Typed data that release 0.4.0 has written. The archive's README.txt describes it.</summary>
 [SetCulture("")]
 [Category("Threads")]
-public sealed class Release040Tests() : StoredRelease("3c98f16b")
+public sealed class Release040Tests() : StoredRelease(Released.V040)
 {
     private static readonly string[] Expected =
     [

@@ -14,7 +14,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// whose classes were in another namespace.
 /// </summary>
 [Category("Threads")]
-public sealed class Release050Tests() : StoredRelease("1fcecc38")
+public sealed class Release050Tests() : StoredRelease(Released.V050)
 {
     [Flags]
     private enum Care { None = 0, Cold = 1, Fragile = 2, Both = 3, Upright = 4 }

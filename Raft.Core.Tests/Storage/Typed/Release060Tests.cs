@@ -16,7 +16,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// </summary>
 [SuppressMessage("Design", "CA1069", Justification = "A redefined alias is under test.")]
 [Category("Threads")]
-public sealed class Release060Tests() : StoredRelease("e2c6eb50")
+public sealed class Release060Tests() : StoredRelease(Released.V060)
 {
     [Flags]
     private enum Care { None = 0, Cold = 1, Fragile = 2, Upright = 4, All = 7 }

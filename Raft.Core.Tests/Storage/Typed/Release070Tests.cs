@@ -9,7 +9,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 /// Application versions as release 0.7.0 has stored them. The archive holds the program. Its payments 1 to 10 were
 /// applied under version 0, 11 to 20 under 1, and 21 to 30 under 3, and each node has its snapshot in another of these.
 /// </summary>
-public sealed class Release070Tests() : StoredRelease("d11294ae")
+public sealed class Release070Tests() : StoredRelease(Released.V070)
 {
     [Test]
     public async Task EachEntry_IsReplayedUnderItsOwnVersion()

@@ -6,12 +6,13 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>
-/// A retired application version as releases 0.8.0 and 0.9.0 have stored it. Each archive holds the program. Ten
+/// A retired application version as releases 0.8.0 to 0.10.0 have stored it. Each archive holds the program. Ten
 /// tickets each were applied under versions 1 (retired), 2 and 3, by two voters and a learner. The third node is a
 /// witness.
 /// </summary>
-[TestFixture("8ba5686f")]
-[TestFixture("52c898eb")]
+[TestFixture(Released.V080)]
+[TestFixture(Released.V090)]
+[TestFixture(Released.V0100)]
 public sealed class Release080Tests(string commit) : StoredRelease(commit)
 {
     private const int Witness = 2;

@@ -501,7 +501,7 @@ public sealed class TypedSafetyTests
     public async Task TheDirectoriesOfRelease030_OpenWhole()
     {
         using TemporaryDirectory directory = new();
-        string archive = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Releases", "b567e63b.tar.gz");
+        string archive = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Releases", $"{Released.V030}.tar.gz");
         await using (GZipStream tar = new(File.OpenRead(archive), CompressionMode.Decompress))
             await TarFile.ExtractToDirectoryAsync(tar, directory.Path, overwriteFiles: false);
 

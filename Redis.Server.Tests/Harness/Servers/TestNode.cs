@@ -106,7 +106,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
     public async Task<string> DigestAsync()
     {
         string digest = await AskAsync("RAFT.DEBUG", "DIGEST");
-        return digest.StartsWith('-') ? await AskAsync("DEBUG", "DIGEST") : digest; // its name in release 5397305
+        return digest.StartsWith('-') ? await AskAsync("DEBUG", "DIGEST") : digest; // its name in release 0.1.0
     }
 
     /// <summary>The node's data digest and the log index that it corresponds to.</summary>

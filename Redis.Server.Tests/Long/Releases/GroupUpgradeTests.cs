@@ -15,7 +15,7 @@ internal sealed class GroupUpgradeTests
     private TestGroups _groups = null!;
 
     [SetUp]
-    public async Task FormAsync() => _groups = await TestGroups.FormAsync(await ReleaseBuild.ServerAsync("238df452"),
+    public async Task FormAsync() => _groups = await TestGroups.FormAsync(await ReleaseBuild.ServerAsync(Released.V020),
         2, 3, [.. TestCluster.ProductTiming, "--raft.shardgroup-update-interval", "500"]);
 
     [TearDown]

@@ -5,7 +5,7 @@ namespace Redis.Server.Tests.Releases;
 
 /// <summary>State that the snapshots of release 0.9.0 lack, in a cluster that has nodes of both releases.</summary>
 [Category("Long")]
-internal sealed class MixedClusterStateTests() : RollingUpgrade("52c898eb")
+internal sealed class MixedClusterStateTests() : RollingUpgrade(Released.V090)
 {
     private static readonly string[] Limit = ["--raft.max-group-version", "9"];
 

@@ -5,13 +5,14 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>A clean stop loses no job even while older members keep the group on their version.</summary>
-[TestFixture("b567e63b", Category = "Nightly")]
-[TestFixture("3c98f16b", Category = "Nightly")]
-[TestFixture("1fcecc38", Category = "Nightly")]
-[TestFixture("e2c6eb50", Category = "Nightly")]
-[TestFixture("d11294ae", Category = "Nightly")]
-[TestFixture("8ba5686f", Category = "Nightly")]
-[TestFixture("52c898eb")]
+[TestFixture(Released.V030, Category = "Nightly")]
+[TestFixture(Released.V040, Category = "Nightly")]
+[TestFixture(Released.V050, Category = "Nightly")]
+[TestFixture(Released.V060, Category = "Nightly")]
+[TestFixture(Released.V070, Category = "Nightly")]
+[TestFixture(Released.V080, Category = "Nightly")]
+[TestFixture(Released.V090, Category = "Nightly")]
+[TestFixture(Released.Previous)]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)
 {

@@ -11,8 +11,6 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 internal sealed class OrdinaryUseTests
 {
-    private const string Previous = "52c898eb";
-
     // The most that the previous release holds in a container of 128 MB.
     private const int MaxMemory = 42 << 20;
     private const int Heap = 96 << 20;
@@ -36,7 +34,7 @@ internal sealed class OrdinaryUseTests
         using TestCluster cluster = new("--maxmemory", $"{MaxMemory}",
             "--raft.proxy-response-timeout", "60000", "--enable-debug-command", "yes")
         {
-            Program = await ReleaseBuild.ServerAsync(Previous),
+            Program = await ReleaseBuild.ServerAsync(Released.Previous),
         };
         cluster.Variables["DOTNET_GCHeapHardLimit"] = $"{Heap:X}";
         try

@@ -20,6 +20,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf070 = "+8725da0bee39bbc8fb539bc6b8da977a56e32cb2";
     private const string DigestOf080 = "+0281f4b2dcc443d0c2648c99542bb00788eff3d7";
     private const string DigestOf090 = "+c055729614ab358f2953a82ec7364162d39d74ed";
+    private const string DigestOf0100 = "+51f52b570fb8998cc2dfba085695d1fa592d4876";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -151,9 +152,21 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("AUTH r9-log secret", "+OK"),
     ];
 
-    [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
-    [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
-    [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
+    private static readonly (string Command, string Reply)[] ReadsOf0100 =
+    [
+        ("DBSIZE", ":950"),
+        ("LRANGE v10:nine:found 1 -1", "[$2/4 1cd58f7e, $4/4 aaa04136, $4/4 aaa04136, $120/120 bd99d561]"),
+        ("LRANGE v10:log:found 1 -1", "[$4/4 aaa04136, $4/4 aaa04136, $4/4 aaa04136, $120/120 bd99d561]"),
+        ("XLEN v10:log:unordered", ":5"),
+        ("LRANGE v10:log:lua 0 -1", "[$called, $13, $item2]"),
+        ("GET v10:log:calls", "$1"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE ten-log INCR v10:visits", ":3"),
+    ];
+
+    [TestCase(Released.V010, "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
+    [TestCase(Released.V010Later, "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
+    [TestCase(Released.V020, "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
     public async Task DataOfAReleasedVersion_OpensWhole(string commit, string digest, bool hasMore)
     {
         await UnpackAsync(commit);
@@ -187,7 +200,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     [Test]
     public async Task TheLogOfRelease030_ReplaysToTheSameResults()
     {
-        await StartUpgradedAsync("b567e63b");
+        await StartUpgradedAsync(Released.V030);
         Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo("+e7b99dfc9cb8802b3e7b0bd188c2cdb5147a4d9e"));
         foreach (TestNode node in Cluster.Nodes)
         {
@@ -204,7 +217,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     /// </summary>
     [Test]
     public Task TheLogOfRelease040_ReplaysToTheSameResults() =>
-        AssertReplayAsync("3c98f16b", DigestOf040, ReadsOf040, "v5:waiting");
+        AssertReplayAsync(Released.V040, DigestOf040, ReadsOf040, "v5:waiting");
 
     /// <summary>
     /// Upgraded once more. The log has evictions, writes that were refused for memory, a script that was stopped at its
@@ -212,46 +225,55 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     /// </summary>
     [Test]
     public Task TheLogOfRelease050_ReplaysToTheSameResults() =>
-        AssertReplayAsync("1fcecc38", DigestOf050, ReadsOf050, "v6:waiting");
+        AssertReplayAsync(Released.V050, DigestOf050, ReadsOf050, "v6:waiting");
 
     /// <summary>
     /// Upgraded once more. The log ran at maxmemory: about half of its writes were refused, and others evicted keys.
     /// </summary>
     [Test]
     public Task TheLogOfRelease060_ReplaysToTheSameResults() =>
-        AssertReplayAsync("e2c6eb50", DigestOf060, ReadsOf060, "v7:none");
+        AssertReplayAsync(Released.V060, DigestOf060, ReadsOf060, "v7:none");
 
     /// <summary>Upgraded once more. The log has scripts that store TIME, and a learner that joins and leaves.</summary>
     [Test]
     public Task TheLogOfRelease070_ReplaysToTheSameResults() =>
-        AssertReplayAsync("d11294ae", DigestOf070, ReadsOf070, "v8:none");
+        AssertReplayAsync(Released.V070, DigestOf070, ReadsOf070, "v8:none");
 
     /// <summary>Upgraded once more. The replay must record, order and trim the stream of changes alike.</summary>
     [Test]
     public Task TheLogOfRelease080_ReplaysToTheSameResults() =>
-        AssertReplayAsync("8ba5686f", DigestOf080, ReadsOf080, "v9:none");
+        AssertReplayAsync(Released.V080, DigestOf080, ReadsOf080, "v9:none");
 
     /// <summary>
     /// Upgraded once more. The log has claims of pending entries, idempotent producers, and scripts that store the
     /// order of tables and what ACL rules allow.
     /// </summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease090_ReplaysToTheSameResults() =>
-        AssertReplayAsync("52c898eb", DigestOf090, ReadsOf090, "r9:none");
+        AssertReplayAsync(Released.V090, DigestOf090, ReadsOf090, "r9:none");
+
+    /// <summary>Upgraded once more. One node replays the raise to group version 10, which repairs streams.</summary>
+    [Test]
+    [Category("Smoke")]
+    public Task TheLogOfRelease0100_ReplaysToTheSameResults() =>
+        AssertReplayAsync(Released.V0100, DigestOf0100, ReadsOf0100, "v10:none");
 
     [Test]
     public Task TheArchiveOfRelease080_IsRestored_WithAResetInItsStreamOfChanges() =>
-        AssertRestoredWithResetAsync("8ba5686f", ReadsOf080);
+        AssertRestoredWithResetAsync(Released.V080, ReadsOf080);
 
     [Test]
     public Task TheArchiveOfRelease090_IsRestored_WithAResetInItsStreamOfChanges() =>
-        AssertRestoredWithResetAsync("52c898eb", ReadsOf090);
+        AssertRestoredWithResetAsync(Released.V090, ReadsOf090);
 
-    [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
-    [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]
-    [TestCase("e2c6eb50", DigestOf060, "2067", 673, "v7:log:lex")]
-    [TestCase("d11294ae", DigestOf070, "2271", 799, "v8:last")]
+    [Test]
+    public Task TheArchiveOfRelease0100_IsRestored_WithAResetInItsStreamOfChanges() =>
+        AssertRestoredWithResetAsync(Released.V0100, ReadsOf0100);
+
+    [TestCase(Released.V040, DigestOf040, "630", 61, "v5:last")]
+    [TestCase(Released.V050, DigestOf050, "857", 78, "v6:last")]
+    [TestCase(Released.V060, DigestOf060, "2067", 673, "v7:log:lex")]
+    [TestCase(Released.V070, DigestOf070, "2271", 799, "v8:last")]
     public async Task TheArchiveOfARelease_IsRestoredToTheSameData(
         string commit, string digest, string lastWrite, int keysBefore, string lastKey)
     {

@@ -10,11 +10,13 @@ namespace Redis.Server.Tests.Releases;
 /// has written while clients were blocked.
 /// </summary>
 [Category("Long")]
-[TestFixture("52c898eb", 9, 1)]
-[TestFixture("52c898eb", 9, 2, Category = "Nightly")]
-[TestFixture("8ba5686f", 9, 1, Category = "Nightly")]
-[TestFixture("d11294ae", 8, 1, Category = "Nightly")]
-[TestFixture("d11294ae", 8, 2, Category = "Nightly")]
+[TestFixture(Released.Previous, Released.PreviousGroupVersion, 1)]
+[TestFixture(Released.Previous, Released.PreviousGroupVersion, 2, Category = "Nightly")]
+[TestFixture(Released.V090, 9, 1, Category = "Nightly")]
+[TestFixture(Released.V090, 9, 2, Category = "Nightly")]
+[TestFixture(Released.V080, 9, 1, Category = "Nightly")]
+[TestFixture(Released.V070, 8, 1, Category = "Nightly")]
+[TestFixture(Released.V070, 8, 2, Category = "Nightly")]
 internal sealed class RollbackTests(string release, int version, int groupCount)
 {
     // A hash tag of each group's slots.

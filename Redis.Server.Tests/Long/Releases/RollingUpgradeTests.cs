@@ -9,13 +9,14 @@ namespace Redis.Server.Tests.Releases;
 /// differ between group versions work at every node, and all nodes keep the same data.
 /// </summary>
 [Category("Long")]
-[TestFixture("b567e63b", 4, Category = "Nightly")]
-[TestFixture("3c98f16b", 5, Category = "Nightly")]
-[TestFixture("1fcecc38", 6, Category = "Nightly")]
-[TestFixture("e2c6eb50", 7, Category = "Nightly")]
-[TestFixture("d11294ae", 8, Category = "Nightly")]
-[TestFixture("8ba5686f", 9, Category = "Nightly")]
-[TestFixture("52c898eb", 9)]
+[TestFixture(Released.V030, 4, Category = "Nightly")]
+[TestFixture(Released.V040, 5, Category = "Nightly")]
+[TestFixture(Released.V050, 6, Category = "Nightly")]
+[TestFixture(Released.V060, 7, Category = "Nightly")]
+[TestFixture(Released.V070, 8, Category = "Nightly")]
+[TestFixture(Released.V080, 9, Category = "Nightly")]
+[TestFixture(Released.V090, 9, Category = "Nightly")]
+[TestFixture(Released.Previous, Released.PreviousGroupVersion)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;

@@ -6,8 +6,8 @@ namespace Redis.Server.Tests.Releases;
 /// <summary>Releases before 0.3.0 form no cluster with this build, but their nodes can be upgraded together.</summary>
 [Category("Long")]
 [Category("Nightly")]
-[TestFixture("5397305")]
-[TestFixture("238df452")]
+[TestFixture(Released.V010)]
+[TestFixture(Released.V020)]
 internal sealed class UpgradeTests(string release) : RollingUpgrade(release)
 {
     [Test]

@@ -22,7 +22,7 @@ internal sealed class ReleasedArchiveTests
     {
         _target = new TestCluster();
         using GZipStream files = new(File.OpenRead(Path.Combine(AppContext.BaseDirectory, "Releases",
-            "b567e63b-backups.tar.gz")), CompressionMode.Decompress);
+            $"{Released.V030}-backups.tar.gz")), CompressionMode.Decompress);
         TarFile.ExtractToDirectory(files, _target.Root, overwriteFiles: false);
     }
 

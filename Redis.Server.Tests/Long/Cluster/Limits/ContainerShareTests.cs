@@ -15,7 +15,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 [NonParallelizable] // the scripts take seconds, and a snapshot in a full heap has a deadline
 internal sealed class ContainerShareTests() : FreshCluster(0)
 {
-    private const string Previous = "e2c6eb50";
+    private const string Previous = Released.V060;
     private const long Container = 256 << 20;
 
     // It keeps ARGV[1] megabytes in small blocks, and makes as much garbage.

@@ -181,9 +181,10 @@ internal sealed class ChartWalkTests
             await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i), $"redis-raft-{i - 1}.redis-raft"]);
         ChartRelease release = new(machines);
         (string, string) current = (release.Program, release.Deploy);
-        release.Program = await ReleaseBuild.ServerAsync("b567e63b");
+        release.Program = await ReleaseBuild.ServerAsync(Released.V030);
         string sources = Machines.Quoted(SourceTree.Root);
-        await machines.TypeAsync(1, $"git -C {sources} archive b567e63b docs/deploy | tar --no-same-owner -xC $ROOT");
+        await machines.TypeAsync(
+            1, $"git -C {sources} archive {Released.V030} docs/deploy | tar --no-same-owner -xC $ROOT");
         release.Deploy = Path.Combine(machines.Root, "docs", "deploy");
         release.Put("login", "password", "secret");
         await InstallAsync(release, "passwordSecret=login");

@@ -93,7 +93,7 @@ internal sealed class BackupTests() : SharedCluster(1, TestCluster.ProductTiming
     {
         const string name = "redis-raft-20260101T000000Z.tar";
         using (GZipStream sample = new(File.OpenRead(Path.Combine(AppContext.BaseDirectory, "Releases",
-            "238df452-backup.tar.gz")), CompressionMode.Decompress))
+            $"{Released.V020}-backup.tar.gz")), CompressionMode.Decompress))
         using (FileStream file = File.Create(Path.Combine(_directory, name)))
             sample.CopyTo(file);
 

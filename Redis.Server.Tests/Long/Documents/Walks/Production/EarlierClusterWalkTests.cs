@@ -15,15 +15,14 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 [UnsupportedOSPlatform("windows")]
 internal sealed class EarlierClusterWalkTests
 {
-    private const string PreviousRelease = "52c898eb", Edit = "# edited by the operator";
-    private const int PreviousVersion = 9;
+    private const string Edit = "# edited by the operator";
 
     [Test]
     public async Task ThePreviousRelease_IsUpgraded_WithARollback()
     {
         const string section = "Upgrade the server", keeping = "Keep a rollback possible";
         Page page = Page.ReadAll("upgrades.md");
-        using ProductionCluster cluster = await PrepareAsync(await ReleaseBuild.ServerAsync(PreviousRelease));
+        using ProductionCluster cluster = await PrepareAsync(await ReleaseBuild.ServerAsync(Released.Previous));
         await cluster.SetUpNodesAsync(Nodes);
         await cluster.SettleAsync();
 
@@ -44,7 +43,8 @@ internal sealed class EarlierClusterWalkTests
 
         await InstallAsync(leader, isRollback: true);
         await InstallAsync(leader, isRollback: false);
-        await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", $"raft_group_version:{PreviousVersion}");
+        await cluster.ExpectAsync(
+            "redis-cli -h node1.example INFO raft", $"raft_group_version:{Released.PreviousGroupVersion}");
 
         foreach (int node in Nodes)
         {
