@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -10,7 +11,18 @@ internal static class TestCertificates
     public const string ServerUsage = "1.3.6.1.5.5.7.3.1";
     public const string ClientUsage = "1.3.6.1.5.5.7.3.2";
 
-    public static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
+    private static readonly ConcurrentQueue<byte[]> PublicKeys = [];
+
+    public static ECDsa NewKey()
+    {
+        ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        PublicKeys.Enqueue(new PublicKey(key).EncodedKeyValue.RawData);
+        return key;
+    }
+
+    /// <summary>Whether this process has made the certificate's key.</summary>
+    public static bool HasOwnKey(X509Certificate2 certificate) =>
+        PublicKeys.Any(key => key.AsSpan().SequenceEqual(certificate.GetPublicKey()));
 
     /// <summary>A root with a unique name, and its private key.</summary>
     public static X509Certificate2 Authority() =>

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 
 [assembly: CategorizeCases]
+[assembly: CleanCertificateStores]
 [assembly: SeededProperties]
 
 namespace Raft.Core.Tests.Harness;

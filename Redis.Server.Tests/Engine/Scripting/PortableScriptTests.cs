@@ -1,5 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
+using NUnit.Framework.Constraints;
 using Redis.Server.Engine.Arithmetic;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Types;
@@ -47,7 +48,8 @@ internal sealed class PortableScriptTests
             {
                 Reply reply = node.Run("EVAL", $"local x = ARGV[1] + 0 return string.format('%.17g', {expression})", "0",
                     x.ToString("R", CultureInfo.InvariantCulture));
-                Assert.That(Parse(reply), Is.EqualTo(version == Before ? platform(x) : portable(x)), $"{x:R}");
+                Assert.That(Parse(reply), version == Before ? IsResultOfLua(platform(x)) : Is.EqualTo(portable(x)),
+                    $"{x:R}");
             }
         }
     }
@@ -61,7 +63,7 @@ internal sealed class PortableScriptTests
         node.Run("FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function(_, a) "
             + "return string.format('%.17g', a[1] ^ 1.7) end)");
         string[] call = ["FCALL", "f", "0", x.ToString("R", CultureInfo.InvariantCulture)];
-        Assert.That(Parse(node.Run(call)), Is.EqualTo(Math.Pow(x, 1.7)));
+        Assert.That(Parse(node.Run(call)), IsResultOfLua(Math.Pow(x, 1.7)));
         node.Version = GroupVersion.PortableMath;
         Assert.That(Parse(node.Run(call)), Is.EqualTo(PortableExponentials.Pow(x, 1.7)));
     }
@@ -144,6 +146,10 @@ internal sealed class PortableScriptTests
 
         double Distance(GeoPoint point, int version) => GeoShape.Distance(centre, point, new GeoTrigonometry(version));
     }
+
+    /// <summary>On Windows, Lua has a C library of its own, which may round differently from that of .NET.</summary>
+    private static Constraint IsResultOfLua(double resultOfDotNet) =>
+        Is.EqualTo(resultOfDotNet).Within(OperatingSystem.IsWindows() ? 1 : 0).Ulps;
 
     private static double Parse(Reply reply) => double.Parse(reply.AsString, CultureInfo.InvariantCulture);
 

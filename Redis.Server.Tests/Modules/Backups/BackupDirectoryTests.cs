@@ -91,8 +91,11 @@ internal sealed class BackupDirectoryTests : IDisposable
             if (fault == "write")
                 throw new IOException(fault);
 
+            // Windows admits no second writer, so there the damage comes through the first.
+            bool writesDamage = fault == "damage" && OperatingSystem.IsWindows();
+            block[5] = (byte)(writesDamage ? 1 : 0);
             output.Write(block, 0, 100_000);
-            if (fault != "damage")
+            if (fault != "damage" || writesDamage)
                 return;
 
             using FileStream file =
