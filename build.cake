@@ -51,10 +51,6 @@ Task("Format")
     .Description("Formats the sources.")
     .Does(() => DotNetFormat(solution));
 
-Task("FormatCheck")
-    .Description("Reports files that are not formatted.")
-    .Does(() => DotNetFormat(solution, new DotNetFormatSettings { VerifyNoChanges = true }));
-
 #load ".ci/cake/tests.cake"
 #load ".ci/cake/soaks.cake"
 #load ".ci/cake/coverage.cake"
@@ -62,13 +58,6 @@ Task("FormatCheck")
 #load ".ci/cake/packages.cake"
 #load ".ci/cake/publish.cake"
 #load ".ci/cake/platforms.cake"
-
-Task("Ci")
-    .Description("Runs FormatCheck, Test, ApiCompatibility and PublishCheck with the programs that are installed.")
-    .IsDependentOn("FormatCheck")
-    .IsDependentOn("Test")
-    .IsDependentOn("ApiCompatibility")
-    .IsDependentOn("PublishCheck");
 
 TaskSetup(context => Information($"{context.Task.Name}: {context.Task.Description}"));
 

@@ -3,7 +3,7 @@
 # leave their results in DIRECTORY/started.
 #   publish.sh start DIRECTORY PLATFORM PORT    unpacks the archive to DIRECTORY/program, and writes to a node of it
 #   publish.sh images DIRECTORY PLATFORM        builds the images of that program, on a local debian:bookworm-slim
-#   publish.sh release DIRECTORY TAG            publishes what has started, the chart, the packages and the text
+#   publish.sh release DIRECTORY TAG            publishes the packages, what has started, the chart and the text
 # The release stays a draft until all of it is there, and a second run adds what is missing. No address has a default.
 #   PUBLISH_PROJECT_URL                             https://github.com/OWNER/REPOSITORY; "images" needs only this
 #   PUBLISH_API, PUBLISH_API_TOKEN                  https://api.github.com/repos/OWNER/REPOSITORY
@@ -279,8 +279,12 @@ push_package() { # package
     local push=(dotnet nuget push "$work/assets/$1.$version.nupkg" --source "$PUBLISH_FEED"
         --api-key "$PUBLISH_FEED_KEY")
     if "${push[@]}"; then return; fi
-    if "${push[@]}" --skip-duplicate && is_on_feed "$1"; then return; fi
-    fail "The feed does not list $1 $version. If an earlier run has just pushed it, wait until the feed has checked it."
+    "${push[@]}" --skip-duplicate ||
+        fail "The feed has refused $1 $version, for the reason above. Check that the key has not expired, and that it" \
+            "may push this package."
+    is_on_feed "$1" ||
+        fail "The feed does not list $1 $version. If an earlier run has just pushed it, wait until the feed has" \
+            "checked it."
 }
 
 release() { # tag
@@ -294,16 +298,17 @@ release() { # tag
     log_in
     open_release
 
+    # Only a push shows that the feed accepts the key and the names, so nothing else is published before it.
     mkdir "$work/assets"
+    for name in "${packages[@]}"; do attach "$name.$version.nupkg"; done
+    for name in "${packages[@]}"; do push_package "$name"; done
+
     for name in linux-x64 linux-arm64 osx-arm64 win-x64; do publish_platform "$name"; done
     for name in "${targets[@]}"; do push_manifest_list "$name"; done
     push_chart
 
-    # A feed never takes a version back, so the packages come as late as possible.
-    for name in "${packages[@]}"; do attach "$name.$version.nupkg"; done
     (cd "$work/assets" && sha256sum -- *) >"$work/SHA256SUMS"
     upload "$work/SHA256SUMS"
-    for name in "${packages[@]}"; do push_package "$name"; done
 
     release_text >"$work/text"
     jq -n --arg tag "$tag" --rawfile body "$work/text" '{tag_name: $tag, body: $body, draft: false}' |

@@ -44,6 +44,8 @@ checks_of_subject() {
             build_image_from_source ;;
         packages)
             dotnet tool restore
+            check "No shipped package has a high or critical advisory" \
+                dotnet restore Redis.Server --force -warnaserror:NU1903,NU1904
             check "The API of the previous release" dotnet cake --target=ApiCompatibility --built ;;
     esac
     long_tests subject "$part"

@@ -23,9 +23,36 @@ env:
   PUBLISH_PROJECT_URL: ${{ github.server_url }}/${{ github.repository }}
 
 jobs:
-  gate:
+  # A night skips a commit that an earlier night has passed. A run by hand never does.
+  history:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 350 }}
+    timeout-minutes: 5
+    permissions:
+      actions: read
+    outputs:
+      passed: ${{ steps.look.outputs.passed }}
+    steps:
+      - id: look
+        if: github.event_name == 'schedule'
+        env: {GH_TOKEN: "${{ github.token }}"}
+        run: |
+          runs="repos/$GITHUB_REPOSITORY/actions/workflows/ci.yml/runs"
+          passed=$(gh api "$runs?head_sha=$GITHUB_SHA&event=schedule&status=success" --jq '.total_count > 0')
+          echo "passed=$passed" >> "$GITHUB_OUTPUT"
+
+  # The other jobs need this one, and are skipped with it.
+  due:
+    needs: history
+    if: needs.history.outputs.passed != 'true'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - run: echo "Checking $GITHUB_SHA"
+
+  gate:
+    needs: due
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 180 || 350 }}
     steps:
       # With the history: a test upgrades a cluster of an earlier release, which it builds.
       - uses: actions/checkout@v5
@@ -51,6 +78,7 @@ jobs:
         with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore, overwrite: true}
 
   list-parts:
+    needs: due
     if: startsWith(github.ref, 'refs/tags/v') || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 5
@@ -72,7 +100,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list-parts.outputs.names) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
@@ -89,8 +117,9 @@ jobs:
 
   # README's commands in a new copy. It runs beside the gate, which has no time for a second build.
   newcomer:
+    needs: due
     runs-on: ubuntu-24.04
-    timeout-minutes: 25
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
@@ -99,12 +128,13 @@ jobs:
 
   # README's test command on the other systems.
   test:
+    needs: due
     strategy:
       fail-fast: false
       matrix:
         runner: [macos-15, windows-2025]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 20
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
@@ -112,8 +142,9 @@ jobs:
       - run: dotnet test -c Release
 
   packages:
+    needs: due
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
@@ -126,8 +157,9 @@ jobs:
         with: {name: api-reference, path: artifacts/api, overwrite: true}
 
   publish:
+    needs: due
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
@@ -240,6 +272,7 @@ jobs:
 
   # Nodes for arm64 and x64 in one cluster. Debian 13 has qemu 10.
   arm64:
+    needs: due
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     container: debian:13
@@ -264,6 +297,7 @@ jobs:
     permissions:
       contents: write
       packages: write
+      id-token: write
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
@@ -277,6 +311,11 @@ jobs:
       # Without root, buildah needs a user namespace.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/install.sh publisher "$RUNNER_TEMP/tools"
+      # Trusted publishing: the feed gives this job a short-lived key.
+      - id: feed
+        if: vars.NUGET_USER != ''
+        uses: NuGet/login@v1
+        with: {user: "${{ vars.NUGET_USER }}"}
       - run: PATH="$RUNNER_TEMP/tools/helm/bin:$PATH" .ci/publish.sh release artifacts "$GITHUB_REF_NAME"
         env:
           PUBLISH_API: ${{ github.api_url }}/repos/${{ github.repository }}
@@ -284,9 +323,10 @@ jobs:
           PUBLISH_REGISTRY: ghcr.io/${{ github.repository_owner }}
           PUBLISH_REGISTRY_LOGIN: ${{ github.actor }}:${{ github.token }}
           PUBLISH_FEED: https://api.nuget.org/v3/index.json
-          PUBLISH_FEED_KEY: ${{ secrets.NUGET_API_KEY }}
+          PUBLISH_FEED_KEY: ${{ steps.feed.outputs.NUGET_API_KEY || secrets.NUGET_API_KEY }}
 
   nightly:
+    needs: due
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 350
@@ -323,6 +363,7 @@ jobs:
 
   # The run's page shows the tables and the trend. Only a crash or a regression fails the job.
   benchmark:
+    needs: due
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 240

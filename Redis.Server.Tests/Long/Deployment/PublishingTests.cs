@@ -45,13 +45,17 @@ internal sealed class PublishingTests
         await AssertRefusedAsync(Publish, "linux-x64 has not started");
         await StartOnPlatformsAsync(images);
 
-        await _hosts.OutputAsync("printf linux-x64 >fault");
-        await AssertRefusedAsync(Publish, "502");
-        await _hosts.OutputAsync("rm fault; printf Raft.Storage >reserved");
+        await AssertRefusedAsync($"PUBLISH_FEED_KEY=expired {Publish}", "Check that the key has not expired");
+        await _hosts.OutputAsync("printf Raft.Storage >reserved");
         await AssertRefusedAsync(Publish, "The feed does not list Raft.Storage");
+        Assert.That(await _hosts.OutputAsync($"curl -fsS -u owner:registry-token https://{_hosts.Registry}/v2/_catalog"),
+            Is.EqualTo("""{"repositories":[]}"""));
+
+        await _hosts.OutputAsync("rm reserved; printf linux-x64 >fault");
+        await AssertRefusedAsync(Publish, "502");
         Assert.That((bool)_hosts.Release["draft"]!, Is.True);
 
-        await _hosts.OutputAsync($"rm reserved; {Publish}");
+        await _hosts.OutputAsync($"rm fault; {Publish}");
         Assert.That(Text, Does.Contain("has started: linux-x64.\n"));
 
         await PublishAnotherBuildWithArm64Async();
