@@ -25,6 +25,10 @@ frozen='/Typed/(Image|Json)/|/Legacy/|/(ScriptEngine|LuaMachine|OutageTimer|Requ
 forbid "Three or more assignments in one statement" \
     "$(search -n '^ *\([^(),]+(,[^(),]+){2,}\) = \(' Raft.Core Raft.Storage Redis.Server | grep -Ev "$frozen")"
 
+# A constructor shows how a class is wired, and a delegate that is set later does not. Lower the number as they go.
+settable=$(search -h '\b(Func|Action|Predicate)(<.*>)?\?? \w+ \{.*\bset\b' Raft.Core Raft.Storage Redis.Server | wc -l)
+[ "$settable" -le 68 ] || forbid "Too many settable delegates" "$settable; pass the new one to a constructor"
+
 for project in Raft.Core Raft.Storage Redis.Server; do
     forbid "Unfinished work" \
         "$(search -n '\b(TODO|FIXME|HACK|XXX)\b|NotImplementedException|#pragma warning disable' "$project")"

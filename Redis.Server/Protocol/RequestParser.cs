@@ -58,9 +58,6 @@ internal sealed class RequestParser
 
     public bool WasInline => _inlineLength > 0;
 
-    /// <summary>Where the arguments lie in <see cref="Frame"/>.</summary>
-    public ReadOnlySpan<ArgRange> Ranges => _ranges.AsSpan(0, _count);
-
     /// <summary>
     /// The complete request as a RESP array: the bytes received, or, for an inline command, the array it stands for.
     /// Valid until the next call. <paramref name="input"/> and <paramref name="consumed"/> must be the values from the

@@ -35,8 +35,6 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
     {
     }
 
-    public long Length => _length;
-
     /// <summary>Reads the record at an offset.</summary>
     /// <returns>False if there is no complete, valid record at the offset.</returns>
     public bool TryRead(long offset, out LogRecord record)

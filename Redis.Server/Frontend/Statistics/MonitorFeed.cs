@@ -18,8 +18,6 @@ internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
 
     public void Remove(ISubscriber monitor) => _monitors.Remove(monitor);
 
-    public bool Contains(ISubscriber monitor) => _monitors.Contains(monitor);
-
     /// <summary>Shows an executed command, unless it is an administrative one.</summary>
     public void Show(Command command, CommandArgs args, IClientIdentity client) =>
         Show(command, args, client.Database, client.Address, client.SentLowerCaseMultiExec);

@@ -85,12 +85,6 @@ internal readonly unsafe struct LuaThread(nint handle)
     /// <summary>Moves the top value to <paramref name="index"/>, shifting the values above up (lua_insert).</summary>
     public void Insert(int index) => LuaApi.lua_rotate(handle, index, 1);
 
-    public void Remove(int index)
-    {
-        LuaApi.lua_rotate(handle, index, -1);
-        Pop();
-    }
-
     /// <summary>Ensures that the stack has this many free slots (lua_checkstack).</summary>
     public bool TryReserve(int count) => LuaApi.lua_checkstack(handle, count) != 0;
 

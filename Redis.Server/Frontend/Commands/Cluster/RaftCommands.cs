@@ -1,6 +1,7 @@
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Membership;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
@@ -154,7 +155,7 @@ internal sealed class RaftCommands(ServerOptions options, IGroupView group, INod
     /// Advice for a join that failed because the node id was used before. A node that lost its disk has forgotten its
     /// votes, so it must not get its id back.
     /// </summary>
-    private static string AdviceFor(string failure) => failure.Contains("already been used", StringComparison.Ordinal)
+    private static string AdviceFor(string failure) => failure.Contains(JoinAttempt.IdUsed, StringComparison.Ordinal)
         ? ". A node that was removed or lost its data joins under a new id: CONFIG SET raft.id 0 and JOIN again for "
             + "the next free one; then RAFT.NODE REMOVE the old id"
         : "";

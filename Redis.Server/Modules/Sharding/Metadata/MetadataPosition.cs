@@ -3,6 +3,17 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// A point in the history of the metadata. Groups compare positions to decide whose metadata is newer.
 /// </summary>
+/// <remarks>
+/// For example, a cluster on branch X is split when it is at epoch 1 and version 7, written X/1/7. One side begins
+/// branch Y, which supersedes X/1/7:
+/// <code>
+/// one group   another                             whose metadata wins
+/// X/1/7       X/1/5                               X/1/7, by its version
+/// X/2/6       X/1/7                               X/2/6, by its epoch
+/// Y/2/8       X/1/7                               Y/2/8, because it supersedes X/1/7
+/// Y/2/8       Z/2/8, which supersedes X/1/7 too   neither: they have diverged
+/// </code>
+/// </remarks>
 /// <param name="Lineage">
 /// Identifies the history by the log entry that began the history's first epoch. It is empty until that epoch begins.
 /// Clusters that were formed independently have different lineages.

@@ -8,6 +8,12 @@ namespace Redis.Server.Modules.Sharding;
 /// <remarks>
 /// A slot table reaches a group in two ways: this tool sends it with Assign, and the groups' leaders send each other
 /// their tables in the background. So a group's slots may change between two calls of this tool.
+/// <para>A group reports three independent kinds of version:</para>
+/// <code>
+/// revision            rises when this group's table changes; RAFT.SHARDGROUP REPLACEIF must name the current one
+/// slot version        orders the changes of one slot's owner across all groups
+/// metadata position   orders the changes of users, functions and scripts; it is part of the digest
+/// </code>
 /// </remarks>
 internal sealed class GroupLink : IDisposable
 {

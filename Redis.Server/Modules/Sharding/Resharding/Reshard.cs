@@ -248,7 +248,7 @@ internal sealed class Reshard
                 return;
             }
 
-            bool hasHalfMovedKeys = refusal.Contains("repeat MIGRATE", StringComparison.Ordinal);
+            bool hasHalfMovedKeys = refusal.Contains(ShardState.RepeatMigrate, StringComparison.Ordinal);
             if (!hasHalfMovedKeys)
                 throw new IOException($"{Name(groupA)} answers: {refusal}");
 

@@ -42,6 +42,9 @@ internal enum Fence : byte
 /// </remarks>
 internal sealed class ShardState : ISnapshotPart
 {
+    /// <summary>Identifies the refusal for half-moved keys, also to the tools of earlier releases.</summary>
+    public const string RepeatMigrate = "repeat MIGRATE";
+
     public const string Success = "";
     public const string OutdatedError = "ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE";
     public const string AloneError = "ERR this shard group knows no other one yet";
@@ -491,7 +494,7 @@ internal sealed class ShardState : ISnapshotPart
             return "ERR several groups can use only database 0, but another database has keys";
 
         if (!isRemote && Moving.Keys.FirstOrDefault(key => !next.Serves(KeySlot.Of(key))) is { } moving)
-            return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
+            return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: {RepeatMigrate} for what RAFT.SCAN lists, then give the slot away";
 
         return null;
     }
