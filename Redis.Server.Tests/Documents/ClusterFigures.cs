@@ -66,9 +66,13 @@ internal static class ClusterFigures
         Replicated(root).Select(load => Row(Label(load), Ratio(load))));
 
     private static string AgainstOneRedis(JsonElement root) => Section("Against one Redis",
-        "This Redis syncs every write, and has no replica. It has the cores and the disk that three nodes share.",
-        ["load", "one redis-server, requests/s", "three nodes, requests/s", "ratio"],
-        Loads(root).Select(load => Row(Label(load), Rate(load, "yardstick"), Rate(load, "cluster"), Ratio(load))));
+        """
+        This Redis syncs every write, and has no replica. It has the cores and the disk that three nodes share.
+        The last two columns are the latency of a request at the three nodes.
+        """,
+        ["load", "one redis-server, requests/s", "three nodes, requests/s", "ratio", "p50, ms", "p99, ms"],
+        Loads(root).Select(load => Row(Label(load), Rate(load, "yardstick"), Rate(load, "cluster"), Ratio(load),
+            Hundredths(Median(load, "cluster", "P50")), Hundredths(Median(load, "cluster", "P99")))));
 
     private static string ProcessorTime(JsonElement root) => Section("Processor time per request",
         "This is the time of the leader's process and of that one Redis, in the same rounds. Lower is better.",
@@ -122,6 +126,8 @@ internal static class ClusterFigures
     private static string Whole(double value) => value.ToString("N0", CultureInfo.InvariantCulture);
 
     private static string Tenths(double value) => value.ToString("F1", CultureInfo.InvariantCulture);
+
+    private static string Hundredths(double value) => value.ToString("F2", CultureInfo.InvariantCulture);
 
     private static string Text(JsonElement row, string name) => row.GetProperty(name).ToString();
 
