@@ -228,8 +228,8 @@ internal sealed class MemoryBudgetTests
     [TestCase("SADD # ~", 20_000, true)]
     [TestCase("SADD # ~", 50_000, false)]
     [TestCase("HSET # field ~", 40_000, true)]
-    [TestCase("HSETEX # EX 9000 FIELDS 1 field ~", 7000, true)]
-    [TestCase("HSETEX # EX 9000 FIELDS 1 field ~", 20_000, false)]
+    [TestCase("HSETEX # EX 9000 FIELDS 1 field ~", 40_000, true)]
+    [TestCase("HSETEX # EX 9000 FIELDS 1 field ~", 100_000, false)]
     [TestCase("XADD # * field value", 20_000, true)]
     [TestCase("XADD # * field value", 50_000, false)]
     [TestCase("RPUSH # 1", 100_000, true)]
@@ -555,7 +555,7 @@ internal sealed class MemoryBudgetTests
             Context.Reply.Dispose();
         }
 
-        private void Apply(byte[] payload) =>
+        public void Apply(byte[] payload) =>
             Runner.Apply(Runner.Prepare(payload), new EntryPosition(1, ++_index), 1_700_000_000_000 + (7 * _index));
     }
 }

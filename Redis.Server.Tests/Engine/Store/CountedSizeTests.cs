@@ -99,7 +99,7 @@ internal sealed class CountedSizeTests
 
         void AssertRatio(string step)
         {
-            const int slotAndName = 80, recordHeaderAndName = 7;
+            const int slotAndName = 88, recordHeaderAndName = 7;
             if (KeysOf(node) is not { Count: 1 } keys)
                 return; // its last element was removed
 

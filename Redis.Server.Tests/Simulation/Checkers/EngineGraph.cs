@@ -25,6 +25,7 @@ internal static class EngineGraph
     private static object ViewOf(object value) => value switch
     {
         Command command => command.FullName,
+        PackedExpiries times => times.ToTable(),
 
         // Even a read creates its database.
         Keyspace[] used => used.Where(one => one.Count > 0).ToDictionary(one => one.Number),

@@ -42,7 +42,7 @@ internal static class UnsavedState
             "KeyTable _keepsBuffersTight _countAtLastRepack", "QuickList _totalCapacity",
             "QuickListNode AccountedCapacity", "StreamValue _nodeBytes _unfreeableExcess", "MemoryCounter Bytes",
             "IdTable _bytes", "StoredReplies _memoryBytes", "Databases _bytesToDefragment ShrinksValues",
-            "MemoryBudget _allocator",
+            "MemoryBudget _allocator", "HashValue _imitatedCapacity",
         ]),
         ("Copy-on-write for a snapshot or a digest that is under way",
         [

@@ -35,7 +35,15 @@ internal sealed class CommandContext
     /// <summary>
     /// The group version. A node begins by setting it to the oldest version, and log entries raise it.
     /// </summary>
-    public int Version { get; set; } = GroupVersion.Newest;
+    public int Version
+    {
+        get;
+        set
+        {
+            field = value;
+            Databases.DiscountsSmallHashes = value >= GroupVersion.PackedFieldExpiries;
+        }
+    } = GroupVersion.Newest;
 
     public ReplicatedState State { get; }
 

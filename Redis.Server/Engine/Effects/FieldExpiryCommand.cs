@@ -36,7 +36,7 @@ internal static class FieldExpiryCommand
 
     /// <summary>Writes all field expiries of a hash.</summary>
     /// <returns>The number of commands written.</returns>
-    public static int Write(RespWriter commands, ReadOnlySpan<byte> key, ExpiryTable times)
+    public static int Write(RespWriter commands, ReadOnlySpan<byte> key, FieldExpiries times)
     {
         int count = 0;
         for (int i = 0; i < times.Count; i++)

@@ -24,6 +24,13 @@ internal static class StateAlignment
     {
         if (HasCrossed(context, former, GroupVersion.SoundStreams))
             ChangeEachStream(context, static stream => stream.NeedsRepair, stream => stream.Repair(context.Version));
+
+        // From now on small hashes count as packed, so none may keep its tables.
+        if (HasCrossed(context, former, GroupVersion.PackedFieldExpiries))
+        {
+            foreach (Keyspace keyspace in context.Databases.Used)
+                keyspace.PackFieldExpiries();
+        }
     }
 
     private static bool HasCrossed(CommandContext context, int former, int version) =>

@@ -383,4 +383,7 @@ internal static class GroupVersion
     /// Every node of a stream has a live entry, and a search finds each one (<see cref="Values.StreamValue.Repair"/>).
     /// </summary>
     public const int SoundStreams = 11;
+
+    /// <summary>A small hash with expiring fields counts no table (<see cref="Store.KeySize"/>).</summary>
+    public const int PackedFieldExpiries = 11;
 }

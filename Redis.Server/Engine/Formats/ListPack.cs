@@ -313,9 +313,12 @@ internal struct ListPack
     /// </summary>
     public void TrimExcess()
     {
-        if (_capacity > MaxUntrimmedBytes && !IsSlice && _capacity - Size > Size / 5)
+        if (!IsSlice && IsExcessive(_capacity))
             MoveToOwnArray(Size + (Size / 16));
     }
+
+    /// <summary>Whether <see cref="TrimExcess"/> would reduce this capacity.</summary>
+    public readonly bool IsExcessive(int capacity) => capacity > MaxUntrimmedBytes && capacity - Size > Size / 5;
 
     /// <summary>
     /// Shrinks the slice to the bytes in use, and returns the array offset at which the freed space begins.
@@ -362,7 +365,7 @@ internal struct ListPack
     private readonly void SetHeaderCount(int count) =>
         BinaryPrimitives.WriteUInt16LittleEndian(Storage[CountAt..], (ushort)count);
 
-    private void MoveToOwnArray(int capacity)
+    public void MoveToOwnArray(int capacity)
     {
         byte[] own = GC.AllocateUninitializedArray<byte>(capacity);
         Bytes.CopyTo(own);

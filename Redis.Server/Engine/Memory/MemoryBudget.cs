@@ -271,7 +271,7 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         // The credit matters only if the allowance for data is the tighter one.
         if (_dataLeft < _heapLeft && keyspace.Peek(key) is { IsNone: false } value)
-            _dataLeft += value.CountedBytes;
+            _dataLeft += _databases.CountedBytesOf(new KeySize(value.CountedBytes, value.DiscountFor(key.Length)));
     }
 
     /// <summary>Lets this node free real memory ahead of an allocation. It charges and refuses nothing.</summary>

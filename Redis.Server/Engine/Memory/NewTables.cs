@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
@@ -72,10 +73,16 @@ internal sealed class NewTables(CommandContext context)
             return CountedSize.Stream;
 
         // These effects identify commands such as HEXPIRE and HSETEX. The first field expiry of a hash creates an
-        // ordered table of expiry times.
+        // ordered table of expiry times, unless the hash is small.
         if (command.Effect is EffectForm.FieldExpiries or EffectForm.FieldValues
             && Find(command, args) is null or HashValue { Expiry: null })
         {
+            if (context.Version >= GroupVersion.PackedFieldExpiries
+                && Find(command, args) is null or HashValue { CountsAsSmall: true })
+            {
+                return CountedSize.ExpiringHash + args[command.SingleKeyPosition].Length;
+            }
+
             return CountedSize.OrderedTable
                 + (HasLongElement(args, options.HashMaxListpackValue) ? CountedSize.Table : 0);
         }

@@ -28,7 +28,7 @@ internal sealed class HashFieldExpiries
     public static bool MayOccurIn(Stream snapshot) => RdbFile.ContainsFieldName(snapshot, RdbFile.FieldExpiriesField);
 
     /// <summary>Writes the expiry times of a hash. Call it before writing the key.</summary>
-    public void Write(ExpiryTable times, RdbOutput output)
+    public void Write(FieldExpiries times, RdbOutput output)
     {
         for (int i = 0; i < times.Count; i++)
         {

@@ -168,6 +168,18 @@ internal sealed class Databases
     /// </summary>
     public bool ShrinksValues { get; set; }
 
+    /// <summary>Whether <see cref="KeySize.Discount"/> applies, also to the keys that exist already.</summary>
+    public bool DiscountsSmallHashes
+    {
+        get;
+        set
+        {
+            field = value;
+            foreach (Keyspace keyspace in _keyspaces)
+                UpdateTotals(keyspace);
+        }
+    } = true;
+
     public IKeyspaceObserver? Observer { get; private set; }
 
     public BlockedClients Blocked { get; } = new();
@@ -241,6 +253,9 @@ internal sealed class Databases
             return Math.Min(_expiryTree.Earliest, StoredReplies.EarliestExpiry);
         }
     }
+
+    /// <summary>What a size counts at the present group version.</summary>
+    public long CountedBytesOf(KeySize size) => DiscountsSmallHashes ? size.Bytes - size.Discount : size.Bytes;
 
     /// <summary>CONFIG RESETSTAT.</summary>
     public void ResetStatistics()

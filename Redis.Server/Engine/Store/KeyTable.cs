@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Store;
 /// <list type="bullet">
 /// <item>A short record: the name and a value of up to 1 KB, packed into a block of the <see cref="RecordArena"/>, so
 /// that they need no heap object.</item>
-/// <item>A long record: the same for a string (LongText) or hash table (FlatHash) of up to 8 KB.</item>
+/// <item>A long record: the same for a string (LongText) or a hash (FlatHash, ExpiringHash) of up to 8 KB.</item>
 /// <item>A slot with an <see cref="OutOfLineValue"/>, for any other value. A packed collection also gets a slot while
 /// a log entry modifies it. The slot keeps the former record, which holds the name, until the value is repacked.</item>
 /// </list>
@@ -75,6 +75,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     public long DataBytes { get; private set; }
 
+    /// <summary>The sum of the keys' <see cref="KeySize.Discount"/>, which DataBytes includes.</summary>
+    public long DiscountBytes { get; private set; }
+
     /// <inheritdoc cref="RecordArena.SpareBytes"/>
     public long SpareBytes => _records.SpareBytes;
 
@@ -108,7 +111,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public uint HashAt(int index) => At(index).Hash;
 
     /// <summary>The key's part of <see cref="DataBytes"/>.</summary>
-    public long CountedBytesAt(int index) => CountedBytesOf(in EntryAt(index));
+    public KeySize SizeAt(int index) => SizeOf(in EntryAt(index));
 
     public ref KeyEntry EntryAt(int index) => ref At(index).Item;
 
@@ -153,7 +156,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             UpdateNominalBytes(ref _slots[slot]);
         }
 
-        Recount(in entry, before: 0);
+        Recount(in entry, before: default);
         return Add(entry, hash);
     }
 
@@ -179,9 +182,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         // ends. The slot begins with the record's sizes, so that MeasureModified adds just the difference.
         if (value.Object is not null)
         {
-            long bytes = CountedSize.OfKey(_records.HeaderAt(entry.Record).NameLength, value.CountedBytes);
+            KeySize size = KeySize.Of(_records.HeaderAt(entry.Record).NameLength, value);
             MoveToSlot(ref entry, index, value, NominalBytesOf(entry.Record, value));
-            _slots[entry.OutOfLineIndex].CountedBytes = bytes;
+            _slots[entry.OutOfLineIndex].Counted = size;
         }
 
         return value;
@@ -189,7 +192,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     /// <summary>
     /// Like <see cref="ValueAt"/>, but returns the default if the value is packed in a record. This suits callers that
-    /// look only for values that are never packed: large values, streams, and hashes with expiring fields.
+    /// look only for values that are never packed: large values and streams.
     /// </summary>
     public RedisValue OutOfLineValueAt(int index)
     {
@@ -197,11 +200,33 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return entry.IsOutOfLine ? _slots[entry.OutOfLineIndex].Value : default;
     }
 
+    /// <summary>Whether the value is a hash that has expiring fields, or may have had some in this log entry.</summary>
+    public bool MayHaveFieldExpiriesAt(int index)
+    {
+        ref KeyEntry entry = ref EntryAt(index);
+        return entry.IsOutOfLine
+            ? _slots[entry.OutOfLineIndex].Value.Object is HashValue
+            : _records.HeaderAt(entry.Record).Kind == RecordKind.ExpiringHash;
+    }
+
+    /// <summary>The <see cref="RedisObject.EarliestExpiry"/> of any value. It creates no object.</summary>
+    public long EarliestFieldExpiryAt(int index)
+    {
+        ref KeyEntry entry = ref EntryAt(index);
+        if (entry.IsOutOfLine)
+            return _slots[entry.OutOfLineIndex].Value.Object?.EarliestExpiry ?? long.MaxValue;
+
+        const int prefixSize = RecordHeader.PrefixSize;
+        byte[] block = _records.Open(entry.Record, out RecordHeader header, out int start);
+        return header.Kind == RecordKind.ExpiringHash
+            ? HashValue.EarliestExpiryIn(block, start + prefixSize, header.ValueLength - prefixSize) : long.MaxValue;
+    }
+
     /// <summary>Replaces the value at an index, or stores one that was modified in place.</summary>
     public void SetValue(int index, in RedisValue value)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        long before = CountedBytesOf(in entry);
+        KeySize before = SizeOf(in entry);
         StoreValue(ref entry, index, value);
         Recount(in entry, before);
     }
@@ -210,7 +235,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public void SetString(int index, PackedValue packed)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        long before = CountedBytesOf(in entry);
+        KeySize before = SizeOf(in entry);
         StoreString(ref entry, index, packed);
         Recount(in entry, before);
     }
@@ -218,7 +243,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public override void RemoveAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        DataBytes -= CountedBytesOf(in entry);
+        AddToTotals(before: SizeOf(in entry), after: default);
         if (entry.IsOutOfLine)
             RemoveSlot(entry.OutOfLineIndex);
         else
@@ -249,7 +274,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         {
             ref OutOfLineValue item = ref _slots[_modifiedSlots[_measuredCount]];
             if (!item.IsFree)
-                RecountSlot(ref item, item.CountedBytes);
+                RecountSlot(ref item, item.Counted);
         }
     }
 
@@ -379,7 +404,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             RecordKind.Integer =>
                 RedisValue.FromInteger(PackedValue.ReadInteger(block.AsSpan(start, header.ValueLength))),
             RecordKind.None => default,
-            RecordKind.LongText or RecordKind.FlatHash => ValueInLongRecord(block, header, start),
+            >= RecordKind.LongText => ValueInLongRecord(block, header, start),
             _ => new RedisValue(PackedValue.Open(header.Kind, header.Tag, block, start, header.ValueCapacity)),
         };
     }
@@ -389,6 +414,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         // The value begins with a prefix: the length of a string, or the shape and size of a hash's table.
         const int prefixSize = RecordHeader.PrefixSize;
         long prefix = MemoryMarshal.Read<long>(block.AsSpan(start));
+        if (header.Kind == RecordKind.ExpiringHash)
+            return new(HashValue.FromExpiring(block, start + prefixSize, header.ValueLength - prefixSize, prefix));
         return header.Kind == RecordKind.LongText
             ? RedisValue.InLongRecord(block, start + prefixSize, (int)prefix, header.ValueLength - prefixSize)
             : new(HashValue.FromFlat(
@@ -571,8 +598,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         ref OutOfLineValue item = ref _slots[slot];
         if (item.IsFree)
             return; // the value was removed or has already been repacked
-        if (shrinks && item.Value.Object is { IsSparse: true })
-            item.Value = item.Value.Clone(); // frees the excess capacity of a value that has shrunk
+        if (item.Value.Object is { } collection)
+            item.Value = new RedisValue(collection.PrepareToPack(shrinks));
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         if (item.Value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref EntryAt(item.KeyIndex), packed))
             return;
@@ -595,30 +622,36 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private static void UpdateNominalBytes(ref OutOfLineValue item) =>
         item.NominalBytes = NominalSlotBytes + HeapSize.Array(item.Name!.Length) + item.Value.MemoryBytes;
 
-    private long CountedBytesOf(in KeyEntry entry)
+    private KeySize SizeOf(in KeyEntry entry)
     {
         if (entry.IsOutOfLine)
-            return _slots[entry.OutOfLineIndex].CountedBytes;
+            return _slots[entry.OutOfLineIndex].Counted;
         RecordHeader header = _records.HeaderAt(entry.Record);
         if (header.Kind == RecordKind.None)
-            return 0;
+            return default;
         if (header.Kind == RecordKind.Integer || header.IsLong)
-            return CountedSize.OfKey(header.NameLength, ValueIn(entry.Record).CountedBytes);
-        return CountedSize.OfKey(header.NameLength, header.ValueLength);
+            return KeySize.Of(header.NameLength, ValueIn(entry.Record));
+        return new KeySize(CountedSize.OfKey(header.NameLength, header.ValueLength));
     }
 
     /// <summary>Adds the change of a key's counted size to DataBytes, given its size before the change.</summary>
-    private void Recount(in KeyEntry entry, long before)
+    private void Recount(in KeyEntry entry, KeySize before)
     {
         if (entry.IsOutOfLine)
             RecountSlot(ref _slots[entry.OutOfLineIndex], before);
         else
-            DataBytes += CountedBytesOf(in entry) - before;
+            AddToTotals(before, after: SizeOf(in entry));
     }
 
-    private void RecountSlot(ref OutOfLineValue item, long before)
+    private void RecountSlot(ref OutOfLineValue item, KeySize before)
     {
-        item.CountedBytes = CountedSize.OfKey(NameOf(in item).Length, item.Value.CountedBytes);
-        DataBytes += item.CountedBytes - before;
+        item.Counted = KeySize.Of(NameOf(in item).Length, item.Value);
+        AddToTotals(before, after: item.Counted);
+    }
+
+    private void AddToTotals(KeySize before, KeySize after)
+    {
+        DataBytes += after.Bytes - before.Bytes;
+        DiscountBytes += after.Discount - before.Discount;
     }
 }

@@ -60,7 +60,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public double AverageTtl(long now) => _expiries.AverageTtl(now);
 
     /// <summary>The <see cref="CountedSize"/> of all keys, values and tables.</summary>
-    public long UsedMemory => _keys.DataBytes + TableBytes;
+    public long UsedMemory => _databases.CountedBytesOf(new(_keys.DataBytes, _keys.DiscountBytes)) + TableBytes;
 
     /// <summary>An estimate of the memory that RepackModified and EndEntry would free.</summary>
     public long GarbageBytes => _keys.GarbageBytes;
@@ -317,6 +317,18 @@ internal sealed class Keyspace : IFieldExpiryObserver
             _expiringHashes.Remove(key);
     }
 
+    /// <summary>Packs the expiries of the small hashes that were last modified while values did not shrink.</summary>
+    public void PackFieldExpiries()
+    {
+        if (HashesWithExpiry == 0)
+            return;
+        for (int index = 0; index < Count; index++)
+        {
+            if (OutOfLineObjectAt(index) is HashValue { HasExpiriesToPack: true })
+                ValueForWriteAt(index).Object!.TrimExcess();
+        }
+    }
+
     /// <summary>Removes all keys (FLUSHDB).</summary>
     public void Flush()
     {
@@ -557,7 +569,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public int IndexOfFirstExpiring => _expiries.EarliestKeyIndex;
 
     /// <summary>The memory that the removal of the key at an index frees.</summary>
-    public long CountedBytesAt(int index) => _keys.CountedBytesAt(index) + KeyTable.BytesPerEntry;
+    public long CountedBytesAt(int index) => _databases.CountedBytesOf(_keys.SizeAt(index)) + KeyTable.BytesPerEntry;
 
     /// <summary>Evicts a key if it exists. With needsExpiry, a key that has no expiry is kept.</summary>
     /// <returns>Whether the key was evicted.</returns>
@@ -735,7 +747,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         BeforeModify(index);
         RedisValue former = _keys.OutOfLineValueAt(index);
         _databases.Blocked.OnKeyDeleting(Number, key, former);
-        if (_expiringHashes.Count > 0 && former.Object is HashValue)
+        if (_expiringHashes.Count > 0 && _keys.MayHaveFieldExpiriesAt(index))
             _expiringHashes.Remove(key);
         if (_databases.Observer is not null)
             NotifyReplaced(key, _keys.ValueAt(index).Type, type);
@@ -792,13 +804,11 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     private bool CheckAllFieldsExpired(int index)
     {
-        if (_keys.OutOfLineValueAt(index).Object is not { } value)
-            return false;
-
-        long firstFieldExpiry = value.EarliestExpiry;
+        long firstFieldExpiry = _keys.EarliestFieldExpiryAt(index);
         if (firstFieldExpiry >= _databases.Now)
             RepeatReadIfPastOnLeader(firstFieldExpiry);
-        return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
+        return firstFieldExpiry < _databases.ExpiryCutoff
+            && ((HashValue)_keys.ValueAt(index).Object!).CountAt(_databases.ExpiryCutoff) == 0;
     }
 
     private void RepeatReadIfPastOnLeader(long expiry) => _databases.SawExpiredKey |= expiry < _databases.RerunCutoff;
@@ -807,7 +817,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private int ExpireFields(ReadOnlySpan<byte> key, int budget)
     {
         int index = _keys.IndexOf(key);
-        if (index < 0 || _keys.OutOfLineValueAt(index).Object is not HashValue { Expiry: not null })
+        if (index < 0 || _keys.ValueAt(index).Object is not HashValue { Expiry: not null })
         {
             _expiringHashes.Remove(key);
             return 0;
@@ -815,6 +825,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         BeforeModify(index);
         HashValue hash = (HashValue)_keys.ValueForWrite(index).Object!;
+        if (!_databases.ShrinksValues)
+            hash.Unflatten(); // HSCAN in the oldest log entries shows how removals have reordered a table's chains
         int removed = hash.RemoveExpired(_databases.Now, budget, this, key);
         ScheduleFieldExpiry(key, hash);
         if (removed > 0)
@@ -836,7 +848,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         // A hash also expires when all its fields have. If a write finds such a hash before ExpireFields does, the
         // "hexpired" event for those fields must be published here.
         bool isDueToFields = slot == NoExpirySlot || _expiries.TimeOf(slot) >= _databases.Now;
-        if (isDueToFields && _keys.OutOfLineValueAt(index).Object is HashValue hash)
+        if (isDueToFields && _keys.ValueAt(index).Object is HashValue hash)
             _databases.Observer?.OnAllFieldsExpiring(hash);
 
         RemoveAt(index);

@@ -23,7 +23,7 @@ internal struct OutOfLineValue
     public int KeyIndex;
 
     /// <summary>The key's size for the memory limits (<see cref="CountedSize"/>), as last measured.</summary>
-    public long CountedBytes;
+    public KeySize Counted;
 
     /// <summary>The size for MEMORY USAGE, as of the end of the last log entry.</summary>
     public long NominalBytes;

@@ -44,6 +44,11 @@ internal abstract class ChunkedEntries<TItem>
     /// <summary>The smallest power of two that is at least Count, and at least 4.</summary>
     public uint CountAsPowerOfTwo => BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinCapacity));
 
+    protected int NominalCapacity => _nominalCapacity;
+
+    /// <inheritdoc cref="TableShape.SpareChunkSlots"/>
+    protected int SpareChunkSlots => Math.Max(0, _chunks.Length - 1);
+
     // The entries by which the last chunk grows.
     private int GrowthStep => Count == 0 ? MinCapacity : Math.Max(2 * MinCapacity, Count / 16);
 
@@ -95,10 +100,11 @@ internal abstract class ChunkedEntries<TItem>
         }
     }
 
-    protected void SetNominalCapacity(int capacity)
+    protected void SetNominalCapacity(int capacity, int spareChunkSlots)
     {
         EnsureCapacity(index: 0); // creates the first chunk if there is none
         _nominalCapacity = capacity;
+        Array.Resize(ref _chunks, 1 + spareChunkSlots);
     }
 
     /// <summary>The size that MEMORY USAGE reports for the chunks. Any thread may call this.</summary>

@@ -28,6 +28,12 @@ internal static class CountedSize
     /// <summary>The heap objects of a value that is too large for its key's record.</summary>
     public const int OutOfLine = 160;
 
+    /// <summary>
+    /// What a hash with <see cref="PackedExpiries"/> takes besides its fields, its times and its key: the record's
+    /// prefix, and an entry in the database's table of such hashes.
+    /// </summary>
+    public const int ExpiringHash = 72;
+
     /// <summary>A key whose value counts <paramref name="valueBytes"/>, without its table entry.</summary>
     public static long OfKey(int nameLength, long valueBytes) =>
         // Rounds up to a multiple of 8 bytes, the unit in which records are allocated.

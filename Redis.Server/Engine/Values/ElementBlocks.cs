@@ -98,10 +98,12 @@ internal sealed class ElementBlocks
     /// <summary>The bytes that an element takes in its block.</summary>
     public int SizeAt(long address) => SizeOf(KeyAt(address)) + SizeOf(TextAt(address));
 
+    public static int SizeOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> text) => checked(SizeOf(key) + SizeOf(text));
+
     /// <summary>Appends an element and returns its address.</summary>
     public long Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> text = default)
     {
-        int size = checked(SizeOf(key) + SizeOf(text));
+        int size = SizeOf(key, text);
         int index = size > MaxSharedBytes ? AddBlock(size) : SharedBlockFor(size);
         ref Block block = ref _blocks[index];
         long address = AddressOf(index, block.Length);

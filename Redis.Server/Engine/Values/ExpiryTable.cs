@@ -1,10 +1,10 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// Expiry times by name, indexed both by name and by time. The names are the fields of a hash, or the keys of the
-/// hashes with expiring fields.
+/// Expiry times by name, indexed both by name and by time. The names are the fields of a large hash, or the keys of
+/// the hashes with expiring fields.
 /// </summary>
-internal sealed class ExpiryTable
+internal sealed class ExpiryTable : FieldExpiries
 {
     private readonly ElementTable<long> _times;
     private readonly ScoreTree _order;
@@ -24,44 +24,31 @@ internal sealed class ExpiryTable
         _order = new ScoreTree(times.Blocks);
     }
 
-    public int Count => _times.Count;
+    public override int Count => _times.Count;
 
-    /// <summary>The soonest expiry; long.MaxValue when there is none.</summary>
-    public long Earliest => Count == 0 ? long.MaxValue : _frozenEarliest ?? (long)_order.Seek(0).Score;
+    public override long Earliest => Count == 0 ? long.MaxValue : _frozenEarliest ?? (long)_order.Seek(0).Score;
 
     /// <summary>The name that expires soonest.</summary>
     public ReadOnlySpan<byte> EarliestName => _order.Seek(0).Member;
 
-    /// <summary>The size that MEMORY USAGE reports, which assumes 40 bytes for each name.</summary>
-    public long MemoryBytes => _times.NominalBytes + _order.MemoryBytes + Count * 40L;
-
-    public long CountedBytes =>
-        CountedSize.OrderedTable + _times.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
-
     /// <summary>Whether the table has shrunk so far that a clone would need much less memory.</summary>
     public bool IsSparse => _times.IsSparse;
 
-    /// <summary>Returns the name at an index. The order is arbitrary.</summary>
-    public ReadOnlySpan<byte> NameAt(int index) => _times.KeyAt(index);
+    /// <inheritdoc cref="HashTable{TItem}.Shape"/>
+    public TableShape Shape => _times.Shape;
 
-    /// <summary>Returns the expiry time of the name at an index.</summary>
-    public long TimeAt(int index) => _times.ValueAt(index);
+    protected override long NominalTableBytes => _times.NominalBytes;
 
-    /// <summary>When the name expires, or -1.</summary>
-    public long TimeOf(ReadOnlySpan<byte> name)
+    protected override long NameBytes => _times.Blocks.LiveBytes;
+
+    public override ReadOnlySpan<byte> NameAt(int index) => _times.KeyAt(index);
+
+    public override long TimeAt(int index) => _times.ValueAt(index);
+
+    public override long TimeOf(ReadOnlySpan<byte> name)
     {
         int index = _times.IndexOf(name);
         return index < 0 ? -1 : _times.ValueAt(index);
-    }
-
-    /// <summary>
-    /// Whether the name has expired at <paramref name="now"/>. Like a key, it is still live in the millisecond of its
-    /// expiry.
-    /// </summary>
-    public bool IsExpired(ReadOnlySpan<byte> name, long now)
-    {
-        long time = TimeOf(name);
-        return time >= 0 && time < now;
     }
 
     public void Set(ReadOnlySpan<byte> name, long time)
@@ -77,7 +64,7 @@ internal sealed class ExpiryTable
         _order.Add(time, _times.AddressAt(index));
     }
 
-    public bool Remove(ReadOnlySpan<byte> name)
+    public override bool Remove(ReadOnlySpan<byte> name)
     {
         int index = _times.IndexOf(name);
         if (index < 0)
@@ -91,8 +78,7 @@ internal sealed class ExpiryTable
         return true;
     }
 
-    /// <summary>Counts the names that have expired at <paramref name="now"/>.</summary>
-    public int CountExpired(long now) => _order.CountBelow(new ScoreBound(now, isAfter: false));
+    public override int CountExpired(long now) => _order.CountBelow(new ScoreBound(now, isAfter: false));
 
     /// <summary>Returns a view of the present times, readable by name and by index, but not in time order.</summary>
     public ExpiryTable Freeze() => new(_times.Freeze(isSearchable: true)) { _frozenEarliest = Earliest };
@@ -100,14 +86,17 @@ internal sealed class ExpiryTable
     /// <summary>Ends the use of a view from Freeze, so that the live table stops saving old entries for it.</summary>
     public void MarkRead() => _times.MarkRead(Count);
 
-    public void TrimExcess() => _times.TrimExcess();
+    public override void TrimExcess() => _times.TrimExcess();
 
-    public ExpiryTable Clone()
+    /// <inheritdoc cref="HashTable{TItem}.Reshape"/>
+    public void Reshape(TableShape shape) => _times.Reshape(shape);
+
+    public static ExpiryTable CopyOf(FieldExpiries times)
     {
-        ExpiryTable clone = new();
-        for (int index = 0; index < _times.Count; index++)
-            clone.Set(_times.KeyAt(index), _times.ValueAt(index));
-        return clone;
+        ExpiryTable copy = new();
+        for (int index = 0; index < times.Count; index++)
+            copy.Set(times.NameAt(index), times.TimeAt(index));
+        return copy;
     }
 }
 

@@ -53,6 +53,10 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
 
     public ReadOnlySpan<int> NewBuckets => _newBuckets;
 
+    /// <summary>The sizes of a small table's arrays, which <see cref="Reshape"/> restores.</summary>
+    public TableShape Shape =>
+        new(NominalCapacity, _buckets.Length, NewBuckets.Length, IsRehashing ? _migratedBuckets : 0, SpareChunkSlots);
+
     public int LinkAfter(int link) => At(link - 1).Next;
 
     public uint HashAtLink(int link) => At(link - 1).Hash;
@@ -147,8 +151,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
         if (canFinishAtOnce || IsShrinking)
             MigrateBuckets(MaxBucketsPerTrim);
 
-        // Shrink a little below half full, so that a table that has just doubled does not shrink again at once.
-        if (!IsRehashing && Count < _buckets.Length / 16 * 7)
+        if (!IsRehashing && TableShape.HasExcessBuckets(Count, _buckets.Length))
         {
             StartRehash((int)CountAsPowerOfTwo);
             MigrateBuckets(MaxBucketsPerTrim);
@@ -170,7 +173,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
     public void Reshape(TableShape shape)
     {
         if (shape.Capacity > 0)
-            SetNominalCapacity(shape.Capacity);
+            SetNominalCapacity(shape.Capacity, shape.SpareChunkSlots);
 
         // Avoid relinking if possible, because it changes the order within each chain.
         bool hasSameSizes = shape.Buckets == _buckets.Length && shape.NewBuckets == NewBuckets.Length;

@@ -20,19 +20,22 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     public byte Tag { get; } = tag;
 
     /// <summary>
-    /// Stored before the bytes, in place of a tag, by the two "long" kinds, which may exceed 1,023 bytes. For LongText,
-    /// it is the string's length. For FlatHash (a hash table kept as a listpack), it holds the sizes for MEMORY USAGE.
+    /// Stored before the bytes, in place of a tag, by the "long" kinds, which may exceed 1,023 bytes. For LongText,
+    /// it is the string's length. For a hash, it holds the sizes for MEMORY USAGE.
     /// </summary>
     public long Prefix { get; init; }
+
+    /// <summary>Stored after the bytes of an ExpiringHash: its expiry times.</summary>
+    public ReadOnlySpan<byte> Suffix { get; init; }
 
     public bool IsLong => Kind >= RecordKind.LongText; // the long kinds come last
 
     /// <summary>The bytes that the value takes in a record.</summary>
-    public int Length => Bytes.Length + (IsLong ? RecordHeader.PrefixSize : 0);
+    public int Length => Bytes.Length + (IsLong ? RecordHeader.PrefixSize + Suffix.Length : 0);
 
     /// <summary>Whether the value can be packed and is short enough for a record.</summary>
-    public bool FitsRecord =>
-        Kind != RecordKind.None && Bytes.Length <= (IsLong ? RecordHeader.MaxLongBytes : RecordHeader.MaxBytes);
+    public bool FitsRecord => Kind != RecordKind.None
+        && Bytes.Length + Suffix.Length <= (IsLong ? RecordHeader.MaxLongBytes : RecordHeader.MaxBytes);
 
     /// <summary>Packs a string that is too long for <see cref="RecordKind.Text"/>, with its spare capacity.</summary>
     public static PackedValue FromLongText(ReadOnlySpan<byte> buffer, int length) =>
@@ -42,6 +45,12 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void CopyTo(Span<byte> value)
     {
+        if (!Suffix.IsEmpty) // first, because bytes that have grown would overwrite its old place
+        {
+            Suffix.CopyTo(value[^Suffix.Length..]);
+            value = value[..^Suffix.Length];
+        }
+
         Span<byte> target = value[^Bytes.Length..];
         if (Bytes != target) // compares the addresses, not the contents
             Bytes.CopyTo(target);

@@ -17,13 +17,16 @@ internal enum RecordKind
     List,
 
     /// <summary>
-    /// A string's buffer, with the string's length as its prefix. This kind and the next are "long": they allow longer
-    /// values, and store an 8-byte prefix before the value in place of a tag.
+    /// A string's buffer, with the string's length as its prefix. The kinds from here on are "long": they allow
+    /// longer values, and store an 8-byte prefix before the value in place of a tag.
     /// </summary>
     LongText,
 
     /// <summary>A hash table that is stored as a listpack (see <see cref="HashValue"/>).</summary>
     FlatHash,
+
+    /// <summary>A hash of either encoding as a listpack, followed by its <see cref="PackedExpiries"/>.</summary>
+    ExpiringHash,
 
     /// <summary>Free space rather than a record.</summary>
     Free = 15,

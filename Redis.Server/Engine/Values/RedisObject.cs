@@ -53,8 +53,9 @@ internal abstract class RedisObject
     /// </summary>
     public virtual long EarliestExpiry => long.MaxValue;
 
-    /// <summary>Whether all parts of the value have expired at <paramref name="now"/>.</summary>
-    public virtual bool IsFullyExpiredAt(long now) => false;
+    /// <summary>Returns the value in the form in which it is kept after a log entry has modified it.</summary>
+    /// <param name="shrinks">Whether values give back spare memory.</param>
+    public virtual RedisObject PrepareToPack(bool shrinks) => shrinks && IsSparse ? Clone() : this;
 
     /// <summary>
     /// Encodes a small value as bytes, to be stored inline with its key in a record. Returns the default if the value

@@ -316,6 +316,9 @@ internal readonly struct RedisValue
         _ => CountedSize.OfString(Length),
     };
 
+    /// <inheritdoc cref="HashValue.DiscountFor"/>
+    public long DiscountFor(int keyLength) => _data is HashValue hash ? hash.DiscountFor(keyLength) : 0;
+
     /// <summary>Adds type and contents to a digest.</summary>
     public void AddTo(ref Digest digest)
     {

@@ -3,15 +3,11 @@ using System.Numerics;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// The array sizes (the shape) that a <see cref="HashTable{TItem}"/> of at most 128 entries has after a series of
+/// The array sizes (the shape) that a <see cref="HashTable{TItem}"/> of at most 512 entries has after a series of
 /// changes. MEMORY USAGE depends on them, and the number of entries alone does not determine them. A small hash that is
 /// stored without a table therefore keeps these four bytes, and updates them as the table would grow and shrink.
 /// </summary>
-/// <param name="Capacity">The length of the array of entries.</param>
-/// <param name="Buckets">The number of buckets.</param>
-/// <param name="NewBuckets">The number of new buckets during a rehash; otherwise 0.</param>
-/// <param name="Migrated">The number of migrated buckets during a rehash; otherwise 0.</param>
-internal readonly record struct TableShape(byte Capacity, byte Buckets, byte NewBuckets, byte Migrated)
+internal readonly struct TableShape
 {
     /// <summary>The size of one table entry. A nominal size is the one that MEMORY USAGE reports.</summary>
     public const int NominalEntryBytes = 24;
@@ -27,40 +23,82 @@ internal readonly record struct TableShape(byte Capacity, byte Buckets, byte New
     public const int OverheadBytes = 72 + 2 * ArrayHeader;
     public const int ArrayHeader = 24;
 
-    public static TableShape Empty => new(0, MinBuckets, 0, 0);
+    // Bits 0-11 hold three powers of two as exponents, bits 12-15 SpareChunkSlots, and the rest Migrated.
+    private const int BucketsShift = 4, NewBucketsShift = 8, SlotsShift = 12, MigratedShift = 16;
+    private const int FieldMask = 15;
+
+    private readonly int _bits;
+
+    public TableShape(int capacity, int buckets, int newBuckets, int migrated, int spareChunkSlots) =>
+        _bits = ExponentOf(capacity) | ExponentOf(buckets) << BucketsShift | ExponentOf(newBuckets) << NewBucketsShift
+            | spareChunkSlots << SlotsShift | migrated << MigratedShift;
+
+    public static TableShape Empty => new(0, MinBuckets, 0, 0, 0);
+
+    /// <summary>Whether this is the default value, which no table has.</summary>
+    public bool IsNone => _bits == 0;
+
+    /// <summary>The length of the array of entries.</summary>
+    public int Capacity => PowerAt(0);
+
+    public int Buckets => PowerAt(BucketsShift);
+
+    /// <summary>The number of new buckets during a rehash; otherwise 0.</summary>
+    public int NewBuckets => PowerAt(NewBucketsShift);
+
+    /// <summary>The number of migrated buckets during a rehash; otherwise 0.</summary>
+    public int Migrated => _bits >> MigratedShift;
+
+    /// <summary>The unused references to chunks, which a table that was once large has kept.</summary>
+    public int SpareChunkSlots => (_bits >> SlotsShift) & FieldMask;
 
     /// <inheritdoc cref="ElementTable{TValue}.NominalBytes"/>
     public long NominalBytes => OverheadBytes + (sizeof(int) * (Buckets + NewBuckets)) + ChunkBytes;
 
-    // The array of entries, and the 8-byte reference to it.
-    private int ChunkBytes => Capacity == 0 ? 0 : 8 + ArrayHeader + (Capacity * NominalEntryBytes);
+    // The array of entries, and the 8-byte references to chunks.
+    private int ChunkBytes =>
+        Capacity == 0 ? 0 : (8 * (1 + SpareChunkSlots)) + ArrayHeader + (Capacity * NominalEntryBytes);
 
     /// <summary>The shape after an addition that has made <paramref name="count"/> entries.</summary>
     public TableShape AfterAdd(int count)
     {
-        TableShape shape = this with { Capacity = Math.Max(Capacity, SizeFor(count)) };
-        if (NewBuckets == 0 && count > Buckets)
-            shape = shape with { NewBuckets = (byte)(Buckets * 2) };
-        return shape.AfterRehashStep();
+        bool startsRehash = NewBuckets == 0 && count > Buckets;
+        return AfterRehashStep(Math.Max(Capacity, SizeFor(count)), startsRehash ? Buckets * 2 : NewBuckets);
     }
 
     /// <summary>The shape after a removal that has left <paramref name="count"/> entries.</summary>
     public TableShape AfterRemove(int count)
     {
-        TableShape shape = this;
-        if (NewBuckets == 0 && count < Buckets / 8)
-            shape = shape with { NewBuckets = SizeFor(count) };
-        return shape.AfterRehashStep();
+        bool startsRehash = NewBuckets == 0 && count < Buckets / 8;
+        return AfterRehashStep(Capacity, startsRehash ? SizeFor(count) : NewBuckets);
     }
 
-    private static byte SizeFor(int count) =>
-        checked((byte)BitOperations.RoundUpToPowerOf2((uint)Math.Max(count, MinBuckets)));
-
-    private TableShape AfterRehashStep()
+    /// <summary>The shape after <see cref="HashTable{TItem}.TrimExcess"/>.</summary>
+    public TableShape AfterTrim(int count)
     {
-        if (NewBuckets == 0)
-            return this;
-        int migrated = Migrated + (NewBuckets > Buckets ? GrowingStep : ShrinkingStep);
-        return migrated < Buckets ? this with { Migrated = (byte)migrated } : new(Capacity, NewBuckets, 0, 0);
+        int buckets = NewBuckets == 0 ? Buckets : NewBuckets;
+        if (HasExcessBuckets(count, buckets))
+            buckets = SizeFor(count);
+        return new(count < Capacity / 2 ? SizeFor(count) : Capacity, buckets, 0, 0, SpareChunkSlots);
+    }
+
+    /// <summary>A table shrinks a little below half full, so that it does not do so just after doubling.</summary>
+    public static bool HasExcessBuckets(int count, int buckets) => count < buckets / 16 * 7;
+
+    private static int SizeFor(int count) => (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(count, MinBuckets));
+
+    // No size is 1, so the exponent 0 stands for the size 0.
+    private static int ExponentOf(int size) => BitOperations.Log2((uint)size);
+
+    private int PowerAt(int shift) => (1 << ((_bits >> shift) & FieldMask)) & ~1;
+
+    private TableShape AfterRehashStep(int capacity, int newBuckets)
+    {
+        if (newBuckets == 0)
+            return new(capacity, Buckets, 0, 0, SpareChunkSlots);
+        int migrated = Migrated + (newBuckets > Buckets ? GrowingStep : ShrinkingStep);
+        return migrated < Buckets
+            ? new(capacity, Buckets, newBuckets, migrated, SpareChunkSlots)
+            : new(capacity, newBuckets, 0, 0, SpareChunkSlots);
     }
 }

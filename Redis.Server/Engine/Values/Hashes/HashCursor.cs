@@ -24,14 +24,14 @@ internal ref struct HashCursor
 {
     private readonly ListPack _pack;
     private readonly ElementTable<byte>? _table;
-    private readonly ExpiryTable? _expiry;
+    private readonly FieldExpiries? _expiry;
     private readonly long _now;
 
     // Positions in the listpack, where fields and values alternate, or indexes in the table.
     private int _next;
     private int _current;
 
-    public HashCursor(ListPack pack, ExpiryTable? expiry, long now)
+    public HashCursor(ListPack pack, FieldExpiries? expiry, long now)
     {
         _pack = pack;
         _next = pack.First;
@@ -39,7 +39,7 @@ internal ref struct HashCursor
         _now = now;
     }
 
-    public HashCursor(ElementTable<byte> table, ExpiryTable? expiry, long now)
+    public HashCursor(ElementTable<byte> table, FieldExpiries? expiry, long now)
     {
         _table = table;
         _expiry = expiry;

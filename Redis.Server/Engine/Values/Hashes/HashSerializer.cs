@@ -16,13 +16,13 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         : RdbType.Hash;
 
     /// <summary>
-    /// Returns null if the hash is already written in full: it is flat, or a listpack with no expiries to write.
+    /// Returns null if the hash is already written in full: it is flat or a listpack, with no expiries to write.
     /// Otherwise returns an enumeration that writes one field per step. The hash must not change meanwhile, so a
     /// snapshot passes a frozen (copy-on-write) copy.
     /// </summary>
     protected override IEnumerable<bool>? Write(HashValue value, RdbDialect dialect, RdbOutput output)
     {
-        ExpiryTable? times = dialect.HasFieldExpiries ? value.Expiry : null;
+        FieldExpiries? times = dialect.HasFieldExpiries ? value.Expiry : null;
         if (times is not null)
         {
             output.Int64LittleEndian(times.Earliest);
@@ -34,8 +34,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         }
 
         output.Length((ulong)value.Count);
-        // A flat hash never has expiries.
-        return value.TryWriteFlat(output) ? null : WriteFields(value, times, output);
+        return times is null && value.TryWriteFlat(output) ? null : WriteFields(value, times, output);
     }
 
     /// <summary>
@@ -80,7 +79,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         }
     }
 
-    private static IEnumerable<bool> WriteFields(HashValue hash, ExpiryTable? times, RdbOutput output)
+    private static IEnumerable<bool> WriteFields(HashValue hash, FieldExpiries? times, RdbOutput output)
     {
         for (int next = 0; next < hash.Count; next++)
         {
@@ -90,7 +89,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         }
     }
 
-    private static void WriteField(HashField field, ExpiryTable? times, RdbOutput output)
+    private static void WriteField(HashField field, FieldExpiries? times, RdbOutput output)
     {
         if (times is not null)
         {

@@ -10,11 +10,15 @@ namespace Redis.Server.Engine.Values;
 /// <code>
 /// form       stored in   OBJECT ENCODING   used
 /// listpack   _pack       listpack(ex)      within the hash-max-listpack limits, as in Redis
-/// flat       _pack       hashtable         beyond them, up to 64 fields and 8 KB, without expiries
+/// flat       _pack       hashtable         beyond them, up to 64 fields and 8 KB
 /// table      _table      hashtable         otherwise
 /// </code>
 /// The flat form saves memory, because it fits in the key's record. But commands must not be able to tell it from a
 /// table, so it imitates a table's order of fields and its MEMORY USAGE.
+/// <para>
+/// In the same way, the first two forms keep expiry times as <see cref="PackedExpiries"/>, which imitate an
+/// <see cref="ExpiryTable"/>. Such a hash reports the MEMORY USAGE that it would have outside a record.
+/// </para>
 /// </remarks>
 internal sealed class HashValue : RedisObject
 {
@@ -24,12 +28,18 @@ internal sealed class HashValue : RedisObject
     private const int ObjectBytes = 56;
     private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1; // 1 for the end byte
 
+    // A listpack with expiries leaves its record above this size, because each change of its size copies the record.
+    private const int MaxExpiringRecordBytes = 2048;
+
+    // The most bytes that a listpack adds to a field and its value, if they are below 4 KB.
+    private const int MaxFramingPerField = 8;
+
     // A time at which no field has expired, for enumerating all of them.
     private const long BeforeAnyExpiry = long.MinValue;
 
     private ListPack _pack;
     private ElementTable<byte>? _table;
-    private ExpiryTable? _expiry;
+    private FieldExpiries? _expiry;
 
     // The size that MEMORY USAGE reports for the elements of a flat hash or a table: an array for each field and value.
     private long _reportedBytes;
@@ -37,6 +47,12 @@ internal sealed class HashValue : RedisObject
     // For a flat hash, the numbers of entry slots and buckets that a real table would have after the same changes.
     // MEMORY USAGE counts them. In the other forms, all are 0.
     private TableShape _imitatedTable;
+
+    // While a listpack lies in an ExpiringHash record, the capacity that its own array had; otherwise 0.
+    private ushort _imitatedCapacity;
+
+    // Whether a flat hash has lost its last expiry during this log entry.
+    private bool _hasLostExpiries;
 
     public HashValue()
         : this(ListPack.Create())
@@ -61,7 +77,7 @@ internal sealed class HashValue : RedisObject
         {
             long overhead = ObjectBytes + (_expiry?.MemoryBytes ?? 0);
             if (IsListPack)
-                return overhead + HeapSize.Array(_pack.Capacity);
+                return overhead + HeapSize.Array(_imitatedCapacity != 0 ? _imitatedCapacity : _pack.Capacity);
             return overhead + (_table?.NominalBytes ?? _imitatedTable.NominalBytes) + _reportedBytes;
         }
     }
@@ -83,17 +99,33 @@ internal sealed class HashValue : RedisObject
 
     /// <summary>Whether the hash has shrunk so far that a clone would need much less memory.</summary>
     public override bool IsSparse =>
-        _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || WouldCloneAsFlat(_table)));
+        _expiry is ExpiryTable { IsSparse: true } || (_table != null && (_table.IsSparse || WouldCloneAsFlat(_table)));
 
     /// <summary>The expiry times of the fields; null if no field expires.</summary>
-    public ExpiryTable? Expiry => _expiry;
+    public FieldExpiries? Expiry => _expiry;
 
     /// <summary>The listpack; null for a flat hash or a table.</summary>
     public ListPack? Packed => IsListPack ? _pack : null;
 
+    /// <summary>The fields and values of a listpack or a flat hash.</summary>
+    public ListPack Elements => _pack;
+
+    /// <summary>Whether <see cref="TrimExcess"/> would replace the table of expiries with packed ones.</summary>
+    public bool HasExpiriesToPack => _expiry is ExpiryTable && CountsAsSmall;
+
+    private PackedExpiries? PackedTimes => _expiry as PackedExpiries;
+
+    private bool CanPackExpiries =>
+        _table == null && Count <= PackedExpiries.MaxFields && _pack.Size <= PackedExpiries.MaxPackBytes;
+
+    /// <summary>Whether expiries are certain to be packed after TrimExcess. Only the contents decide that.</summary>
+    public bool CountsAsSmall => IsListPack ? CanPackExpiries : Count <= MaxFlatFields && FlatBound <= MaxFlatBytes;
+
+    private long FlatBound => FlatHeaderBytes + PaddedTextBytes + (Count * MaxFramingPerField);
+
     private bool IsListPack => _table == null && !IsFlat;
 
-    private bool IsFlat => _imitatedTable.Buckets != 0;
+    private bool IsFlat => !_imitatedTable.IsNone;
 
     // Whether CountedBytes uses the formula for a flat hash. Unlike IsFlat, this depends only on the contents.
     private bool CountsAsFlat =>
@@ -115,65 +147,97 @@ internal sealed class HashValue : RedisObject
         _imitatedTable = Unsafe.BitCast<uint, TableShape>((uint)prefix),
     };
 
+    /// <summary>Opens the value of an ExpiringHash record. The range excludes the prefix.</summary>
+    public static HashValue FromExpiring(byte[] block, int start, int length, long prefix)
+    {
+        int size = new ListPack(block, start, length).Size;
+        ListPack pack = new(block, start, size);
+        bool isFlat = prefix > ushort.MaxValue;
+        HashValue hash = isFlat ? FromFlat(pack, prefix) : new(pack) { _imitatedCapacity = (ushort)prefix };
+        hash._expiry = new PackedExpiries(hash, block, start + size, length - size);
+        return hash;
+    }
+
+    /// <summary>The earliest expiry of the hash that <see cref="FromExpiring"/> would open.</summary>
+    public static long EarliestExpiryIn(byte[] block, int start, int length) =>
+        PackedExpiries.EarliestIn(block.AsSpan(start, length)[new ListPack(block, start, length).Size..]);
+
+    /// <summary>
+    /// The part of the counted size that a small hash with expiring fields does not need, and that does not count from
+    /// <see cref="GroupVersion.PackedFieldExpiries"/> on. It is never negative, so that an upgrade fills no node.
+    /// </summary>
+    /// <param name="keyLength">The database's table of these hashes holds a second copy of the key.</param>
+    public long DiscountFor(int keyLength)
+    {
+        if (_expiry == null || !CountsAsSmall)
+            return 0;
+        long bytes = (IsListPack ? _pack.Size : FlatBound) + PackedExpiries.SizeOf(_expiry.Count);
+        if (bytes > MaxExpiringRecordBytes)
+            bytes += 2 * CountedSize.OutOfLine; // for the fields and for the times
+        return Math.Max(0, CountedBytes - (bytes + CountedSize.ExpiringHash + keyLength));
+    }
+
     /// <summary>Counts the fields that have not expired at <paramref name="now"/>.</summary>
     public int CountAt(long now) => _expiry == null ? Count : Count - _expiry.CountExpired(now);
 
     public override long EarliestExpiry => _expiry?.Earliest ?? long.MaxValue;
 
-    public override bool IsFullyExpiredAt(long now) => _expiry != null && CountAt(now) == 0;
-
     /// <summary>Gets a field's value. Returns false if the field is absent or expired.</summary>
     public bool TryGet(ReadOnlySpan<byte> field, long now, out PackedElement value)
     {
         value = default;
-        if (IsExpired(field, now))
-            return false;
         if (_table != null)
         {
             int index = _table.IndexOf(field);
-            if (index < 0)
+            if (index < 0 || IsExpired(field, now))
                 return false;
             value = PackedElement.FromBytes(_table.TextAt(index));
             return true;
         }
         int position = Find(field);
-        if (position == ListPack.None)
+        if (position == ListPack.None || IsExpired(field, now))
             return false;
         value = _pack[_pack.Next(position)];
         return true;
     }
 
     public bool Contains(ReadOnlySpan<byte> field, long now) =>
-        !IsExpired(field, now) && (_table?.Contains(field) ?? Find(field) != ListPack.None);
+        (_table?.Contains(field) ?? Find(field) != ListPack.None) && !IsExpired(field, now);
 
     /// <summary>
     /// Sets a field and returns whether it is new. Its expiry is removed unless <paramref name="keepExpiry"/> is true.
     /// </summary>
     public bool Set(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value, DataOptions options, bool keepExpiry = false)
     {
+        if (IsListPack && Math.Max(field.Length, value.Length) <= options.HashMaxListpackValue)
+            return SetInListPack(field, value, options, keepExpiry);
+
         if (!keepExpiry)
             ClearExpiry(field);
-        if (IsListPack
-            && (field.Length > options.HashMaxListpackValue || value.Length > options.HashMaxListpackValue))
-        {
+        if (IsListPack)
             LeaveListPackEncoding();
-        }
-
-        return IsListPack ? SetInListPack(field, value, options) : SetInFlatOrTable(field, value);
+        return SetInFlatOrTable(field, value);
     }
 
-    private bool SetInListPack(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value, DataOptions options)
+    private bool SetInListPack(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value, DataOptions options, bool keepExpiry)
     {
+        if (_expiry != null && (long)_pack.Size + field.Length + value.Length > PackedExpiries.MaxPackBytes)
+            UnpackExpiries();
+
         int position = Find(field);
         if (position != ListPack.None)
         {
-            _pack.Replace(_pack.Next(position), PackedElement.FromText(value));
+            if (!keepExpiry)
+                ClearExpiry(field);
+            ReplaceValue(position, PackedElement.FromText(value));
         }
         else
         {
+            RestoreCapacity();
             _pack.Reserve(ListPack.SizeOf(field) + ListPack.SizeOf(value));
             _pack.Append(PackedElement.FromText(field));
             _pack.Append(PackedElement.FromText(value));
+            PackedTimes?.OnFieldWritten(_pack.Previous(_pack.Last), growth: 0);
         }
 
         // Check even if no field was added, because the limit may have been lowered.
@@ -205,9 +269,16 @@ internal sealed class HashValue : RedisObject
 
     public void SetExpiry(ReadOnlySpan<byte> field, long time)
     {
-        Unflatten(); // a record has no room for expiry times
+        if (CanPackExpiries)
+        {
+            _expiry ??= new PackedExpiries(this);
+            if (_expiry is PackedExpiries packed && packed.TrySet(field, time))
+                return;
+        }
+
+        UnpackExpiries();
         _expiry ??= new ExpiryTable();
-        _expiry.Set(field, time);
+        ((ExpiryTable)_expiry).Set(field, time);
     }
 
     /// <summary>Removes the field's expiry; false if it had none.</summary>
@@ -216,7 +287,11 @@ internal sealed class HashValue : RedisObject
         if (_expiry == null || !_expiry.Remove(field))
             return false;
         if (_expiry.Count == 0)
+        {
             _expiry = null;
+            _hasLostExpiries = IsFlat;
+        }
+
         return true;
     }
 
@@ -226,22 +301,44 @@ internal sealed class HashValue : RedisObject
     /// </summary>
     public int RemoveExpired(long now, int budget, IFieldExpiryObserver keyspace, ReadOnlySpan<byte> key)
     {
+        if (_expiry is PackedExpiries packed)
+            return packed.Earliest < now ? RemoveExpired(packed, now, budget, keyspace, key) : 0;
+
         int removed = 0;
-        for (; removed < budget && _expiry != null && _expiry.Earliest < now; removed++)
+        for (; removed < budget && _expiry is ExpiryTable times && times.Earliest < now; removed++)
         {
-            keyspace.OnFieldExpiring(key, _expiry.EarliestName);
-            Remove(_expiry.EarliestName);
+            keyspace.OnFieldExpiring(key, times.EarliestName);
+            Remove(times.EarliestName);
         }
 
         return removed;
+    }
+
+    private int RemoveExpired(
+        PackedExpiries times, long now, int budget, IFieldExpiryObserver keyspace, ReadOnlySpan<byte> key)
+    {
+        Span<ushort> expired = times.SortExpired(now, stackalloc ushort[times.Count]);
+        expired = expired[..Math.Min(budget, expired.Length)];
+        foreach (ushort index in expired)
+        {
+            ReadOnlySpan<byte> field = times.NameAt(index);
+            keyspace.OnFieldExpiring(key, field);
+            Remove(field);
+            expired.Replace((ushort)times.Count, index); // the last entry has filled the gap
+        }
+
+        return expired.Length;
     }
 
     /// <summary>
     /// Enumerates the fields that have not expired at <paramref name="now"/>. They come in insertion order, unless
     /// fields have been removed from the hash.
     /// </summary>
-    public HashCursor EnumerateFields(long now) =>
-        _table == null ? new HashCursor(_pack, _expiry, now) : new HashCursor(_table, _expiry, now);
+    public HashCursor EnumerateFields(long now)
+    {
+        FieldExpiries? times = EarliestExpiry < now ? _expiry : null;
+        return _table == null ? new HashCursor(_pack, times, now) : new HashCursor(_table, times, now);
+    }
 
     /// <summary>Returns the field at an index, even if it has expired.</summary>
     public HashField FieldAt(int index)
@@ -273,10 +370,18 @@ internal sealed class HashValue : RedisObject
     {
         if (IsFlat)
         {
+            UnpackExpiries();
             _table = ToTable();
             _pack = default;
             _imitatedTable = default;
         }
+    }
+
+    /// <summary>Turns packed expiries into a table.</summary>
+    private void UnpackExpiries()
+    {
+        if (_expiry is PackedExpiries packed)
+            _expiry = packed.ToTable();
     }
 
     /// <summary>
@@ -287,13 +392,13 @@ internal sealed class HashValue : RedisObject
     {
         _table?.MarkRead(count);
         if (count == Count)
-            _expiry?.MarkRead();
+            (_expiry as ExpiryTable)?.MarkRead();
     }
 
     /// <summary>Replies with the unexpired fields and their values, without a header.</summary>
     public void WriteFields(RespWriter reply, long now)
     {
-        if (_table == null && _expiry == null)
+        if (_table == null && EarliestExpiry >= now)
         {
             reply.BulkStrings(_pack);
             return;
@@ -322,31 +427,58 @@ internal sealed class HashValue : RedisObject
     {
         _table?.TrimExcess();
         _expiry?.TrimExcess();
+        if (IsFlat && _expiry != null)
+            _imitatedTable = _imitatedTable.AfterTrim(Count);
+        if (_pack.IsExcessive(_imitatedCapacity))
+            RestoreCapacity();
+        if (HasExpiriesToPack)
+            PackExpiries();
         _pack.TrimExcess();
+    }
+
+    public override RedisObject PrepareToPack(bool shrinks)
+    {
+        // With expiries, a flat hash imitates a table that is trimmed, and that only IsSparse makes flat again.
+        if (_hasLostExpiries && _expiry == null)
+            Unflatten();
+        _hasLostExpiries = false;
+
+        HashValue hash = (HashValue)base.PrepareToPack(shrinks);
+        if (shrinks && (hash._expiry is PackedExpiries || hash.HasExpiriesToPack))
+            hash.TrimExcess();
+        return hash;
     }
 
     public override RedisObject Clone()
     {
-        if (IsListPack)
-            return new HashValue(_pack.Clone()) { _expiry = _expiry?.Clone() };
-        HashValue clone = new() { _expiry = _expiry?.Clone() };
-        clone.LeaveListPackEncoding();
-        for (HashCursor cursor = EnumerateFields(BeforeAnyExpiry); cursor.MoveNext();)
-            clone.SetInFlatOrTable(cursor.Field.Text, cursor.Value.Text);
+        HashValue clone = IsListPack ? new(_pack.Clone()) : new();
+        if (_expiry is ExpiryTable)
+            clone._expiry = ExpiryTable.CopyOf(_expiry);
+        if (!IsListPack)
+        {
+            clone.LeaveListPackEncoding();
+            for (HashCursor cursor = EnumerateFields(BeforeAnyExpiry); cursor.MoveNext();)
+                clone.SetInFlatOrTable(cursor.Field.Text, cursor.Value.Text);
+        }
+
+        if (_expiry is PackedExpiries packed)
+            clone._expiry = packed.CloneFor(clone);
         return clone;
     }
 
     /// <summary>Returns a copy-on-write copy for a snapshot.</summary>
-    public override RedisObject Freeze() =>
-        _table == null
-            ? Clone() : new HashValue(default(ListPack)) { _table = _table.Freeze(), _expiry = _expiry?.Freeze() };
+    public override RedisObject Freeze() => _table == null
+        ? Clone()
+        : new HashValue(default(ListPack)) { _table = _table.Freeze(), _expiry = ((ExpiryTable?)_expiry)?.Freeze() };
 
     /// <summary>
     /// Returns the bytes with which a small hash is stored inline in its key's record, without a heap object. Returns
-    /// the default value for a real hash table, or if a field has an expiry.
+    /// the default value if the fields or their expiries are in a real table.
     /// </summary>
     public override PackedValue Pack()
     {
+        if (_expiry is PackedExpiries times)
+            return PackWith(times.Bytes);
         if (_table != null || _expiry != null)
             return default;
         if (IsFlat)
@@ -354,8 +486,17 @@ internal sealed class HashValue : RedisObject
         return new PackedValue(RecordKind.Hash, _pack.Bytes);
     }
 
-    /// <summary>Copies the listpack out of the key's record, which it has outgrown.</summary>
-    public override void DetachFromRecord() => _pack.Detach();
+    /// <summary>Copies the listpack and the expiries out of the key's record, which they have outgrown.</summary>
+    public override void DetachFromRecord()
+    {
+        RestoreCapacity();
+        _pack.Detach();
+        PackedTimes?.DetachFromRecord();
+    }
+
+    /// <summary>A name such as "12" is a string in the flat form, but an integer in the listpack form.</summary>
+    public PackedElement AsStored(ReadOnlySpan<byte> field) =>
+        IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field);
 
     public override void AddTo(ref Digest digest)
     {
@@ -402,12 +543,68 @@ internal sealed class HashValue : RedisObject
             && FlatHeaderBytes + table.Blocks.LiveBytes + (maxExtraBytesPerField * Count) <= MaxFlatBytes;
     }
 
-    /// <summary>
-    /// Returns a field's position in _pack, or ListPack.None; "skip: 1" skips the values. A name such as "12" is stored
-    /// as a string in the flat form, but as an integer in the listpack form.
-    /// </summary>
+    /// <summary>Returns a field's position in _pack, or ListPack.None; "skip: 1" skips the values.</summary>
     private int Find(ReadOnlySpan<byte> field) =>
-        _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);
+        PackedTimes?.Find(field) ?? _pack.Find(AsStored(field), _pack.First, skip: 1);
+
+    private PackedValue PackWith(ReadOnlySpan<byte> times)
+    {
+        if (IsFlat)
+            return new PackedValue(RecordKind.ExpiringHash, _pack.Bytes) { Prefix = FlatPrefix, Suffix = times };
+
+        // The capacity that DetachFromRecord would leave.
+        int capacity = _pack.IsSlice ? Math.Max(_imitatedCapacity, _pack.Size) : _pack.Capacity;
+        if (_pack.Size + times.Length > MaxExpiringRecordBytes || capacity > ushort.MaxValue)
+            return default;
+        return new PackedValue(RecordKind.ExpiringHash, _pack.Bytes) { Prefix = capacity, Suffix = times };
+    }
+
+    /// <summary>Must precede each change of the listpack's size, so that its capacity develops as in an array.</summary>
+    private void RestoreCapacity()
+    {
+        if (_imitatedCapacity != 0)
+            _pack.MoveToOwnArray(_imitatedCapacity);
+        _imitatedCapacity = 0;
+    }
+
+    /// <summary>Replaces the tables of a small hash with imitations.</summary>
+    private void PackExpiries()
+    {
+        if (_table is { } table)
+        {
+            _pack = ListPack.Create((int)FlatBound);
+            for (int index = 0; index < table.Count; index++)
+            {
+                AppendFlat(table.KeyAt(index));
+                AppendFlat(table.TextAt(index));
+            }
+
+            _imitatedTable = table.Shape;
+            _table = null;
+        }
+
+        _expiry = PackedExpiries.From((ExpiryTable)_expiry!, this) ?? _expiry;
+    }
+
+    private void ReplaceValue(int fieldPosition, in PackedElement value)
+    {
+        int position = _pack.Next(fieldPosition);
+        int size = _pack.Size;
+        if (_imitatedCapacity != 0 && ListPackCodec.SizeOf(value) != ListPackCodec.SizeAt(_pack.Bytes[position..]))
+            RestoreCapacity();
+        _pack.Replace(position, value);
+        PackedTimes?.OnFieldWritten(fieldPosition, growth: _pack.Size - size);
+    }
+
+    /// <summary>Removes a field and its value from _pack, and returns the position of the next field.</summary>
+    private int RemovePair(int position)
+    {
+        RestoreCapacity();
+        int size = _pack.Size;
+        int following = _pack.RemoveRange(position, ElementsPerField);
+        PackedTimes?.OnFieldRemoved(position, bytes: size - _pack.Size);
+        return following;
+    }
 
     private bool SetInFlatOrTable(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
     {
@@ -445,7 +642,7 @@ internal sealed class HashValue : RedisObject
         {
             int stored = _pack.Next(position);
             _reportedBytes += HeapSize.Array(value.Length) - HeapSize.Array(_pack[stored].Text.Length);
-            _pack.Replace(stored, PackedElement.FromBytes(value));
+            ReplaceValue(position, PackedElement.FromBytes(value));
         }
 
         if (Count > MaxFlatFields || _pack.Size > MaxFlatBytes)
@@ -466,7 +663,8 @@ internal sealed class HashValue : RedisObject
     private bool RemoveFromListPack(ReadOnlySpan<byte> field)
     {
         int position = Find(field);
-        _pack.RemoveRange(position, ElementsPerField); // does nothing if the field was not found
+        if (position != ListPack.None)
+            RemovePair(position);
         return position != ListPack.None;
     }
 
@@ -488,19 +686,19 @@ internal sealed class HashValue : RedisObject
             return false;
         _reportedBytes -= HeapSize.Array(field.Length) + HeapSize.Array(_pack[_pack.Next(position)].Text.Length);
         // As in a table, the last field fills the gap.
-        int following = _pack.RemoveRange(position, ElementsPerField);
+        int following = RemovePair(position);
         if (following != ListPack.None)
         {
             int lastField = _pack.Previous(_pack.Last);
             _pack.MoveTail(lastField, position);
+            PackedTimes?.OnLastFieldMoved(lastField, position, bytes: _pack.Size - 1 - lastField);
         }
         _imitatedTable = _imitatedTable.AfterRemove(Count);
         return true;
     }
 
     /// <summary>
-    /// Makes the hash flat, or a table if it is too large for that or a field has an expiry. Reserves space for fields
-    /// that are about to be set.
+    /// Makes the hash flat, or a table if it is too large for that. Reserves space for fields that are about to be set.
     /// </summary>
     private void LeaveListPackEncoding(int addedBytes = 0)
     {
@@ -508,17 +706,22 @@ internal sealed class HashValue : RedisObject
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
         ListPack old = _pack;
+        bool hadPackedExpiries = _expiry is PackedExpiries;
 
+        UnpackExpiries(); // the fields are about to get other positions
         BecomeEmptyFlat(capacity: (long)old.Size + addedBytes + spareBytes);
-        if (_expiry != null)
+        if (_expiry != null && !hadPackedExpiries)
             Unflatten();
         for (HashCursor cursor = new(old, expiry: null, now: 0); cursor.MoveNext();)
             SetInFlatOrTable(cursor.Field.AsText(field), cursor.Value.AsText(value));
+        if (hadPackedExpiries && IsFlat)
+            PackExpiries();
     }
 
     private void BecomeEmptyFlat(long capacity)
     {
         _pack = ListPack.Create((int)Math.Min(capacity, MaxFlatBytes));
+        _imitatedCapacity = 0;
         _imitatedTable = TableShape.Empty; // even an empty table has buckets, so IsFlat is now true
     }
 }

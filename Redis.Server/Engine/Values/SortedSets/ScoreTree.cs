@@ -15,7 +15,9 @@ internal sealed class ScoreTree(ElementBlocks members)
     /// <summary>
     /// The estimated size of the tree without the members' bytes, assuming that leaves are two-thirds full.
     /// </summary>
-    public long MemoryBytes => 160 + Count * 24L;
+    public long MemoryBytes => MemoryBytesOf(Count);
+
+    public static long MemoryBytesOf(int count) => 160 + count * 24L;
 
     /// <summary>Adds an entry, which must not exist yet.</summary>
     public void Add(double score, long address)
