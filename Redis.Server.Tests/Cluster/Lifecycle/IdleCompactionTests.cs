@@ -61,6 +61,17 @@ internal sealed class IdleCompactionTests
     }
 
     [Test]
+    public void ALargeHeapWithManyGaps_IsCompactedWithoutACollectionFirst()
+    {
+        _heap.UsedBytes = 190_000_000;
+        Load();
+        Pass(IdleCompaction.IdleChecks - 1);
+        Assert.That(_heap.Compactions, Is.Zero);
+        Pass(seconds: 1);
+        Assert.That((_heap.Collections, _heap.Compactions), Is.EqualTo((0, 1)));
+    }
+
+    [Test]
     public void EachLoad_IsFollowedByACompaction()
     {
         for (int load = 1; load <= 3; load++)

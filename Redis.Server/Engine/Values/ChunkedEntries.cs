@@ -6,10 +6,11 @@ namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// Stores the entries of a <see cref="HashTable{TItem}"/> at indexes 0 to Count - 1. They lie in arrays of up to 1,024
-/// entries, called chunks, so that growing never copies all of them.
+/// entries, called pages, so that growing never copies all of them. A table of medium size has short pages, because it
+/// grows in short steps, and each step leaves a copy of the last page as a gap in the heap.
 /// </summary>
 /// <remarks>
-/// MEMORY USAGE reports a "nominal" capacity instead of the allocated one. The rules for it must not change. Before
+/// MEMORY USAGE reports a "nominal" capacity, in chunks, instead of the allocated one. Its rules must not change. Before
 /// GroupVersion.AgreedLocalReplies, a script could store its own node's reply in a key. A node that replays such a log
 /// entry runs the script again, and would store another number if the rules had changed.
 /// <code>
@@ -24,9 +25,17 @@ internal abstract class ChunkedEntries<TItem>
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
     private const int MinCapacity = TableShape.MinBuckets;
+    private const int ShortPageBits = 5;
+    private const int GrowthDivisor = 16;
 
-    private Entry[][] _chunks = []; // the elements from _chunkCount on are null
+    // From this count on, a step of growth is a whole long page.
+    private const int MaxCountInShortPages = GrowthDivisor * ChunkSize;
+
+    private Entry[][] _pages = []; // the elements from _pageCount on are null
+    private int _pageCount;
+    private int _pageBits = ShortPageBits;
     private int _chunkCount;
+    private int _chunkSlots; // the nominal length of an array of chunks
     private int _nominalCapacity; // applies while there is one chunk
 
     [StructLayout(LayoutKind.Sequential, Pack = 2)]
@@ -47,49 +56,54 @@ internal abstract class ChunkedEntries<TItem>
     protected int NominalCapacity => _nominalCapacity;
 
     /// <inheritdoc cref="TableShape.SpareChunkSlots"/>
-    protected int SpareChunkSlots => Math.Max(0, _chunks.Length - 1);
+    protected int SpareChunkSlots => Math.Max(0, _chunkSlots - 1);
 
-    // The entries by which the last chunk grows.
-    private int GrowthStep => Count == 0 ? MinCapacity : Math.Max(2 * MinCapacity, Count / 16);
+    private int PageSize => 1 << _pageBits;
+
+    // The entries by which the last page grows.
+    private int GrowthStep => Count == 0 ? MinCapacity : Math.Max(2 * MinCapacity, Count / GrowthDivisor);
 
     public void PrefetchEntry(int index) => Prefetch.Struct(ref At(index));
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    protected ref Entry At(int index) => ref _chunks[index >> ChunkBits][index & (ChunkSize - 1)];
+    protected ref Entry At(int index) => ref _pages[index >> _pageBits][index & (PageSize - 1)];
 
     /// <summary>Allocates the entry at an index, which may be at most one past the last allocated entry.</summary>
     protected void EnsureCapacity(int index)
     {
-        int chunk = index >> ChunkBits;
-        if (chunk == _chunkCount)
+        EnsureNominalCapacity(index);
+        if (index == MaxCountInShortPages && _pageBits == ShortPageBits)
+            MergeShortPages();
+
+        int page = index >> _pageBits;
+        if (page == _pageCount)
         {
-            if (chunk == _chunks.Length)
-                Array.Resize(ref _chunks, chunk + chunk / 8 + 1);
-            _chunks[chunk] = [];
-            _chunkCount++;
+            if (page == _pages.Length)
+                Array.Resize(ref _pages, page + (page / 2) + 1);
+            _pages[_pageCount++] = [];
         }
 
-        if (chunk == 0 && index == _nominalCapacity)
-            _nominalCapacity = Math.Max(MinCapacity, 2 * index);
-
-        int indexInChunk = index & (ChunkSize - 1);
-        if (indexInChunk == _chunks[chunk].Length)
-            Array.Resize(ref _chunks[chunk], Math.Min(ChunkSize, _chunks[chunk].Length + GrowthStep));
+        int length = _pages[page].Length;
+        if ((index & (PageSize - 1)) == length)
+            Array.Resize(ref _pages[page], Math.Min(PageSize, length + GrowthStep));
     }
 
-    /// <summary>Shortens the arrays of the chunks that are not full. The number of chunks stays.</summary>
-    protected void TrimChunks()
+    /// <summary>Shortens the pages that are not full. The number of chunks stays.</summary>
+    protected void TrimPages()
     {
-        // A chunk with more than one and a half growth steps to spare keeps half a step.
-        for (int chunk = Count >> ChunkBits; chunk < _chunkCount; chunk++)
+        // A page with more than one and a half growth steps to spare keeps half a step.
+        for (int page = Count >> _pageBits; page < _pageCount; page++)
         {
-            int used = Count - (chunk << ChunkBits); // negative for a spare chunk beyond the last entry
-            if (_chunks[chunk].Length > Math.Max(0, used + (GrowthStep * 3 / 2)))
-                Array.Resize(ref _chunks[chunk], Math.Max(0, used + (GrowthStep / 2)));
+            int used = Count - (page << _pageBits); // negative for a spare page beyond the last entry
+            if (_pages[page].Length > Math.Max(0, used + (GrowthStep * 3 / 2)))
+                Array.Resize(ref _pages[page], Math.Max(0, used + (GrowthStep / 2)));
         }
+
+        while (_pageCount > 0 && _pages[_pageCount - 1].Length == 0)
+            RemoveLastPage();
     }
 
-    /// <summary>Lowers the nominal capacity if less than half of it is used. Runs after each TrimChunks.</summary>
+    /// <summary>Lowers the nominal capacity if less than half of it is used. Runs after each TrimPages.</summary>
     protected void TrimNominalCapacity()
     {
         if (Count < _nominalCapacity / 2)
@@ -102,30 +116,29 @@ internal abstract class ChunkedEntries<TItem>
 
     protected void SetNominalCapacity(int capacity, int spareChunkSlots)
     {
-        EnsureCapacity(index: 0); // creates the first chunk if there is none
+        EnsureNominalCapacity(index: 0); // creates the first chunk if there is none
         _nominalCapacity = capacity;
-        Array.Resize(ref _chunks, 1 + spareChunkSlots);
+        _chunkSlots = 1 + spareChunkSlots;
     }
 
     /// <summary>The size that MEMORY USAGE reports for the chunks. Any thread may call this.</summary>
     protected long NominalChunkBytes(int entryBytes)
     {
-        Entry[][] chunks = _chunks;
-        int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
+        int count = _chunkCount;
         long entries = count == 1 ? _nominalCapacity : (long)count * ChunkSize;
-        long chunkOverhead = (8L * chunks.Length) + ((long)count * TableShape.ArrayHeader); // references and headers
+        long chunkOverhead = (8L * _chunkSlots) + ((long)count * TableShape.ArrayHeader); // references and headers
         return (entries * entryBytes) + chunkOverhead;
     }
 
     /// <summary>Moves entry i to index <paramref name="indexes"/>[i]. The caller must rebuild the chains.</summary>
     protected void PermuteEntries(ReadOnlySpan<int> indexes)
     {
-        Entry[][] old = _chunks;
-        _chunks = new Entry[old.Length][];
-        for (int i = 0; i < _chunkCount; i++)
-            _chunks[i] = new Entry[old[i].Length];
+        Entry[][] old = _pages;
+        _pages = new Entry[old.Length][];
+        for (int i = 0; i < _pageCount; i++)
+            _pages[i] = new Entry[old[i].Length];
         for (int i = 0; i < Count; i++)
-            At(indexes[i]) = old[i >> ChunkBits][i & (ChunkSize - 1)];
+            At(indexes[i]) = old[i >> _pageBits][i & (PageSize - 1)];
     }
 
     /// <summary>Frees the last chunk if enough others are spare. Runs after each removal of an entry.</summary>
@@ -139,14 +152,51 @@ internal abstract class ChunkedEntries<TItem>
 
     protected void ReleaseAllChunks()
     {
-        _chunks = [];
-        _chunkCount = _nominalCapacity = 0;
+        _pages = [];
+        _pageCount = _chunkCount = _chunkSlots = _nominalCapacity = 0;
+    }
+
+    private void EnsureNominalCapacity(int index)
+    {
+        int chunk = index >> ChunkBits;
+        if (chunk == _chunkCount)
+        {
+            if (chunk == _chunkSlots)
+                _chunkSlots = chunk + chunk / 8 + 1;
+            _chunkCount++;
+        }
+
+        if (chunk == 0 && index == _nominalCapacity)
+            _nominalCapacity = Math.Max(MinCapacity, 2 * index);
+    }
+
+    private void MergeShortPages()
+    {
+        Entry[][] merged = new Entry[MaxCountInShortPages / ChunkSize][];
+        for (int index = 0; index < MaxCountInShortPages; index += PageSize)
+        {
+            Entry[] page = merged[index >> ChunkBits] ??= new Entry[ChunkSize];
+            _pages[index >> ShortPageBits].CopyTo(page, index & (ChunkSize - 1));
+        }
+
+        _pages = merged;
+        _pageCount = merged.Length;
+        _pageBits = ChunkBits;
     }
 
     private void RemoveLastChunk()
     {
-        _chunks[--_chunkCount] = null!;
-        if (_chunkCount < _chunks.Length / 2)
-            Array.Resize(ref _chunks, _chunkCount);
+        _chunkCount--;
+        if (_chunkCount < _chunkSlots / 2)
+            _chunkSlots = _chunkCount;
+        while (_pageCount > _chunkCount << (ChunkBits - _pageBits))
+            RemoveLastPage();
+    }
+
+    private void RemoveLastPage()
+    {
+        _pages[--_pageCount] = null!;
+        if (_pageCount < _pages.Length / 2)
+            Array.Resize(ref _pages, _pageCount);
     }
 }

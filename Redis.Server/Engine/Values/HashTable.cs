@@ -138,7 +138,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
     /// <summary>Frees spare entries and buckets.</summary>
     public virtual void TrimExcess()
     {
-        TrimChunks();
+        TrimPages();
         TrimBuckets();
         TrimNominalCapacity();
     }

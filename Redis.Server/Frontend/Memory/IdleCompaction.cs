@@ -84,12 +84,16 @@ internal sealed class IdleCompaction : IDisposable
     /// </summary>
     private void ReleaseMemory()
     {
-        if (_heap.Allocated - _allocatedAtCollection > MinAllocatedBytes)
+        bool mayCompact = IsWorthCompacting && PredictedPauseSeconds < _maxPause().TotalSeconds;
+
+        // Collecting a large heap looks like load, and would only postpone a compaction that is already due.
+        bool skipsCollection = mayCompact && PredictedPauseSeconds > Interval.TotalSeconds * IdleShare;
+        if (!skipsCollection && _heap.Allocated - _allocatedAtCollection > MinAllocatedBytes)
         {
             _heap.StartBackgroundCollection();
             _allocatedAtCollection = _heap.Allocated;
         }
-        else if (IsWorthCompacting && PredictedPauseSeconds < _maxPause().TotalSeconds)
+        else if (mayCompact)
         {
             Compact();
         }

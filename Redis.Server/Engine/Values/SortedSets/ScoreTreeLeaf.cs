@@ -96,11 +96,12 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
     protected override void MoveToRight(ScoreTreeNode right, int count)
     {
         ScoreTreeLeaf other = (ScoreTreeLeaf)right;
-        other.Fit(other.Count + count);
+        other.Reserve(other.Count + count);
         MoveToRight(_entries, Count, other._entries, other.Count, count);
         Count -= count;
         other.Count += count;
-        Fit(Count);
+        if (Count < MaxEntries / 2) // a leaf that splits in half is likely to fill again
+            Fit(Count);
     }
 
     protected override void MoveFromRight(ScoreTreeNode right, int count)
@@ -121,8 +122,20 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
 
     private void Insert(int index, ScoredAddress entry)
     {
-        Fit(Count + 1);
+        Reserve(Count + 1);
         InsertAt(_entries, Count++, index, entry);
+    }
+
+    /// <summary>
+    /// A leaf that is half full grows to its final size at once. Smaller steps would leave more memory in gaps of the
+    /// heap than they save.
+    /// </summary>
+    private void Reserve(int count)
+    {
+        if (count < MaxEntries / 2)
+            Fit(count);
+        else if (count > _entries.Length)
+            Array.Resize(ref _entries, MaxEntries);
     }
 
     /// <summary>
