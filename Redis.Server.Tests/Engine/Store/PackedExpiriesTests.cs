@@ -46,9 +46,9 @@ internal sealed class PackedExpiriesTests
         }
     }
 
-    [TestCase(1, 1, 1, 170)]
-    [TestCase(3, 12, 10, 260)]
-    [TestCase(3, 12, 500, 1240)]
+    [TestCase(1, 1, 1, 110)]
+    [TestCase(3, 12, 10, 190)]
+    [TestCase(3, 12, 1100, 1600)]
     [TestCase(2, 200, 10, 620)]
     [TestCase(50, 10, 10, 1400)]
     [TestCase(100, 10, 10, 2900)]
@@ -88,6 +88,42 @@ internal sealed class PackedExpiriesTests
         raised.Run("SWAPDB 0 3");
         raised.Run("DEL long");
         Assert.That(raised.Context.Databases.UsedMemory, Is.EqualTo(new Databases().UsedMemory));
+    }
+
+    [Test]
+    public void Hashes_ExpireByTimeAndThenByKey_HoweverTheirKeysHaveMoved()
+    {
+        const long start = 1_800_000_000_000;
+        using LocalExecutor node = new() { Now = start };
+        Random random = new(1);
+        ExpiryTable model = new();
+        for (int step = 0; step < 4000; step++)
+        {
+            string key = $"{random.Next(1500)}";
+            long time = start + random.Next(1, 50);
+            string[] command = random.Next(5) switch
+            {
+                0 => ["DEL", key],
+                1 => ["SET", key, "text"],
+                _ => ["HSETEX", key, "PXAT", $"{time}", "FIELDS", "1", "field", "value"],
+            };
+            node.Run(command);
+            byte[] name = Encoding.ASCII.GetBytes(key);
+            model.Remove(name);
+            if (node.Keyspace.Peek(name).Type == RedisType.Hash)
+                model.Set(name, time);
+            if (step % 1000 == 0)
+                node.Keyspace.Permute([.. Enumerable.Range(0, node.Keyspace.Count).OrderBy(_ => random.Next())]);
+        }
+
+        node.Databases.Now = start + 100;
+        Assert.That(node.Keyspace.HashesWithExpiry, Is.EqualTo(model.Count).And.GreaterThan(500));
+        for (; model.Count > 0; model.Remove(model.EarliestName))
+        {
+            Assert.That(node.Keyspace.HoldsExpired(model.EarliestName));
+            node.Keyspace.RemoveExpired(budget: 1);
+            Assert.That(node.Keyspace.HoldsExpired(model.EarliestName), Is.False);
+        }
     }
 
     [Test]

@@ -17,13 +17,55 @@ internal sealed class PinnedFieldExpiryTests
     [TestCase(1, 12, 70, "8dbac3a310833aca")]
     [TestCase(10, 4, 10, "d09609654655c1f0")]
     [TestCase(10, 6, 100, "9c9d8fe62852d29e")]
-    [TestCase(10, 12, 1500, "3fa13abd3792e7d7")]
+    [TestCase(10, 12, 400, "d42543120203adab")]
+    [TestCase(5, 12, 1500, "4977f09216dee8e7")]
     [TestCase(10, 90, 64, "d6a36a21689105e7")]
     [TestCase(10, 110, 66, "9e5eafd79f4c8879")]
     [TestCase(10, 900, 10, "6695bd081064fad0")]
     [TestCase(3, 80, 70, "74711e0409e0aa5a")]
     [LongInGate(DefaultCases = 3)]
-    public void RepliesEventsSizesAndDigests_StayTheSame(int version, int fields, int maxLength, string expected)
+    public void RepliesEventsSizesAndDigests_StayTheSame(int version, int fields, int maxLength, string expected) =>
+        Assert.That(Run(version, fields, maxLength, hasMemoryUsage: true), Is.EqualTo(expected));
+
+    /// <summary>
+    /// When a table of over 8 KB shrinks, the layout of its blocks decides whether it is rebuilt, which MEMORY USAGE
+    /// shows. Neither a packed hash nor a snapshot keeps that layout.
+    /// </summary>
+    [Test]
+    public void HashesThatShrinkFromSeveralBlocks_DifferOnlyInMemoryUsage() =>
+        Assert.That(Run(10, fields: 12, maxLength: 1500, hasMemoryUsage: false), Is.EqualTo("474590b26f1d4f6d"));
+
+    [Test]
+    public void ANodeWithoutObservers_ExpiresTheSameFields([Values(2, 4, 12)] int fields)
+    {
+        using LocalExecutor observed = new(), alone = new() { Now = observed.Now };
+        using Transcript events = new(), expected = new(), actual = new();
+        observed.Databases.AddObserver(events);
+        Drive(observed, expected);
+        Drive(alone, actual);
+
+        Assert.That(alone.Databases.Observer, Is.Null);
+        Assert.That(actual.Result, Is.EqualTo(expected.Result));
+        Assert.That(alone.Keyspace.ActivelyExpired, Is.EqualTo(observed.Keyspace.ActivelyExpired));
+        Assert.That(alone.Keyspace.ExpiredFields, Is.EqualTo(observed.Keyspace.ExpiredFields));
+        Assert.That(alone.Databases.ChangedKeys, Is.EqualTo(observed.Databases.ChangedKeys));
+
+        void Drive(LocalExecutor node, Transcript transcript)
+        {
+            Random random = new(fields);
+            for (int step = 0; step < 1500; step++)
+            {
+                transcript.Add(node.Run(NextCommand(random, fields, maxLength: 70)).Raw);
+                node.Now += random.Next(100);
+                node.Databases.Now = node.Now;
+                node.Databases.RemoveExpired(budget: random.Next(5));
+                node.Databases.EndEntry();
+                transcript.AddStateOf(node.Keyspace, hasMemoryUsage: true);
+            }
+        }
+    }
+
+    private static string Run(int version, int fields, int maxLength, bool hasMemoryUsage)
     {
         OracleRelease release = version == GroupVersion.Oldest ? OracleRelease.Redis70 : OracleRelease.Redis88;
         using LocalExecutor node = new(release) { Version = version, Now = 1_800_000_000_000 };
@@ -38,11 +80,11 @@ internal sealed class PinnedFieldExpiryTests
                 "return {redis.pcall(unpack(ARGV, 2, ARGV[1])), redis.pcall(unpack(ARGV, ARGV[1] + 1))}";
             string[] request = step % 4 == 0 ? ["EVAL", both, "0", $"{first.Length + 1}", .. first, .. second] : first;
             transcript.Add(node.Run(request).Raw);
-            transcript.AddStateOf(node.Keyspace);
+            transcript.AddStateOf(node.Keyspace, hasMemoryUsage);
         }
 
         Assert.That(node.Keyspace.ExpiredFields, Is.GreaterThan(50));
-        Assert.That(transcript.Result, Is.EqualTo(expected));
+        return transcript.Result;
     }
 
     private static string[] NextCommand(Random random, int fields, int maxLength)
@@ -85,7 +127,7 @@ internal sealed class PinnedFieldExpiryTests
 
         public void Add(ReadOnlySpan<byte> bytes) => _hash.AppendData(bytes);
 
-        public void AddStateOf(Keyspace keys)
+        public void AddStateOf(Keyspace keys, bool hasMemoryUsage)
         {
             StringBuilder state = new($"{keys.UsedMemory} {keys.EarliestExpiry} {keys.HashesWithExpiry}");
             for (int index = 0; index < keys.Count; index++)
@@ -94,7 +136,8 @@ internal sealed class PinnedFieldExpiryTests
                 Digest digest = default;
                 value.AddTo(ref digest);
                 Add(System.Runtime.InteropServices.MemoryMarshal.AsBytes([digest]));
-                state.AppendJoin(' ', value.Encoding, keys.MemoryOf(keys.KeyAt(index)), WorkCost.OfCopy(value));
+                long usage = hasMemoryUsage ? keys.MemoryOf(keys.KeyAt(index)) : 0;
+                state.AppendJoin(' ', value.Encoding, usage, WorkCost.OfCopy(value));
 
                 // Snapshots have the times in this order.
                 for (int i = 0; value.Object is HashValue { Expiry: { } times } && i < times.Count; i++)

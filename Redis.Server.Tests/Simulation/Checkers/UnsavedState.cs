@@ -26,7 +26,7 @@ internal static class UnsavedState
         ("Layout in memory. EngineGraph compares the content instead, in the order that commands see",
         [
             "ChunkedEntries _pages _pageCount _pageBits _chunkCount _chunkSlots _nominalCapacity",
-            "HashTable _buckets _newBuckets _migratedBuckets",
+            "HashTable _buckets _newBuckets _migratedBuckets", "HashExpiryHeap _slots",
             "KeyTable _records _slots", "ExpiryHeap _chunks _capacity", "RedisValue _data _bits",
             "ElementBlocks _blocks _indexCount _current _lastEvacuated _firstEmptied _firstVacant _vacantCount",
             "ElementBlocks FreedBytes", "ScoreTree _root members", "ExpiryTable _times",

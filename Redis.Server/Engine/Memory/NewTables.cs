@@ -80,7 +80,7 @@ internal sealed class NewTables(CommandContext context)
             if (context.Version >= GroupVersion.PackedFieldExpiries
                 && Find(command, args) is null or HashValue { CountsAsSmall: true })
             {
-                return CountedSize.ExpiringHash + args[command.SingleKeyPosition].Length;
+                return CountedSize.ExpiringHash;
             }
 
             return CountedSize.OrderedTable

@@ -7,7 +7,7 @@ namespace Redis.Server.Engine.Store;
 /// heap position plus one as its <c>ExpirySlot</c>, where 0 means no expiry. Ties are broken by key name, so the order
 /// is the same on every replica however its heap was built.
 /// </summary>
-internal sealed class ExpiryHeap
+internal class ExpiryHeap
 {
     private const int Arity = 4;
     private const int MinCapacity = 16;
@@ -55,7 +55,7 @@ internal sealed class ExpiryHeap
     /// <summary>Sets or changes the expiry of the key at index <paramref name="entry"/>.</summary>
     public void Set(int entry, long at)
     {
-        int position = _keys.EntryAt(entry).ExpirySlot - 1;
+        int position = SlotOf(entry) - 1;
         if (position < 0)
         {
             // The capacity doubles up to one chunk, and then grows by a chunk at a time.
@@ -68,13 +68,13 @@ internal sealed class ExpiryHeap
     }
 
     /// <summary>Removes the expiry of the key at index <paramref name="entry"/>; false if it had none.</summary>
-    public bool Remove(int entry)
+    public virtual bool Remove(int entry)
     {
-        ref KeyEntry key = ref _keys.EntryAt(entry);
-        int position = key.ExpirySlot - 1;
+        ref int slot = ref SlotOf(entry);
+        int position = slot - 1;
         if (position < 0)
             return false;
-        key.ExpirySlot = 0;
+        slot = 0;
         Count--;
         if (position != Count)
             Sift(position, ItemAt(Count));
@@ -90,6 +90,9 @@ internal sealed class ExpiryHeap
     /// <paramref name="slot"/> is the key's <c>ExpirySlot</c>.
     /// </summary>
     public void UpdateKeyIndex(int slot, int entry) => ItemAt(slot - 1).Entry = entry;
+
+    /// <summary>Where the slot of the key at an index is stored.</summary>
+    protected virtual ref int SlotOf(int entry) => ref _keys.EntryAt(entry).ExpirySlot;
 
     private ref Item ItemAt(int position) => ref _chunks[position >> ChunkBits][position & (ChunkSize - 1)];
 
@@ -145,7 +148,7 @@ internal sealed class ExpiryHeap
     private void Place(int position, Item item)
     {
         ItemAt(position) = item;
-        _keys.EntryAt(item.Entry).ExpirySlot = position + 1;
+        SlotOf(item.Entry) = position + 1;
     }
 
     private bool ExpiresBefore(Item left, Item right) =>

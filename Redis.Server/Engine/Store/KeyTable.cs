@@ -200,15 +200,6 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return entry.IsOutOfLine ? _slots[entry.OutOfLineIndex].Value : default;
     }
 
-    /// <summary>Whether the value is a hash that has expiring fields, or may have had some in this log entry.</summary>
-    public bool MayHaveFieldExpiriesAt(int index)
-    {
-        ref KeyEntry entry = ref EntryAt(index);
-        return entry.IsOutOfLine
-            ? _slots[entry.OutOfLineIndex].Value.Object is HashValue
-            : _records.HeaderAt(entry.Record).Kind == RecordKind.ExpiringHash;
-    }
-
     /// <summary>The <see cref="RedisObject.EarliestExpiry"/> of any value. It creates no object.</summary>
     public long EarliestFieldExpiryAt(int index)
     {

@@ -26,7 +26,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private readonly Databases _databases;
     private KeyTable _keys = new();
     private ExpiryHeap _expiries;
-    private ExpiryTable _expiringHashes = new(); // by key: the earliest expiry of the hash's fields
+    private HashExpiryHeap _expiringHashes;
     private SnapshotSection? _snapshot;
     private DigestSection? _digest;
     private WatchTable? _watched;
@@ -38,6 +38,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases = databases;
         Number = number;
         _expiries = new ExpiryHeap(_keys);
+        _expiringHashes = new HashExpiryHeap(_keys);
     }
 
     /// <summary>The database number, as used by SELECT.</summary>
@@ -54,7 +55,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public int HashesWithExpiry => _expiringHashes.Count;
 
     /// <summary>The earliest expiry of a key or hash field; long.MaxValue if there is none.</summary>
-    public long EarliestExpiry => Math.Min(_expiries.EarliestTime, _expiringHashes.Earliest);
+    public long EarliestExpiry => Math.Min(_expiries.EarliestTime, _expiringHashes.EarliestTime);
 
     /// <summary>Mean remaining life of the expiring keys in milliseconds.</summary>
     public double AverageTtl(long now) => _expiries.AverageTtl(now);
@@ -214,7 +215,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
             _databases.Blocked.SignalKeyAsReady(Number, key);
 
         if (value.Object is HashValue { Expiry: not null } hash)
-            ScheduleFieldExpiry(key, hash);
+            ScheduleFieldExpiry(index, hash);
     }
 
     /// <summary>Sets a key to a string, reusing the previous value's memory if it fits.</summary>
@@ -300,8 +301,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
         }
 
         int fields = 0;
-        while (keys + fields < budget && _expiringHashes.Earliest < _databases.Now)
-            fields += ExpireFields(_expiringHashes.EarliestName, budget - keys - fields);
+        while (keys + fields < budget && _expiringHashes.EarliestTime < _databases.Now)
+            fields += ExpireFields(_expiringHashes.EarliestKeyIndex, budget - keys - fields);
         ActivelyExpired = (ActivelyExpired.Keys + keys, ActivelyExpired.Fields + fields);
         return keys + fields;
     }
@@ -311,10 +312,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public void ScheduleFieldExpiry(ReadOnlySpan<byte> key, HashValue hash)
     {
-        if (hash.Expiry is { } fields)
-            _expiringHashes.Set(key, fields.Earliest);
-        else if (_expiringHashes.Count > 0)
-            _expiringHashes.Remove(key);
+        if (hash.Expiry is null && _expiringHashes.Count == 0)
+            return;
+        if (_keys.IndexOf(key) is >= 0 and int index)
+            ScheduleFieldExpiry(index, hash);
     }
 
     /// <summary>Packs the expiries of the small hashes that were last modified while values did not shrink.</summary>
@@ -369,7 +370,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         added.Usage = _databases.AccessSeconds;
         added.SnapshotEpoch = SnapshotEpoch;
         if (value.Object is HashValue { Expiry: not null } hash)
-            ScheduleFieldExpiry(key, hash);
+            ScheduleFieldExpiry(index, hash);
         if (expiry >= 0)
             _expiries.Set(index, expiry);
         return true;
@@ -698,10 +699,19 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void Permute(int[] indexes)
     {
         _keys.Permute(indexes);
+        _expiringHashes.Permute(indexes);
         for (int i = 0; i < _keys.Count; i++)
             OnKeyMovedTo(i);
 
         RebuildSlotIndex();
+    }
+
+    private void ScheduleFieldExpiry(int index, HashValue hash)
+    {
+        if (hash.Expiry is { } fields)
+            _expiringHashes.Set(index, fields.Earliest);
+        else
+            _expiringHashes.Remove(index);
     }
 
     private void Clear()
@@ -714,7 +724,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _digest = null;
         _keys = new KeyTable();
         _expiries = new ExpiryHeap(_keys);
-        _expiringHashes = new ExpiryTable();
+        _expiringHashes = new HashExpiryHeap(_keys);
         RebuildSlotIndex();
     }
 
@@ -747,8 +757,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
         BeforeModify(index);
         RedisValue former = _keys.OutOfLineValueAt(index);
         _databases.Blocked.OnKeyDeleting(Number, key, former);
-        if (_expiringHashes.Count > 0 && _keys.MayHaveFieldExpiriesAt(index))
-            _expiringHashes.Remove(key);
+        if (_expiringHashes.Count > 0)
+            _expiringHashes.Remove(index);
         if (_databases.Observer is not null)
             NotifyReplaced(key, _keys.ValueAt(index).Type, type);
         if (found.ExpirySlot != NoExpirySlot && !keepExpiry)
@@ -814,30 +824,41 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private void RepeatReadIfPastOnLeader(long expiry) => _databases.SawExpiredKey |= expiry < _databases.RerunCutoff;
 
     /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
-    private int ExpireFields(ReadOnlySpan<byte> key, int budget)
+    private int ExpireFields(int index, int budget)
     {
-        int index = _keys.IndexOf(key);
-        if (index < 0 || _keys.ValueAt(index).Object is not HashValue { Expiry: not null })
+        ReadOnlySpan<byte> key = _keys.KeyAt(index); // stays valid after a removal, until the log entry ends
+        if (_keys.ValueAt(index).Object is not HashValue { Expiry: not null } hash)
         {
-            _expiringHashes.Remove(key);
+            _expiringHashes.Remove(index);
             return 0;
         }
 
-        BeforeModify(index);
-        HashValue hash = (HashValue)_keys.ValueForWrite(index).Object!;
+        // If all fields go and nobody is told of them, they need not be sorted and removed one by one.
+        bool goesWhole = hash.Expiry is PackedExpiries && hash.Count <= budget && hash.CountAt(_databases.Now) == 0;
+        if (goesWhole && _databases.Observer is null)
+        {
+            ExpiredFields += hash.Count;
+            SignalFieldsExpired(key);
+            RemoveEmptiedHash(index, key);
+            return hash.Count;
+        }
+
+        hash = (HashValue)ValueForWriteAt(index).Object!;
         if (!_databases.ShrinksValues)
             hash.Unflatten(); // HSCAN in the oldest log entries shows how removals have reordered a table's chains
         int removed = hash.RemoveExpired(_databases.Now, budget, this, key);
-        ScheduleFieldExpiry(key, hash);
+        ScheduleFieldExpiry(index, hash);
         if (removed > 0)
             SignalFieldsExpired(key);
         if (hash.Count == 0)
-        {
-            RemoveAt(index);
-            SignalModified(key, EventClass.Generic, "del"u8);
-        }
-
+            RemoveEmptiedHash(index, key);
         return removed;
+    }
+
+    private void RemoveEmptiedHash(int index, ReadOnlySpan<byte> key)
+    {
+        RemoveAt(index);
+        SignalModified(key, EventClass.Generic, "del"u8);
     }
 
     private void Expire(int index)
@@ -864,7 +885,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private void RemoveAt(int index)
     {
         if (_expiringHashes.Count > 0)
-            _expiringHashes.Remove(_keys.KeyAt(index));
+            _expiringHashes.Remove(index);
         int last = _keys.Count - 1;
         BeforeModify(index);
         // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
@@ -874,6 +895,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(index), _keys.OutOfLineValueAt(index));
         Slots?.OnKeyRemoving(index);
         _keys.RemoveAt(index);
+        _expiringHashes.OnKeyRemoved(index, last);
         if (index != last)
             OnKeyMovedTo(index);
     }

@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Values;
 /// grows in short steps, and each step leaves a copy of the last page as a gap in the heap.
 /// </summary>
 /// <remarks>
-/// MEMORY USAGE reports a "nominal" capacity, in chunks, instead of the allocated one. Its rules must not change. Before
+/// MEMORY USAGE reports a "nominal" capacity, in chunks, and not the allocated one. Its rules must not change. Before
 /// GroupVersion.AgreedLocalReplies, a script could store its own node's reply in a key. A node that replays such a log
 /// entry runs the script again, and would store another number if the rules had changed.
 /// <code>
@@ -60,6 +60,8 @@ internal abstract class ChunkedEntries<TItem>
 
     private int PageSize => 1 << _pageBits;
 
+    private int LastPageStart => (_pageCount - 1) << _pageBits;
+
     // The entries by which the last page grows.
     private int GrowthStep => Count == 0 ? MinCapacity : Math.Max(2 * MinCapacity, Count / GrowthDivisor);
 
@@ -88,19 +90,16 @@ internal abstract class ChunkedEntries<TItem>
             Array.Resize(ref _pages[page], Math.Min(PageSize, length + GrowthStep));
     }
 
-    /// <summary>Shortens the pages that are not full. The number of chunks stays.</summary>
+    /// <summary>Frees spare entries. The number of chunks stays.</summary>
     protected void TrimPages()
     {
-        // A page with more than one and a half growth steps to spare keeps half a step.
-        for (int page = Count >> _pageBits; page < _pageCount; page++)
-        {
-            int used = Count - (page << _pageBits); // negative for a spare page beyond the last entry
-            if (_pages[page].Length > Math.Max(0, used + (GrowthStep * 3 / 2)))
-                Array.Resize(ref _pages[page], Math.Max(0, used + (GrowthStep / 2)));
-        }
-
-        while (_pageCount > 0 && _pages[_pageCount - 1].Length == 0)
+        // A table with more than one and a half growth steps to spare keeps half a step.
+        if (_pageCount == 0 || LastPageStart + _pages[_pageCount - 1].Length <= Count + (GrowthStep * 3 / 2))
+            return;
+        int kept = Count + (GrowthStep / 2);
+        while (LastPageStart >= kept)
             RemoveLastPage();
+        Array.Resize(ref _pages[_pageCount - 1], kept - LastPageStart);
     }
 
     /// <summary>Lowers the nominal capacity if less than half of it is used. Runs after each TrimPages.</summary>
@@ -196,7 +195,7 @@ internal abstract class ChunkedEntries<TItem>
     private void RemoveLastPage()
     {
         _pages[--_pageCount] = null!;
-        if (_pageCount < _pages.Length / 2)
+        if (_pageCount <= _pages.Length / 2)
             Array.Resize(ref _pages, _pageCount);
     }
 }

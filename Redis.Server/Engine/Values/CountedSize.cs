@@ -30,9 +30,9 @@ internal static class CountedSize
 
     /// <summary>
     /// What a hash with <see cref="PackedExpiries"/> takes besides its fields, its times and its key: the record's
-    /// prefix, and an entry in the database's table of such hashes.
+    /// prefix, and an entry in the database's heap of such hashes.
     /// </summary>
-    public const int ExpiringHash = 72;
+    public const int ExpiringHash = 32;
 
     /// <summary>A key whose value counts <paramref name="valueBytes"/>, without its table entry.</summary>
     public static long OfKey(int nameLength, long valueBytes) =>

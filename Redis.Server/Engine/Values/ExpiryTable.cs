@@ -1,9 +1,6 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>
-/// Expiry times by name, indexed both by name and by time. The names are the fields of a large hash, or the keys of
-/// the hashes with expiring fields.
-/// </summary>
+/// <summary>The expiry times of a large hash's fields, indexed both by name and by time.</summary>
 internal sealed class ExpiryTable : FieldExpiries
 {
     private readonly ElementTable<long> _times;

@@ -87,10 +87,16 @@ internal static class HashAccess
         hash = null!;
         if (!TryWrite(context, args, out HashValue? found))
             return false;
-        hash = found ?? new HashValue();
-        if (found == null)
-            context.Keyspace.Set(args[1], new RedisValue(hash));
+        hash = found ?? Create(context, args[1]);
         return true;
+    }
+
+    /// <summary>Stores an empty hash at a key that is absent.</summary>
+    public static HashValue Create(CommandContext context, ReadOnlySpan<byte> key)
+    {
+        HashValue hash = new();
+        context.Keyspace.Set(key, new RedisValue(hash));
+        return hash;
     }
 
     /// <summary>Publishes the events for removed fields, and deletes the key if the hash is empty.</summary>

@@ -148,8 +148,10 @@ internal static class HashFieldCommands
             return;
         }
 
-        // Create the hash only now that the condition holds. This cannot fail, because the type was checked above.
-        HashAccess.TryWriteOrCreate(context, args, out HashValue hash);
+        // A second lookup removes further expired fields, as it has in earlier log entries.
+        if (found != null)
+            HashAccess.TryWrite(context, args, out found);
+        HashValue hash = found ?? HashAccess.Create(context, args[1]);
         HashCommands.SetPairs(context, hash, args, options.FirstField, options.KeepsExpiry);
         HashAccess.OnFieldsChanged(context, args[1], hash, "hset"u8);
         if (options.Time is { } time)

@@ -166,15 +166,14 @@ internal sealed class HashValue : RedisObject
     /// The part of the counted size that a small hash with expiring fields does not need, and that does not count from
     /// <see cref="GroupVersion.PackedFieldExpiries"/> on. It is never negative, so that an upgrade fills no node.
     /// </summary>
-    /// <param name="keyLength">The database's table of these hashes holds a second copy of the key.</param>
     public long DiscountFor(int keyLength)
     {
         if (_expiry == null || !CountsAsSmall)
             return 0;
         long bytes = (IsListPack ? _pack.Size : FlatBound) + PackedExpiries.SizeOf(_expiry.Count);
-        if (bytes > MaxExpiringRecordBytes)
+        if (bytes > MaxExpiringRecordBytes || keyLength > RecordHeader.MaxBytes)
             bytes += 2 * CountedSize.OutOfLine; // for the fields and for the times
-        return Math.Max(0, CountedBytes - (bytes + CountedSize.ExpiringHash + keyLength));
+        return Math.Max(0, CountedBytes - bytes - CountedSize.ExpiringHash);
     }
 
     /// <summary>Counts the fields that have not expired at <paramref name="now"/>.</summary>
@@ -559,7 +558,7 @@ internal sealed class HashValue : RedisObject
         return new PackedValue(RecordKind.ExpiringHash, _pack.Bytes) { Prefix = capacity, Suffix = times };
     }
 
-    /// <summary>Must precede each change of the listpack's size, so that its capacity develops as in an array.</summary>
+    /// <summary>Must precede each change of the listpack's size, so that its capacity grows as in an array.</summary>
     private void RestoreCapacity()
     {
         if (_imitatedCapacity != 0)

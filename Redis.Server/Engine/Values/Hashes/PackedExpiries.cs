@@ -62,7 +62,8 @@ internal sealed class PackedExpiries : FieldExpiries
 
     private ref Header Imitated => ref MemoryMarshal.AsRef<Header>(Bytes);
 
-    private Span<ushort> Positions => MemoryMarshal.Cast<byte, ushort>(Bytes[HeaderBytes..])[.._count];
+    private Span<ushort> Positions =>
+        MemoryMarshal.Cast<byte, ushort>(_array.AsSpan(_start + HeaderBytes, _count * sizeof(ushort)));
 
     private Span<long> Times => TimesIn(Bytes);
 
@@ -200,7 +201,7 @@ internal sealed class PackedExpiries : FieldExpiries
         return buffer[..count];
     }
 
-    /// <summary>Follows the listpack after the field at a position has grown by this many bytes, or was added.</summary>
+    /// <summary>Follows the listpack after the field at a position was added, or has changed its size.</summary>
     public void OnFieldWritten(int position, int growth)
     {
         _lastFound = position;
