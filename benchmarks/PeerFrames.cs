@@ -52,7 +52,8 @@ public class PeerFrames
         for (int i = 0; i < Operations; i += Batch)
         {
             ByteReader reader = PeerCodec.Open(_frame);
-            foreach (ref readonly LogEntry entry in PeerCodec.ReadAppendRequest(ref reader, ref _scratch).Entries.Span)
+            AppendRequest request = MessageCodec.ReadAppendRequest(ref reader, ref _scratch);
+            foreach (ref readonly LogEntry entry in request.Entries.Span)
                 bytes += entry.Payload.Length;
         }
 

@@ -164,7 +164,7 @@ internal sealed class LoneDriver
         foreach (byte[] frame in Connection!.Frames.Where(frame => PeerCodec.Kind(frame) == PeerFrame.AppendRequest))
         {
             ByteReader reader = PeerCodec.Open(frame);
-            commits.Add(PeerCodec.ReadAppendRequest(ref reader, ref entries).Committed);
+            commits.Add(MessageCodec.ReadAppendRequest(ref reader, ref entries).Committed);
         }
 
         Connection.Frames.Clear();

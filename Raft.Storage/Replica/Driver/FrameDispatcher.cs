@@ -102,7 +102,7 @@ internal sealed class FrameDispatcher<TWaiter>(
     private void OnAppendRequest(RaftServer server, int from, ref ByteReader reader, PeerFrameContext scratch)
     {
         AppendRequest request =
-            parts.Packer.Pack(PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
+            parts.Packer.Pack(MessageCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
 
         // The leader's status follows Raft's fields. Its permit says which member may take a snapshot next.
         parts.Status.SnapshotPermit = reader.OptionalLong();
@@ -121,7 +121,7 @@ internal sealed class FrameDispatcher<TWaiter>(
 
     private void OnAppendReply(RaftServer server, int from, ref ByteReader reader)
     {
-        AppendReply reply = PeerCodec.ReadAppendReply(ref reader);
+        AppendReply reply = MessageCodec.ReadAppendReply(ref reader);
         parts.Status.Record(from, time: reader.OptionalLong(), server.Configuration);
         parts.Status.Record(from, (PeerStatusFlags)reader.OptionalLong());
         parts.Links.LinkTo(from)?.Appends.OnReply(reply);
@@ -146,7 +146,7 @@ internal sealed class FrameDispatcher<TWaiter>(
         }
 
         driver.Counters.SnapshotPartsReceived++;
-        SnapshotRequest request = PeerCodec.ReadSnapshotRequest(ref reader);
+        SnapshotRequest request = MessageCodec.ReadSnapshotRequest(ref reader);
 
         // Drop the chunk while too many entries wait for this member's disk. An installed snapshot would acknowledge
         // them, and the leader would send still more. The leader repeats a dropped chunk as it does a lost one.
@@ -158,7 +158,7 @@ internal sealed class FrameDispatcher<TWaiter>(
 
     private void OnVoteReply(RaftServer server, int from, ref ByteReader reader)
     {
-        VoteReply reply = PeerCodec.ReadVoteReply(ref reader);
+        VoteReply reply = MessageCodec.ReadVoteReply(ref reader);
         parts.Status.Record(from, time: reader.OptionalLong(), server.Configuration);
         server.Time = host.EntryTime; // if this vote wins the election, the first entry gets this time
         server.Receive(from, reply);
@@ -166,7 +166,7 @@ internal sealed class FrameDispatcher<TWaiter>(
 
     private void OnReadIndexReply(RaftServer server, int from, ref ByteReader reader)
     {
-        ReadIndexReply reply = PeerCodec.ReadReadIndexReply(ref reader);
+        ReadIndexReply reply = MessageCodec.ReadReadIndexReply(ref reader);
         if (from == server.Leader)
             driver.LeaderTime.OnReceived(reader.OptionalLong());
 

@@ -31,41 +31,8 @@ internal abstract class PeerMessages
     /// The frame is malformed or is not a Raft message. Raft is unchanged.
     /// </exception>
     public static void Dispatch(RaftServer server, int from, PeerFrame kind, ref ByteReader reader,
-        PeerFrameContext scratch)
-    {
-        switch (kind)
-        {
-            case PeerFrame.AppendRequest:
-                server.Receive(from, PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries));
-                break;
-            case PeerFrame.AppendReply:
-                server.Receive(from, PeerCodec.ReadAppendReply(ref reader));
-                break;
-            case PeerFrame.VoteRequest:
-                server.Receive(from, PeerCodec.ReadVoteRequest(ref reader));
-                break;
-            case PeerFrame.VoteReply:
-                server.Receive(from, PeerCodec.ReadVoteReply(ref reader));
-                break;
-            case PeerFrame.SnapshotRequest:
-                server.Receive(from, PeerCodec.ReadSnapshotRequest(ref reader));
-                break;
-            case PeerFrame.SnapshotReply:
-                server.Receive(from, PeerCodec.ReadSnapshotReply(ref reader));
-                break;
-            case PeerFrame.TimeoutNow:
-                server.Receive(from, PeerCodec.ReadTimeoutNow(ref reader));
-                break;
-            case PeerFrame.ReadIndexRequest:
-                server.Receive(from, PeerCodec.ReadReadIndexRequest(ref reader));
-                break;
-            case PeerFrame.ReadIndexReply:
-                server.Receive(from, PeerCodec.ReadReadIndexReply(ref reader));
-                break;
-            default:
-                throw new FormatException($"A peer frame of unknown kind {(byte)kind}.");
-        }
-    }
+        PeerFrameContext scratch) =>
+        MessageCodec.Dispatch(server, from, (MessageKind)kind, ref reader, ref scratch.Entries);
 
     public virtual void Send(int to, in VoteRequest message)
     {

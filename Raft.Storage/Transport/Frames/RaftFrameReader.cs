@@ -9,7 +9,7 @@ namespace Raft.Storage;
 /// </summary>
 public sealed class RaftFrameReader
 {
-    private readonly PeerFrameContext _scratch = new();
+    private LogEntry[] _entries = [];
 
     /// <summary>
     /// Returns the total length of the frame that starts at the first byte, or 0 if its header is incomplete.
@@ -26,10 +26,6 @@ public sealed class RaftFrameReader
     public void Deliver(RaftServer server, int from, ReadOnlyMemory<byte> frame)
     {
         ArgumentNullException.ThrowIfNull(server);
-        if (frame.Length < PeerCodec.HeaderSize || PeerCodec.FrameLength(frame.Span) != frame.Length)
-            throw new FormatException("Not one whole frame.");
-
-        ByteReader reader = PeerCodec.Open(frame);
-        PeerMessages.Dispatch(server, from, PeerCodec.Kind(frame.Span), ref reader, _scratch);
+        MessageCodec.Deliver(server, from, frame, ref _entries);
     }
 }

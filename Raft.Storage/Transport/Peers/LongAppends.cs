@@ -95,8 +95,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (!IsInFlight || message.Term != _termInFlight)
             return false;
 
-        byte[] frame = new byte[PeerCodec.TimeoutNowSize];
-        PeerCodec.Write(frame, message);
+        byte[] frame = new byte[MessageCodec.TimeoutNowSize];
+        MessageCodec.Write(frame, message);
         _lane!.Send(frame, default, []);
         _timeoutNowTerm = message.Term;
         return true;
@@ -168,7 +168,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             // An append's commit index must not exceed its own last entry.
             long committed = Math.Min(rest.Committed, rest.Previous.Index + entries.Length);
             (byte[] head, byte[] tail) =
-                PeerCodec.EncodeHeadAndTail(rest with { Entries = entries, Committed = committed }, snapshotPermit);
+                MessageCodec.EncodeHeadAndTail(rest with { Entries = entries, Committed = committed }, snapshotPermit);
             lane.Send(head, last.Payload, tail);
             if (large >= 0)
             {

@@ -18,23 +18,23 @@ internal static class PromiseChecker
         switch (kind)
         {
             case PeerFrame.VoteRequest:
-                VoteRequest request = PeerCodec.ReadVoteRequest(ref reader);
+                VoteRequest request = MessageCodec.ReadVoteRequest(ref reader);
                 return Unless(request.IsPreVote || disk.HasVote(request.Term, request.Candidate), request);
             case PeerFrame.VoteReply:
-                VoteReply vote = PeerCodec.ReadVoteReply(ref reader);
+                VoteReply vote = MessageCodec.ReadVoteReply(ref reader);
                 if (!vote.Granted)
                     return Unless(disk.Term >= vote.Term, vote);
 
                 return Unless(vote.IsPreVote || disk.HasVote(vote.Term, receiver.Synced.NodeId), vote);
             case PeerFrame.AppendRequest:
                 LogEntry[] entries = [];
-                AppendRequest append = PeerCodec.ReadAppendRequest(ref reader, ref entries);
+                AppendRequest append = MessageCodec.ReadAppendRequest(ref reader, ref entries);
                 return Unless(HasLog(sender, append.Term, append.Announced), append);
             case PeerFrame.AppendReply:
-                AppendReply reply = PeerCodec.ReadAppendReply(ref reader);
+                AppendReply reply = MessageCodec.ReadAppendReply(ref reader);
                 return Unless(HasLog(sender, reply.Term, reply.Success ? reply.Match : 0), reply);
             case PeerFrame.SnapshotReply:
-                SnapshotReply stored = PeerCodec.ReadSnapshotReply(ref reader);
+                SnapshotReply stored = MessageCodec.ReadSnapshotReply(ref reader);
                 return Unless(HasLog(sender, stored.Term, stored.Installed ? stored.Snapshot.Last.Index : 0), stored);
             case PeerFrame.SnapshotRequest or PeerFrame.TimeoutNow:
             case PeerFrame.ReadIndexRequest or PeerFrame.ReadIndexReply:

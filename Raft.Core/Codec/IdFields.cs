@@ -1,6 +1,11 @@
+// Raft.Storage compiles this file too.
+#if RAFT_CORE
+namespace Raft.Core.Codec;
+#else
 using Raft.Core;
 
 namespace Raft.Storage;
+#endif
 
 internal static class IdFields
 {

@@ -1,8 +1,10 @@
 using System.Buffers.Binary;
 
-// The server compiles this file too, into a project that must not reference Raft.
+// Raft.Storage compiles this file too, and so does the server's engine, which must not reference Raft.
 #if REDIS_SERVER
 namespace Redis.Server.Engine.Formats;
+#elif RAFT_CORE
+namespace Raft.Core.Codec;
 #else
 namespace Raft.Storage;
 #endif

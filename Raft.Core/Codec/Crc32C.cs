@@ -4,11 +4,20 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
+// Raft.Storage compiles this file too.
+#if RAFT_CORE
+namespace Raft.Core.Codec;
+#else
 namespace Raft.Storage;
+#endif
 
 /// <summary>CRC-32C (Castagnoli), as in iSCSI, hardware-accelerated where the processor supports it.</summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
+#if RAFT_CORE
+internal static class Crc32C
+#else
 public static class Crc32C
+#endif
 {
     // The CRC instruction takes three cycles, but the processor can start one in every cycle. So the checksums of three
     // adjacent blocks of the input (lanes) are computed side by side.
