@@ -6,11 +6,11 @@ namespace Raft.Core;
 /// A host needs seven calls, which come first: <see cref="Periodic"/>,
 /// <see cref="Receive(int, in VoteRequest)">Receive</see>, <see cref="Propose"/>, <see cref="RequestRead"/>,
 /// <see cref="Replicate"/>, <see cref="LogSynced"/> and <see cref="EntriesApplied"/>. Those for membership and
-/// snapshots follow, and the rest are optional.
+/// snapshots follow, and the rest are optional. <see cref="SimpleRaftServer"/> needs only three callbacks.
 /// </summary>
 /// <remarks>
-/// Not thread-safe: the host passes one input at a time. An exception from an input means that an invariant was
-/// violated or a callback failed. The server then rejects all further input with
+/// Not thread-safe: the host passes one input at a time. A call with an invalid argument changes nothing. Any other
+/// exception means that an invariant was violated or a callback failed. The server then rejects all further input with
 /// <see cref="InvalidOperationException"/>, and must be restarted from disk. The best order for a batch of inputs is
 /// <see cref="Time"/>, <see cref="Periodic"/>, messages and reports, proposals and reads, and finally
 /// <see cref="Replicate"/>.
@@ -18,6 +18,9 @@ namespace Raft.Core;
 public sealed class RaftServer
 {
     private const int TicksPerHeartbeat = 4;
+
+    // The bound of a term and of the clock's ticks, so that adding to them cannot overflow.
+    private const long MaxCounter = long.MaxValue - (long.MaxValue / 4);
 
     private readonly RaftState _state;
     private readonly Election _election;
@@ -92,10 +95,13 @@ public sealed class RaftServer
     /// The time since the last call, 0 or more, by a monotonic clock. For <see cref="RaftOptions.LeaseReads"/> the
     /// clock must keep running while the machine is suspended.
     /// </param>
-    /// <exception cref="ArgumentOutOfRangeException">The elapsed time is negative.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">The elapsed time is negative or overflows the clock.</exception>
     public void Periodic(TimeSpan elapsed)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(elapsed, TimeSpan.Zero);
+        if (elapsed.Ticks > MaxCounter - _state.Now.Ticks)
+            throw new ArgumentOutOfRangeException(nameof(elapsed), HostDuties.ElapsedTime);
+
         BeginInput();
         _state.Tick(elapsed);
         if (_state.Role == RaftRole.Leader)
@@ -139,6 +145,8 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in AppendRequest message)
     {
+        ThrowIfBusy();
+        HostDuties.CheckMessage(_state, message);
         BeginMessage(from);
         _append.Receive(from, message);
         FinishInput();
@@ -158,6 +166,8 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in SnapshotRequest message)
     {
+        ThrowIfBusy();
+        HostDuties.CheckMessage(message);
         BeginMessage(from);
         _snapshots.Receive(from, message);
         FinishInput();
@@ -250,6 +260,7 @@ public sealed class RaftServer
     public void Replicate()
     {
         BeginInput();
+        _state.Monitor.OnBatch();
         if (_leaderReads.NeedsRound)
             _finalizer.BeginRound(); // also sends the new entries
         else if (_state.Role == RaftRole.Leader)
@@ -281,6 +292,8 @@ public sealed class RaftServer
     /// </exception>
     public void EntriesApplied(long index)
     {
+        ThrowIfBusy();
+        HostDuties.CheckApplied(_state, index);
         BeginInput();
         _feed.Applied(index);
         FinishInput();
@@ -322,6 +335,9 @@ public sealed class RaftServer
     public void BootstrapTogether(IReadOnlyCollection<Member> founders)
     {
         ArgumentNullException.ThrowIfNull(founders);
+        if (founders.Any(founder => founder?.Address is null || !Enum.IsDefined(founder.Role)))
+            throw new ArgumentException("Each founder needs an address and a known role.", nameof(founders));
+
         ClusterConfiguration configuration = founders.Aggregate(
             ClusterConfiguration.Empty, static (all, founder) => all.With(founder));
         bool hasDistinctIds = configuration.Members.Count == founders.Count;
@@ -414,8 +430,12 @@ public sealed class RaftServer
     /// <param name="address">Its new address.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
-    public ProposeResult MoveMember(int nodeId, string address, out EntryId id) =>
-        ChangeMembers((Membership members, out EntryId entry) => members.Move(nodeId, address, out entry), out id);
+    public ProposeResult MoveMember(int nodeId, string address, out EntryId id)
+    {
+        ArgumentNullException.ThrowIfNull(address);
+        return ChangeMembers(
+            (Membership members, out EntryId entry) => members.Move(nodeId, address, out entry), out id);
+    }
 
     /// <summary>
     /// Demotes a voter to a non-voter. It is promoted again after <see cref="AllowPromotion"/> or a change of leader.
@@ -449,6 +469,7 @@ public sealed class RaftServer
     /// <param name="minTerm">The lowest term in which the recovered cluster continues.</param>
     public void RecoverAlone(long minTerm)
     {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(minTerm, MaxCounter);
         BeginInputWith(() => _membership.RecoverAlone(minTerm));
         _state.NeedsSnapshot = false; // no member is left that could send a snapshot
         _election.Campaign(isTransfer: false, "forced recovery as the only member");
@@ -476,6 +497,8 @@ public sealed class RaftServer
     public void SnapshotTaken(SnapshotId snapshot)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(snapshot.Size, _state.IsWitness ? 0 : 1, nameof(snapshot));
+        ThrowIfBusy();
+        HostDuties.CheckTaken(_state, snapshot.Last);
         BeginInput();
         _compaction.SnapshotTaken(snapshot);
         if (_state.TryAdvanceSynced(snapshot.Last))
@@ -494,6 +517,8 @@ public sealed class RaftServer
     /// <exception cref="InvalidOperationException">This snapshot is not being installed.</exception>
     public void SnapshotInstalled(SnapshotId snapshot)
     {
+        ThrowIfBusy();
+        HostDuties.CheckInstalling(_state, snapshot);
         BeginInput();
         _snapshots.Installed(snapshot);
         _feed.Applied(_state.Applied); // the entries that the snapshot covers no longer count as unapplied
@@ -507,8 +532,10 @@ public sealed class RaftServer
     /// <exception cref="InvalidOperationException">This snapshot is not being installed.</exception>
     public void SnapshotRejected(SnapshotId snapshot)
     {
+        ThrowIfBusy();
+        HostDuties.CheckInstalling(_state, snapshot);
         BeginInput();
-        _snapshots.Rejected(snapshot);
+        _snapshots.Rejected();
         FinishInput();
     }
 
@@ -585,7 +612,7 @@ public sealed class RaftServer
     public LogCursors Cursors => _state.Cursors;
 
     /// <summary>Returns a copy of the server's state for monitoring.</summary>
-    public RaftStatus Status() => StatusReport.Create(_state, _transfer.IsInProgress);
+    public RaftStatus Status() => StatusReport.Create(_state, _transfer.IsInProgress, _feed.AwaitsApplied);
 
     /// <summary>Settings; may be replaced between inputs.</summary>
     /// <exception cref="ArgumentOutOfRangeException">An option is out of its range; the settings stay as they
@@ -614,8 +641,11 @@ public sealed class RaftServer
     /// <summary>The timestamp that an entry proposed now would get.</summary>
     public long NextEntryTime => Math.Max(_state.Time, _state.LastEntryTime);
 
-    /// <summary>The shared internal state, exposed for invariant checks and tests.</summary>
+    /// <summary>The shared internal state.</summary>
     internal RaftState State => _state;
+
+    /// <summary>Whether an input is running or has failed.</summary>
+    internal bool IsBusy => _isBusy;
 
     // Optional: elections and faults.
 
@@ -925,18 +955,25 @@ public sealed class RaftServer
     /// </summary>
     private void BeginInput()
     {
+        ThrowIfBusy();
+        _isBusy = true;
+    }
+
+    private void ThrowIfBusy()
+    {
         if (_isBusy)
         {
             throw new InvalidOperationException(
-                "An input from within a callback, or after an input that failed: Raft takes one input at a time.");
+                "Raft takes one input at a time, and the last one has not ended. The host must not call the server "
+                + "from two threads at once or from a callback, so it must queue the messages of Send. If a callback "
+                + "or an input has thrown an exception, the host must restart the server from its stored state.");
         }
-
-        _isBusy = true;
     }
 
     private void BeginMessage(int sender)
     {
         BeginInput();
+        _state.Monitor.OnMessage(sender);
         if (_state.Disconnected.Count > 0)
             _state.Disconnected.Remove(sender);
     }

@@ -56,7 +56,7 @@ internal sealed class FollowerAppend(RaftState state, long runId)
             return;
         }
 
-        bool isAppended = Store(previous, request.Entries.Span);
+        bool isAppended = Store(request.Entries.Span);
         _verified = Math.Max(_verified, previous.Index + request.Entries.Length);
         state.Commit(Math.Min(request.Committed, _verified));
         _announced = Math.Max(_announced, request.Announced);
@@ -124,13 +124,11 @@ internal sealed class FollowerAppend(RaftState state, long runId)
     /// conflicting entry, because the request may be stale and shorter than the log. Entries up to the log's base (the
     /// last compacted entry) are committed and therefore match.
     /// </summary>
-    private bool Store(EntryId previous, ReadOnlySpan<LogEntry> entries)
+    private bool Store(ReadOnlySpan<LogEntry> entries)
     {
         for (int i = 0; i < entries.Length; i++)
         {
             ref readonly LogEntry entry = ref entries[i];
-            Check.That(entry.Index == previous.Index + i + 1 && entry.Term <= state.Term,
-                "entries of a message are consecutive");
             Check.That(entry.Index != state.Log.Base.Index || entry.Id == state.Log.Base,
                 "compacted entries are committed");
             if (entry.Index <= state.Log.Base.Index || state.Contains(entry.Id))

@@ -21,6 +21,10 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     private bool IsPaused =>
         _unappliedBytes >= state.Options.MaxUnappliedBytes || state.Installing is not null || state.NeedsSnapshot;
 
+    /// <summary>Whether committed entries wait for the host to report progress. A limit of 0 is deliberate.</summary>
+    public bool AwaitsApplied => state.Delivered < state.Deliverable
+        && state.Options.MaxUnappliedBytes > 0 && _unappliedBytes >= state.Options.MaxUnappliedBytes;
+
     public void DeliverCommitted()
     {
         while (state.Delivered < state.Deliverable && !IsPaused)
@@ -35,7 +39,9 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
 
     public void Applied(long index)
     {
-        Check.That(index <= state.Delivered, "only delivered entries can be applied");
+        if (index > state.Applied)
+            state.Monitor.OnApplied();
+
         state.Applied = Math.Max(state.Applied, index);
         while (_batches.Count > 0 && _batches[0].Last <= state.Applied)
             _unappliedBytes -= _batches.Take().Bytes;
@@ -43,6 +49,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
 
     private void DeliverBatch(ReadOnlySpan<LogEntry> entries)
     {
+        state.Monitor.OnDelivering(entries);
         long bytes = 0;
         foreach (ref readonly LogEntry entry in entries)
         {

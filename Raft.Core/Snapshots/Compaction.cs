@@ -16,8 +16,6 @@ internal sealed class Compaction(RaftState state)
         if (id.Last.Index <= (state.Snapshot?.Id.Last.Index ?? 0))
             return;
 
-        Check.That(id.Last.Index <= state.Delivered && state.Contains(id.Last),
-            "a snapshot covers only applied entries");
         long index = id.Last.Index;
         long time = state.Log.TimeAt(index);
         state.Snapshot = new RaftSnapshot(id, time, state.Configurations.At(index));

@@ -56,22 +56,15 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
     /// <summary>Called when the host has loaded the snapshot into its state machine.</summary>
     public void Installed(SnapshotId snapshot)
     {
-        state.Install(EndInstall(snapshot));
+        RaftSnapshot installed = state.Installing!;
+        state.Installing = null;
+        state.Install(installed);
         if (state.Leader != 0 && state.Leader != state.NodeId)
             Reply(state.Leader, snapshot, snapshot.Size, isInstalled: true);
     }
 
     /// <summary>Discards a corrupt snapshot. The next reply reports offset 0, so the leader starts again.</summary>
-    public void Rejected(SnapshotId snapshot) => EndInstall(snapshot);
-
-    private RaftSnapshot EndInstall(SnapshotId snapshot)
-    {
-        if (state.Installing is not { } installing || installing.Id != snapshot)
-            throw new InvalidOperationException("This snapshot is not being installed.");
-
-        state.Installing = null;
-        return installing;
-    }
+    public void Rejected() => state.Installing = null;
 
     private void Store(in SnapshotRequest request)
     {
@@ -85,7 +78,6 @@ internal sealed class SnapshotReceiver(RaftState state, FollowerAppend append)
         {
             state.Callbacks.StoreSnapshotChunk(request.Snapshot, request.Offset, request.Chunk);
             _received += request.Chunk.Length;
-            Check.That(_received <= request.Snapshot.Size, "a snapshot does not exceed the size in its id");
         }
     }
 

@@ -16,8 +16,8 @@ internal static class Check
 }
 
 /// <summary>
-/// An invariant of the algorithm, or the contract with the host, was violated. The server rejects all further input:
-/// stop the process and restart from what is on disk.
+/// An invariant of the algorithm, or the contract with the host, was violated. Unless the server has only refused the
+/// arguments of a call, it rejects all further input: stop the process and restart from what is on disk.
 /// </summary>
 /// <param name="message">The invariant that was violated.</param>
 public sealed class RaftInvariantException(string message) : Exception(message);

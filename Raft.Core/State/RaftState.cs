@@ -25,9 +25,9 @@ internal sealed class RaftState
         Term = restart.Term;
         VotedFor = restart.VotedFor;
         Snapshot = restart.Snapshot;
+        Monitor = new HostMonitor(this);
         RestoreLog(restart.Snapshot);
         _notified = new RaftChange(Role, Term, Leader, "");
-        Check.That(log.Last.Term <= Term, "the persisted term is at least the log's");
     }
 
     public int NodeId { get; }
@@ -40,6 +40,8 @@ internal sealed class RaftState
     public IRaftCallbacks Callbacks { get; }
 
     public Random Random { get; }
+
+    public HostMonitor Monitor { get; }
 
     public RaftOptions Options { get; set; }
 
@@ -238,13 +240,14 @@ internal sealed class RaftState
     /// <returns>False if the message is from an earlier term.</returns>
     public bool Follow(long term, int leader)
     {
+        Monitor.OnLeaderHeard(leader);
         if (term < Term)
             return false;
 
         if (term > Term || Role != RaftRole.Follower || Leader != leader)
         {
             bool knowsNoOtherLeader = Role != RaftRole.Leader && (Leader == 0 || Leader == leader);
-            Check.That(term > Term || knowsNoOtherLeader, "one leader a term");
+            Check.That(term > Term || knowsNoOtherLeader, $"A term has two leaders. {HostDuties.OneHistory}");
             BecomeFollower(term, leader, "a leader was heard");
         }
 
@@ -287,6 +290,7 @@ internal sealed class RaftState
     public void Tick(TimeSpan elapsed)
     {
         Now += elapsed;
+        Monitor.OnTick(elapsed);
         SyncWait = Synced < Log.Last.Index ? SyncWait + elapsed : TimeSpan.Zero;
         if (HeardLeader)
         {
@@ -326,6 +330,7 @@ internal sealed class RaftState
 
     public void Append(in LogEntry entry)
     {
+        Monitor.OnAppending(entry);
         Log.Append(entry);
         LastEntryTime = Math.Max(LastEntryTime, entry.Time);
         if (entry.Type == EntryType.Configuration)
@@ -337,7 +342,7 @@ internal sealed class RaftState
 
     public void TruncateFrom(long index)
     {
-        Check.That(index > Committed, "a committed entry is never truncated");
+        Check.That(index > Committed, $"The leader contradicts a committed entry. {HostDuties.OneHistory}");
         Check.That(Leadership is null, "a leader never truncates its log (Leader Append-Only)");
         Log.TruncateFrom(index);
         Synced = Math.Min(Synced, index - 1);
@@ -493,7 +498,7 @@ internal sealed class RaftState
     private void RestoreLog(RaftSnapshot? snapshot)
     {
         EntryId covered = snapshot?.Id.Last ?? EntryId.None;
-        Check.That(Log.Base.Index <= covered.Index, "the log begins no later than the snapshot ends");
+        HostDuties.CheckRestart(this, covered);
         if (!Contains(covered))
             Log.ResetTo(covered);
 

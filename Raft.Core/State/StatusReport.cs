@@ -3,7 +3,7 @@ namespace Raft.Core;
 /// <summary>Builds a <see cref="RaftStatus"/> without changing the server's state.</summary>
 internal static class StatusReport
 {
-    public static RaftStatus Create(RaftState state, bool isTransferring)
+    public static RaftStatus Create(RaftState state, bool isTransferring, bool awaitsApplied)
     {
         List<PeerStatus> peers = [];
         foreach (Peer peer in state.Leadership?.Peers ?? [])
@@ -29,7 +29,7 @@ internal static class StatusReport
         {
             HasForgotten = state.LostEntry != EntryId.None,
             Forgotten = state.LastLostEntry,
-            Warnings = Warnings(state, peers).ToArray(),
+            Warnings = Warnings(state, peers).Concat(state.Monitor.Warnings(awaitsApplied)).ToArray(),
         };
     }
 

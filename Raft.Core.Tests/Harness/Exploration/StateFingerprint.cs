@@ -9,8 +9,9 @@ namespace Raft.Core.Tests.Harness;
 /// </summary>
 internal sealed class StateFingerprint
 {
-    /// <summary>Texts for the host's log, and a scratch buffer. None of them influences a later step.</summary>
-    private static readonly string[] IgnoredFields = ["_reason", "<Reason>k__BackingField", "_stripped"];
+    /// <summary>Texts and warnings for the host's log, and a scratch buffer. None influences a later step.</summary>
+    private static readonly string[] IgnoredFields =
+        ["_reason", "<Reason>k__BackingField", "<Monitor>k__BackingField", "_stripped"];
 
     private static readonly ConcurrentDictionary<Type, FieldInfo[]> Fields = new();
 
