@@ -79,10 +79,13 @@ public sealed class MemoryLog : IRaftLog
         Base = snapshot;
     }
 
+    /// <summary>The entry at an index. The reference is valid until the log changes.</summary>
+    internal ref readonly LogEntry At(long index) => ref _entries[SlotOf(index)];
+
     private int SlotOf(long index)
     {
         ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(index, Base.Index);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(index, Last.Index);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(index, Base.Index + _count);
         return _first + (int)(index - Base.Index - 1);
     }
 

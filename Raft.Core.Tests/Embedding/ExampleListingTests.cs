@@ -20,6 +20,8 @@ public sealed class ExampleListingTests
         Assert.That(typeof(ExampleTests).GetMethods().Select(test => test.Name), Has.Some.StartsWith($"{name}_"));
     }
 
+    [TestCase("../README.md")]
+    [TestCase("../Raft.Core/README.md")]
     [TestCase("raft-core.md")]
     [TestCase("library/raft-differences.md")]
     [TestCase("embedding.md")]

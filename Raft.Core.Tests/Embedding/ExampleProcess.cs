@@ -65,6 +65,12 @@ internal sealed class ExampleProcess : IDisposable
         WaitForExit();
     }
 
+    public void Kill()
+    {
+        _process.Kill();
+        WaitForExit();
+    }
+
     public void Dispose() => _process.Dispose();
 
     private void Add(string? line, BlockingCollection<string>? unread)

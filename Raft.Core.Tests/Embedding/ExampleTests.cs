@@ -31,6 +31,10 @@ public sealed class ExampleTests
     }
 
     [Test]
+    public void ThreeCallbacks_LosesNoWrite_WhenTheLeaderAndThenAllNodesAreKilled() => Check((addresses, directory) =>
+        ThreeCallbacksProcesses.Check(ProgramOf("ThreeCallbacks"), addresses, directory));
+
+    [Test]
     public async Task KeyValueStore_LosesNoWrite_WhenItsNodesAreKilledInTurn()
     {
         using TemporaryDirectory directory = new();

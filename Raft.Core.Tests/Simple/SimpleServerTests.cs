@@ -1,0 +1,214 @@
+using NUnit.Framework;
+using Raft.Storage;
+using static Raft.Core.RequestOutcome;
+
+namespace Raft.Core.Tests.Simple;
+
+/// <summary>The promises of <see cref="SimpleRaftServer"/> to its host.</summary>
+public sealed class SimpleServerTests
+{
+    [Test]
+    public void EmptyStorage_FoundsNoCluster()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Start();
+        host.Step();
+        host.Step(60_000);
+        List<RequestOutcome> write = host.Propose("a");
+        List<RequestOutcome> read = host.Request(host.Raft.Read);
+        host.Step();
+        Assert.That((write.Single(), read.Single()), Is.EqualTo((NotLeader, TryAgain)));
+    }
+
+    [Test]
+    public void ABatch_IsPersistedOnce_AndEachOutcomeFollowsItsCommand()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Found();
+        string seen = "";
+        for (byte[] buffer = [(byte)'a']; buffer[0] <= 'c'; buffer[0]++)
+            host.Raft.Propose(buffer, _ => seen += host.State[^1]);
+
+        host.Step();
+        host.Step();
+        Assert.That((seen, host.Persists), Is.EqualTo(("abc", 2)));
+    }
+
+    [Test]
+    public void AFailedPersist_ReleasesNothing_AndStopsTheServer()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Found();
+        host.Raft.AddMember(2, _ => { });
+        List<RequestOutcome> write = host.Propose("a");
+        host.CrashAt = 0;
+        Assert.Throws<IOException>(() => host.Step());
+        Assert.That(() => host.Step(), Throws.InvalidOperationException.With.InnerException.TypeOf<IOException>());
+        Assert.That(() => host.Propose("b"), Throws.InvalidOperationException);
+        Assert.That((write.Count, host.State.Count, host.Sent.Count), Is.EqualTo((0, 0, 0)));
+    }
+
+    [Test]
+    public void ARestart_SyncsBeforeItAcknowledges_AndKeepsItsVote()
+    {
+        SimpleCluster cluster = new();
+        cluster.Isolate(1);
+        while (cluster[2].Raft.Status().Term == 2)
+            cluster.Run(1);
+
+        cluster[2].Step();
+        RaftStatus before = cluster[2].Raft.Status();
+        int persists = cluster[2].Persists;
+        cluster[2].Start().Step();
+        Assert.That(cluster[2].Raft.Status().VotedFor, Is.EqualTo(before.VotedFor).And.Not.Zero);
+        Assert.That(cluster[2].Persists, Is.EqualTo(persists + 1));
+    }
+
+    [Test]
+    public void ARequestFromACallback_BelongsToTheNextBatch()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Found();
+        List<RequestOutcome> read = [];
+        host.Raft.Read(_ =>
+        {
+            host.Propose("a");
+            read = host.Request(host.Raft.Read);
+            Assert.That(() => host.Step(), Throws.InvalidOperationException.With.Message.Contains("from a callback"));
+        });
+        host.Step();
+        Assert.That((host.State.Count, read.Count), Is.EqualTo((0, 0)));
+        host.Step();
+        Assert.That((host.State.Single(), read.Single()), Is.EqualTo(("a", Succeeded)));
+    }
+
+    [Test]
+    public void AnInputDuringPersist_IsRefused() => Assert.That(
+        () => new ReentrantHost().Found(), Throws.InvalidOperationException.With.Message.Contains("one thread"));
+
+    [Test]
+    public void InvalidArguments_ChangeNothing()
+    {
+        Assert.That(new ListHost(1, new Random(1), new() { LeaseReads = true }).Start, Throws.ArgumentException);
+        ListHost host = new ListHost(1, new Random(1), new() { MaxEntryBytes = 2, MaxUncommittedBytes = 2 }).Found();
+        Assert.Throws<ArgumentOutOfRangeException>(() => host.Step(-1));
+        Assert.Throws<ArgumentNullException>(() => host.Raft.Propose("a"u8, null!));
+        List<RequestOutcome>[] writes = [host.Propose("abc"), host.Propose("ab"), host.Propose("cd")];
+        host.Step();
+        Assert.That(writes.Select(write => write.Single()), Is.EqualTo(new[] { Rejected, Succeeded, TryAgain }));
+        Assert.That(host.State.Single(), Is.EqualTo("ab"));
+    }
+
+    [Test]
+    public void TheLog_IsBounded_BySnapshotsOrByRejections([Values] bool hasSnapshots)
+    {
+        ListHost host = hasSnapshots ? new SnapshotListHost(1, new Random(1)) : new ListHost(1, new Random(1));
+        host.Raft = new(1, host, [], new Random(1), new() { KeptBytes = 10 }) { MaxStoredBytes = 2000 };
+        host.Request(host.Raft.Bootstrap);
+        List<RequestOutcome> write = [];
+        for (int i = 0; i < 200; i++)
+        {
+            write = host.Propose("a");
+            host.Step();
+        }
+
+        RaftStatus status = host.Raft.Status();
+        Assert.That(write.Single(), Is.EqualTo(hasSnapshots ? Succeeded : Rejected));
+        Assert.That(host.Stored, Has.Count.LessThan(2100));
+        Assert.That(status.LastEntry.Index - status.LogBase.Index, Is.LessThan(30));
+    }
+
+    [Test]
+    public void CommandsOfAnySize_AreReplicated()
+    {
+        SimpleCluster cluster = new(hasSnapshots: false);
+        string[] commands = [.. Enumerable.Range(0, 20).Select(i => new string((char)('a' + i), i * i * 200))];
+        foreach (string command in commands)
+        {
+            cluster[1].Propose(command);
+            cluster.Run(1);
+        }
+
+        cluster[2].Start();
+        cluster.Run(30);
+        Assert.That(cluster.Hosts.Select(host => host.State), Is.All.EqualTo(commands));
+    }
+
+    [Test]
+    public void AMalformedMessage_IsRefused_AndTheNodeGoesOn()
+    {
+        SimpleCluster cluster = new();
+        cluster[1].Propose("a");
+        cluster[1].Step();
+        byte[] message = cluster[1].Sent.Last(sent => sent.To == 2).Bytes;
+        for (int at = 0; at < message.Length; at++)
+        {
+            byte[] damaged = [.. message];
+            damaged[at] ^= 1;
+            Assert.That(cluster[2].Raft.Receive(damaged), Is.False);
+            Assert.That(cluster[2].Raft.Receive(message.AsSpan(0, at)), Is.False);
+            Assert.That(cluster[2].Raft.Receive(WithChecksum(message[..Math.Max(at, 4)])), Is.False);
+        }
+
+        Assert.That(cluster[2].Raft.Receive(WithChecksum([.. message[..4], 2, .. message[5..]])), Is.False);
+        Assert.That(cluster[3].Raft.Receive(message), Is.False);
+        Assert.That(cluster[3].Raft.Status().Warnings.Single(), Does.Contain("to node 2"));
+        ListHost otherFounder = new ListHost(2, new Random(9)).Found().Start();
+        Assert.That(otherFounder.Raft.Receive(message), Is.False);
+        Assert.That(otherFounder.Raft.Status().Warnings.Single(), Does.Contain("Bootstrap on only one"));
+
+        cluster.Run(210);
+        Assert.That(cluster[2].State.Single(), Is.EqualTo("a"));
+        Assert.That(cluster[2].Raft.Status().Warnings, Is.Empty);
+
+        static byte[] WithChecksum(byte[] bytes) =>
+            [.. BitConverter.GetBytes(Crc32C.Of(bytes.AsSpan(4))), .. bytes[4..]];
+    }
+
+    [Test]
+    public void EveryRequest_Ends_WhenLinksAreCut()
+    {
+        SimpleCluster cluster = new();
+        cluster.CutLinks.UnionWith([(2, 1), (4, 1)]);
+        List<RequestOutcome> read = cluster[2].Request(cluster[2].Raft.Read);
+        List<RequestOutcome> added = cluster.AddMember(cluster[1]);
+        cluster.Run(210);
+        Assert.That((read.Single(), added.Single()), Is.EqualTo((TryAgain, Unknown)));
+
+        cluster.Isolate(1);
+        List<RequestOutcome> write = cluster[1].Propose("a");
+        cluster.Run(30);
+        Assert.That(write.Single(), Is.EqualTo(Unknown));
+    }
+
+    [Test]
+    public void ANodeWithoutItsStorage_IsReplacedUnderANewId()
+    {
+        SimpleCluster cluster = new();
+        SimpleRaftServer leader = cluster[1].Raft;
+        cluster[1].Propose("a");
+        cluster[3].Stored.Clear();
+        cluster[3].Start();
+        cluster.Run(10);
+        Assert.That(Outcome(cluster[3].Raft.Bootstrap), Is.EqualTo(Rejected));
+        Assert.That(Outcome(done => leader.AddMember(3, done)), Is.EqualTo(Rejected));
+        Assert.That(Outcome(done => leader.RemoveMember(9, done)), Is.EqualTo(Rejected));
+        Assert.That(Outcome(done => cluster[2].Raft.RemoveMember(3, done)), Is.EqualTo(NotLeader));
+        cluster.AddMember(cluster[1]);
+        Assert.That(Outcome(done => leader.AddMember(4, done)), Is.EqualTo(Succeeded));
+        Assert.That(Outcome(done => leader.RemoveMember(3, done)), Is.EqualTo(Succeeded));
+        Assert.That(Outcome(done => leader.RemoveMember(3, done)), Is.EqualTo(Succeeded));
+        Assert.That(Outcome(done => leader.RemoveMember(1, done)), Is.EqualTo(Succeeded));
+        Assert.That(Outcome(cluster[4].Raft.Read), Is.EqualTo(Succeeded));
+        Assert.That(cluster[4].State.Single(), Is.EqualTo("a"));
+
+        RequestOutcome? Outcome(Action<Action<RequestOutcome>> request)
+        {
+            RequestOutcome? result = null;
+            request(outcome => result = outcome);
+            cluster.Run(40);
+            return result;
+        }
+    }
+
+    private sealed class ReentrantHost() : ListHost(1, new Random(1))
+    {
+        public override void Persist(ReadOnlySpan<byte> bytes, bool replace) => Propose("a");
+    }
+}

@@ -1,0 +1,114 @@
+using System.Text;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Simple;
+
+/// <summary>What a <see cref="SimpleRaftServer"/> makes of torn, damaged and old bytes.</summary>
+public sealed class StoredBytesTests
+{
+    [Test]
+    public void ATornAppend_IsDropped_AlsoAfterFurtherAppends([Values(0, 200)] int zeros)
+    {
+        ListHost original = new ListHost(1, new Random(1)).Found("a");
+        int intact = original.Stored.Count;
+
+        // The torn command contains records of this store and of another.
+        List<byte> foreign = new ListHost(1, new Random(2)).Found("x", "y", "z").Stored;
+        original.Propose(Encoding.Latin1.GetString([.. original.Stored[^90..], .. foreign[^170..]]));
+        original.Step();
+        for (int length = intact; length < original.Stored.Count; length++)
+        {
+            ListHost host = Open([.. original.Stored[..length], .. new byte[zeros]]);
+            host.CrashAt = length;
+            Assert.Throws<IOException>(() => host.Step());
+            host.Start().Step();
+            host.Propose("b");
+            host.Step();
+            Assert.That(StateIn([.. host.Stored]), Is.EqualTo("a,b"));
+        }
+    }
+
+    [Test]
+    public void ARecordWithoutItsLastByte_IsNeverCompletedByTheNext()
+    {
+        for (int i = 0; i < 1000; i++)
+        {
+            ListHost host = Open([.. new ListHost(1, new Random(i)).Found("a", "torn").Stored[..^1]]);
+            host.Step();
+            Assert.That(StateIn([.. host.Stored]), Is.EqualTo("a"));
+        }
+    }
+
+    [Test]
+    public void ATornBootstrap_CanBeRepeated()
+    {
+        byte[] stored = [.. new ListHost(1, new Random(1)).Found().Stored];
+        for (int length = 0; length < stored.Length; length++)
+            Assert.That(StateIn([.. Open(stored[..length]).Found("a").Stored]), Is.EqualTo("a"));
+    }
+
+    [Test]
+    public void Damage_IsRefused_ExceptInTheLastRecord([Values] bool hasSnapshot)
+    {
+        ListHost host = hasSnapshot ? new SnapshotListHost(1, new Random(1)) : new ListHost(1, new Random(1));
+        byte[] stored = [.. host.Found("a", "b").Stored];
+        int lastRecord = stored.AsSpan().LastIndexOf(stored.AsSpan(0, 4));
+        for (int at = 0; at < stored.Length; at++)
+        {
+            byte[] damaged = [.. stored];
+            damaged[at] ^= (byte)(1 << (at % 8));
+            if (at < lastRecord)
+                AssertRefused(damaged, "damaged at offset");
+            else
+                Assert.That(StateIn(damaged), Is.EqualTo(hasSnapshot ? "a,b" : "a"));
+        }
+    }
+
+    [Test]
+    public void BytesThatTheHostHasMishandled_AreRefused()
+    {
+        byte[] stored = [.. new ListHost(1, new Random(1)).Found("a").Stored];
+        byte[] last = stored[stored.AsSpan().LastIndexOf(stored.AsSpan(0, 4))..];
+        AssertRefused(last, "pass back all");
+        AssertRefused([.. stored, .. last], "in order");
+        AssertRefused([.. "another file"u8], "damaged");
+        AssertRefused([.. new SnapshotListHost(1, new Random(1)).Found("a").Stored[..50]], "atomically");
+        AssertRefused([.. new ListHost(2, new Random(1)).Found().Stored], "belong to node 2");
+
+        last[4] = 2;
+        BitConverter.TryWriteBytes(last.AsSpan(26), Crc32C.Of(last.AsSpan(0, 26)));
+        AssertRefused([.. stored, .. last], "later release");
+    }
+
+    [Test]
+    public void ASnapshot_NamesTheInterfaceThatItNeeds() => Assert.That(
+        () => Open([.. new SnapshotListHost(1, new Random(1)).Found("a").Stored]).Step(),
+        Throws.InvalidOperationException.With.Message.Contains(nameof(ISimpleRaftSnapshotHost)));
+
+    /// <summary>The sample has a snapshot, a torn append, and the records of a restart after it.</summary>
+    [Test]
+    public void TheBytesOfRelease0110_Open()
+    {
+        string[] lines = File.ReadAllLines(SourceTree.PathOf("Raft.Core.Tests", "Releases", "simple-0.11.0.hex"));
+        Assert.That(StateIn(Convert.FromHexString(string.Concat(lines))), Is.EqualTo("one,two,three"));
+    }
+
+    private static ListHost Open(byte[] stored)
+    {
+        ListHost host = new(1, new Random(7));
+        host.Stored.AddRange(stored);
+        return host.Start();
+    }
+
+    private static string StateIn(byte[] stored)
+    {
+        SnapshotListHost host = new(1, new Random(8));
+        host.Stored.AddRange(stored);
+        host.Start().Step();
+        return string.Join(',', host.State);
+    }
+
+    private static void AssertRefused(byte[] stored, string reason) =>
+        Assert.That(() => Open(stored), Throws.TypeOf<InvalidDataException>().With.Message.Contains(reason));
+}

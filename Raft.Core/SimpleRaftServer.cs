@@ -1,0 +1,273 @@
+using Raft.Core.Codec;
+using Raft.Core.Simple;
+
+namespace Raft.Core;
+
+/// <summary>
+/// A Raft node for a host with three callbacks: send, persist and apply. Pass it any number of messages and requests,
+/// and then call <see cref="Step"/>. It keeps its log in memory, copies all bytes that it gets, and has no clock,
+/// thread or I/O.
+/// </summary>
+/// <remarks>
+/// Not thread-safe. Each request reports its outcome exactly once, during a later <see cref="Step"/>, unless the server
+/// stops first. That callback may make new requests, which belong to the next batch.
+/// </remarks>
+public sealed class SimpleRaftServer
+{
+    private readonly ISimpleRaftHost _host;
+    private readonly RaftServer _server;
+    private readonly StoredState _stored;
+    private readonly MessageBatch _messages;
+    private readonly HeldOutputs _outputs;
+    private readonly HostState _state;
+    private readonly MemberChanges _changes;
+
+    private LogEntry[] _receivedEntries = [];
+    private (string? Reason, TimeSpan Until) _refusal;
+    private TimeSpan? _lastStep;
+    private Phase _phase;
+    private Exception? _failure;
+
+    /// <summary>Starts or restarts a node. No callback is invoked.</summary>
+    /// <param name="nodeId">The node's id, 1 or more. A node that has lost its storage needs a new one.</param>
+    /// <param name="host">The callbacks. Their state machine starts empty.</param>
+    /// <param name="stored">
+    /// All that the host has stored. Without any bytes, the node waits for <see cref="Bootstrap"/> or a leader.
+    /// </param>
+    /// <param name="random">
+    /// Usually <c>Random.Shared</c>. It also yields ids, so a simulation must not use a seed for two starts.
+    /// </param>
+    /// <param name="options">Timeouts and limits. By default, a command may have 64 MiB, and 256 MiB may wait.</param>
+    /// <exception cref="InvalidDataException">The bytes are damaged, another node's or a later release's.</exception>
+    /// <exception cref="ArgumentException">The id or an option is invalid, or lease reads are enabled.</exception>
+    public SimpleRaftServer(
+        int nodeId, ISimpleRaftHost host, ReadOnlySpan<byte> stored, Random random, RaftOptions? options = null)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(nodeId);
+        ArgumentNullException.ThrowIfNull(host);
+        ArgumentNullException.ThrowIfNull(random);
+        options = (options ?? new RaftOptions()).WithDefaultLimits(64 << 20, 256 << 20);
+        if (options.LeaseReads)
+            throw new ArgumentException("Lease reads need a RaftServer.", nameof(options));
+
+        _host = host;
+        _stored = new StoredState(nodeId, stored, random);
+        _messages = new MessageBatch(_stored);
+        _outputs = new HeldOutputs(_messages, _stored);
+        options = options with { MaxUnappliedBytes = long.MaxValue }; // each step applies all that is committed
+        _server = new RaftServer(nodeId, options, _stored.Log, _outputs, random, _stored.Restart);
+        _state = new HostState(host, _server, _stored, _outputs);
+        _changes = new MemberChanges(_server, _outputs);
+    }
+
+    private enum Phase { Collecting, Persisting, Releasing, Stopped }
+
+    /// <summary>This node's id.</summary>
+    public int NodeId => _server.NodeId;
+
+    /// <summary>The leader's id, or 0 if none is known. It is a hint for clients, and may be out of date.</summary>
+    public int Leader => _server.Leader;
+
+    /// <summary>Without snapshots, commands are rejected from here on, because a restart takes at most 2 GiB.</summary>
+    internal long MaxStoredBytes { get; init; } = 1536 << 20;
+
+    private TimeSpan Deadline => _server.State.Now + (10 * _server.Options.ElectionTimeout);
+
+    /// <summary>
+    /// Ends a batch of inputs. It persists their changes with at most one call, and only then sends, applies and
+    /// reports. Call it after each batch, and several times per heartbeat interval even without inputs.
+    /// </summary>
+    /// <param name="now">The reading of a monotonic clock, such as <c>Stopwatch.Elapsed</c>.</param>
+    /// <remarks>An exception from a callback passes through, and stops the server for good.</remarks>
+    /// <exception cref="ArgumentOutOfRangeException">The time is earlier than in the last call.</exception>
+    /// <exception cref="InvalidOperationException">The server has stopped, or a step is running.</exception>
+    public void Step(TimeSpan now)
+    {
+        if (_phase != Phase.Collecting)
+            throw Unavailable();
+
+        TimeSpan elapsed = now - (_lastStep ?? now);
+        if (elapsed < TimeSpan.Zero)
+            throw new ArgumentOutOfRangeException(nameof(now), "Pass a monotonic clock's reading, not an interval.");
+
+        _server.Periodic(elapsed);
+        _lastStep = now;
+        try
+        {
+            _phase = Phase.Persisting;
+            PersistBatch();
+            _phase = Phase.Releasing;
+            ReleaseBatch();
+            _phase = Phase.Collecting;
+        }
+        catch (Exception failure)
+        {
+            _failure = failure;
+            _phase = Phase.Stopped;
+            throw;
+        }
+    }
+
+    /// <summary>Takes the bytes of one call of another node's <see cref="ISimpleRaftHost.Send"/>.</summary>
+    /// <returns>
+    /// False if they are malformed, or meant for another node or cluster. They are then ignored, and
+    /// <see cref="Status"/> has a warning.
+    /// </returns>
+    public bool Receive(ReadOnlySpan<byte> message)
+    {
+        ThrowIfUnavailable();
+        EntryId last = _stored.Log.Last;
+        long ownCluster = _stored.ClusterId;
+        try
+        {
+            ReadOnlySpan<byte> frame = _messages.Open(message, out int from, out long cluster);
+            _stored.ClusterId = cluster; // a new node joins the first cluster that addresses it
+            MessageCodec.Deliver(_server, from, _stored.Payloads.Copy(frame), ref _receivedEntries);
+        }
+        catch (Exception refusal) when (refusal is FormatException or RaftInvariantException && !_server.IsBusy)
+        {
+            _stored.ClusterId = ownCluster;
+            _refusal = (refusal.Message, Deadline);
+            return false;
+        }
+
+        if (_stored.Log.Last != last)
+            _stored.Payloads.KeepLastCopy();
+
+        return true;
+    }
+
+    /// <summary>Proposes a command at the leader. It is rejected if it is too large, or the log is full.</summary>
+    /// <param name="command">The bytes for <see cref="ISimpleRaftHost.Apply"/>.</param>
+    /// <param name="onOutcome">On success, it runs right after this command is applied, and before the next.</param>
+    public void Propose(ReadOnlySpan<byte> command, Action<RequestOutcome> onOutcome)
+    {
+        BeginRequest(onOutcome);
+        EntryId id = default;
+        bool isFull = _stored.Length >= MaxStoredBytes && _host is not ISimpleRaftSnapshotHost;
+        ProposeResult result = isFull ? ProposeResult.NoRoom : _server.Propose(_stored.Payloads.Copy(command), out id);
+        if (result == ProposeResult.Accepted)
+        {
+            _stored.Payloads.KeepLastCopy();
+            _outputs.Proposals.Add(id, onOutcome);
+            return;
+        }
+
+        _outputs.Report(onOutcome, result switch
+        {
+            ProposeResult.NotLeader => RequestOutcome.NotLeader,
+            ProposeResult.TooLarge or ProposeResult.NoRoom => RequestOutcome.Rejected,
+            _ => RequestOutcome.TryAgain,
+        });
+    }
+
+    /// <summary>Begins a linearizable read, at any member. It ends within ten election timeouts.</summary>
+    /// <param name="onOutcome">
+    /// On success, read the state in this callback. It then has every command that succeeded before this call.
+    /// </param>
+    public void Read(Action<RequestOutcome> onOutcome)
+    {
+        BeginRequest(onOutcome);
+        if (!_server.RequestRead(_outputs.AddRead(onOutcome, Deadline)))
+            _outputs.ReadsFailed();
+    }
+
+    /// <summary>
+    /// Founds a cluster with this node as its only member and leader. Call it on one node, on an operator's command.
+    /// Never call it because the storage is empty: a node that has lost its disk would found a second cluster.
+    /// </summary>
+    /// <param name="onOutcome">Gets <see cref="RequestOutcome.Rejected"/> if the node already has a cluster.</param>
+    public void Bootstrap(Action<RequestOutcome> onOutcome)
+    {
+        BeginRequest(onOutcome);
+        bool isNew = _stored.ClusterId == 0;
+        if (isNew)
+        {
+            _stored.ClusterId = _server.State.StoreId;
+            _server.Bootstrap(address: "");
+        }
+
+        _outputs.Report(onOutcome, isNew ? RequestOutcome.Succeeded : RequestOutcome.Rejected);
+    }
+
+    /// <summary>
+    /// Adds a node, at the leader. This succeeds once the node has caught up and votes. After ten election timeouts
+    /// the outcome is unknown, and repeating the call waits again.
+    /// </summary>
+    /// <param name="nodeId">The node's id. That of a removed member, or one that lost its storage, is rejected.</param>
+    /// <param name="onOutcome">Gets the outcome.</param>
+    public void AddMember(int nodeId, Action<RequestOutcome> onOutcome)
+    {
+        BeginRequest(onOutcome);
+        _changes.Add(new MemberChange(nodeId, IsRemoval: false, Deadline, onOutcome));
+    }
+
+    /// <summary>Removes a member for good, at the leader. It is safe to repeat the call.</summary>
+    /// <param name="nodeId">The member's id. That of the last voter, or one that was never used, is rejected.</param>
+    /// <param name="onOutcome">Gets the outcome.</param>
+    public void RemoveMember(int nodeId, Action<RequestOutcome> onOutcome)
+    {
+        BeginRequest(onOutcome);
+        _changes.Add(new MemberChange(nodeId, IsRemoval: true, Deadline, onOutcome));
+    }
+
+    /// <summary>Returns the role, members and warnings for monitoring. It includes inputs not yet persisted.</summary>
+    public RaftStatus Status()
+    {
+        RaftStatus status = _server.Status();
+        return _server.State.Now < _refusal.Until
+            ? status with { Warnings = [.. status.Warnings, $"A message was refused. {_refusal.Reason}"] }
+            : status;
+    }
+
+    private void PersistBatch()
+    {
+        long firstChanged = _server.State.Synced + 1;
+        _outputs.ExpireReads(_server.State.Now);
+        _changes.Advance();
+        bool hasNewSnapshot = _state.TryInstallSnapshot() || _state.TryTakeSnapshot();
+        _server.Replicate();
+
+        // Raft may count the entries as durable already, because all its outputs are held until they are. A commit can
+        // append a further entry, which promotes a member.
+        while (_server.State.Synced < _stored.Log.Last.Index)
+            _server.LogSynced(_stored.Log.Last);
+
+        _stored.Persist(_host, _server.State, firstChanged, hasNewSnapshot);
+    }
+
+    private void ReleaseBatch()
+    {
+        // Callbacks may add inputs, whose outputs must wait for the next step.
+        long committed = _server.State.Delivered;
+        int reports = _outputs.Reports.Count;
+        _messages.SendAll(_host);
+        for (; reports > 0; reports--)
+        {
+            (long index, Action<RequestOutcome> onOutcome, RequestOutcome outcome) = _outputs.Reports.Take();
+            _state.ApplyThrough(index);
+            onOutcome(outcome);
+        }
+
+        _state.ApplyThrough(committed);
+        if (committed > _server.State.Applied)
+            _server.EntriesApplied(committed);
+    }
+
+    private void BeginRequest(Action<RequestOutcome> onOutcome)
+    {
+        ArgumentNullException.ThrowIfNull(onOutcome);
+        ThrowIfUnavailable();
+    }
+
+    private void ThrowIfUnavailable()
+    {
+        if (_phase is Phase.Persisting or Phase.Stopped)
+            throw Unavailable();
+    }
+
+    private InvalidOperationException Unavailable() => _phase == Phase.Stopped
+        ? new("The server has stopped after an exception. Start a new one from the stored bytes.", _failure)
+        : new("A step is running. The host must use the server from one thread at a time, never call it from Persist "
+            + "or SaveState, and never call Step from a callback.");
+}
