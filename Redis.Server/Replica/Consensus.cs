@@ -25,6 +25,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private readonly StartupCatchUp _catchUp;
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
+    private PeersMarker? _peersMarker;
 
     // Whether a read index requested by ProbeInOutage is outstanding.
     private volatile bool _isProbing;
@@ -103,8 +104,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     /// <summary>Starts Raft. Requests for data are held back until the node has caught up.</summary>
-    public void Start(RaftOptions options, RaftSnapshot? snapshot)
+    public void Start(RaftOptions options, RaftSnapshot? snapshot, PeersMarker? peersMarker)
     {
+        _peersMarker = peersMarker;
         Group.LastIndexAtStartup = Replica.OpenLog().Last.Index;
         ElectionPause.BeginCatchUp();
         RaftOptions = options;
@@ -506,6 +508,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     void IReplicaHost.OnStepCompleted(RaftServer server)
     {
+        _peersMarker?.Update(server);
         Backpressure.Update(server.WaitingBytes + Replica.ForwardedBytes);
         _capacity.Deferred.Update(ApplyLoop.AppliedIndex);
     }

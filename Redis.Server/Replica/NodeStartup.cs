@@ -59,7 +59,14 @@ internal sealed class NodeStartup(
         if (!files.IsMember)
             RecordPortAndFileNames();
 
-        if (formsAlone && !files.IsMember && !WasRemovedFromCluster(files))
+        bool wouldForm = formsAlone && !files.IsMember && !WasRemovedFromCluster(files);
+        if (wouldForm && PeersMarker.ExistsIn(files))
+        {
+            logger.LogWarning("The node in {Path} had other members, but its log and {File} are missing, so it forms "
+                + "no cluster of its own. Send it RAFT.CLUSTER JOIN, or RAFT.CLUSTER INIT if no other member is left",
+                files.Path, MetadataFile.FileName);
+        }
+        else if (wouldForm)
         {
             WarnIfMemberIsLost(files);
 
@@ -312,7 +319,7 @@ internal sealed class NodeStartup(
 
     private void StartRaft(RaftSnapshot? snapshot)
     {
-        consensus.Start(core.Current, snapshot);
+        consensus.Start(core.Current, snapshot, nodeStatus.IsOffline ? null : new PeersMarker(Files!, logger));
         options.Table.IsMember = true;
 
         // Keep a record of each snapshot for IsOlderCopy, unless a tool has merely opened the files (IsOffline).

@@ -53,7 +53,8 @@ internal static class SoleMemberStart
         Metadata self = files.Identity;
         IEnumerable<int> votes = new LossCheck(disk, files.Path, files.LogName).NotesOf(self)
             .Select(note => note.VotedFor).Append(self.VotedFor);
-        return votes.Any(vote => vote != 0 && vote != self.NodeId)
+        return PeersMarker.ExistsIn(files)
+            || votes.Any(vote => vote != 0 && vote != self.NodeId)
             || disk.Exists(files.Directory.PathOf(StateDigests.MarkerFileName));
     }
 }

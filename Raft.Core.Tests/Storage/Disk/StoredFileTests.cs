@@ -158,6 +158,7 @@ internal sealed class StoredFileTests
         "raft.accepted" => new([1, 0], files => value => SetMarker(files, name, value), files => Count(files, name)),
         "raft.confirmed" => new([1, 0], files => value => SetConfirmed(files, value == 1), files => Count(files, name)),
         "raft.diverged" => new([1, 0], files => value => SetDiverged(files, value == 1), files => Count(files, name)),
+        "raft.peers" => new([1, 0], files => value => SetMarker(files, name, value), files => Count(files, name)),
         "snapshot" => new([1, 2, 3], files => index => StoreSnapshot(files, index), SnapshotContent),
         "snapshot from before a join" => new([1], SnapshotMover, files => Count(files, $"{SnapshotName}.before-join")),
         "log segment" => new([1, 2, 3, 4, 5], EntryWriter, files => OpenLog(files).Last.Index),

@@ -41,6 +41,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("raft.accepted", Durability.Durable),
         new("raft.confirmed", Durability.Durable),
         new("raft.diverged", Durability.Durable),
+        new("raft.peers", Durability.Durable),
         new("snapshot", Durability.Durable, Snapshot),
         new("log segment", Durability.Durable, Segment),
         new("snapshot from before a join", Durability.Durable, $@"{Snapshot}\.before-join"),

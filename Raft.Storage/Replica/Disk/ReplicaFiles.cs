@@ -22,6 +22,7 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class ReplicaFiles : IDisposable
 {
+    internal const string PeersName = "raft.peers";
     internal const string ResultsName = "raft.results";
     internal const string RefusalsName = "raft.refusals";
     internal const string VersionName = "raft.version";
@@ -38,7 +39,7 @@ public sealed class ReplicaFiles : IDisposable
         .. AtomicallyReplacedNames,
         .. AtomicallyReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName, AcceptedName,
-        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName,
+        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName, PeersName,
     ];
 
     private readonly DataDirectory _directory;

@@ -106,6 +106,71 @@ internal sealed class SoleMemberStartTests : FreshSimulation
         AssertRefused(Standalone, "is missing");
     }
 
+    [Test]
+    public void AJoinThatOnlyTheLostLogShows_IsRefused(
+        [Values("no log", "older log", "older log and metadata")] string fault, [Values] bool isOfEarlierRelease)
+    {
+        Prepare(beforeStop: () =>
+        {
+            AddSecondMember();
+            Cluster[2].Crash();
+            if (!isOfEarlierRelease)
+                return;
+
+            Node.Crash();
+            foreach (string path in Node.Disk.Paths.Where(path => Path.GetFileName(path) == "raft.peers").ToArray())
+                Node.Disk.Put(path, null);
+
+            Node.Start();
+        });
+        Inflict(fault);
+
+        AssertRefused(Standalone, "is missing");
+    }
+
+    [Test]
+    public void AMemberWithoutItsLogAndMetadata_FormsAClusterOnlyWhenToldTo()
+    {
+        Prepare(beforeStop: AddSecondMember);
+        Cluster[2].Crash();
+        Inflict("no log and metadata");
+        Node.Arguments = ["--raft.bootstrap", ""];
+        Node.Options = Standalone;
+
+        Node.Start();
+        Cluster.RunFor(3000);
+
+        Assert.That(Node.Call("GET a"), Does.StartWith("-NOCLUSTER"));
+        Assert.That(Node.Warnings, Has.One.Contains("RAFT.CLUSTER INIT"));
+        Assert.That(Node.Call("RAFT.CLUSTER INIT"), Does.StartWith("OK"));
+        Assert.That(Node.Call("GET a"), Is.EqualTo("0"));
+    }
+
+    [Test]
+    public void AFounderThatIsAloneAgain_Starts()
+    {
+        Prepare(beforeStop: () =>
+        {
+            AddSecondMember();
+            Assert.That(Node.Call("RAFT.NODE REMOVE 2"), Is.EqualTo("OK"));
+            Cluster[2].Crash();
+            Node.Compact();
+        });
+        Inflict("no log");
+
+        Start(Standalone);
+
+        Assert.That(Node.Call("GET a"), Is.EqualTo("3"));
+    }
+
+    private void AddSecondMember()
+    {
+        Cluster.AddNode();
+        Cluster.Options = "--raft.bootstrap 10.0.0.1:6379,10.0.0.2:6379";
+        Cluster.Form();
+        Cluster.Options = "";
+    }
+
     private static bool IsSegment(string path) =>
         StoredFile.RowOf(StoredFile.OfNode, Path.GetFileName(path)) == "log segment";
 
