@@ -121,7 +121,7 @@ internal static class ConfigurationReference
 
     private static string When(Option option) =>
         option.Name == GroupDatabases.Name ? "start, group"
-        : option.Has(OptionFlags.Immutable) ? "start"
+        : option.Has(OptionFlags.Immutable) || option.Has(OptionFlags.LocatesData) ? "start"
         : option.Has(OptionFlags.Protected) ? "protected"
         : option.Has(OptionFlags.FixedAfterInit) ? "before init/join"
         : option.Has(OptionFlags.Group) ? "any time, group"

@@ -197,11 +197,20 @@ internal sealed class OptionTable
         {
             string value = pairs[i].Value;
             IReadOnlyList<string> words = targets[i].Has(OptionFlags.MultiWord) ? value.Split(' ') : [value];
+            string before = targets[i].Text;
             if (targets[i].Set(words) is { } reason)
                 return Failed(pairs[i].Name, reason);
+            if (targets[i].Has(OptionFlags.LocatesData) && !IsSamePath(before, targets[i].Text))
+            {
+                return Failed(pairs[i].Name,
+                    "a running node cannot move its files. Stop it, move them, and start it with the new value");
+            }
         }
         return null;
     }
+
+    private static bool IsSamePath(string one, string other) =>
+        Path.TrimEndingDirectorySeparator(one) == Path.TrimEndingDirectorySeparator(other);
 
     /// <summary>Restores the old values, and applies them through the callbacks that have seen the new ones.</summary>
     private void RollBack(List<Option> targets, object?[] oldValues, List<Action> reapply)

@@ -16,6 +16,7 @@ internal sealed class ServerOptions(OptionTable table)
     private const int AllPermissions = 0x1FF; // 777 in octal
     private const OptionFlags None = OptionFlags.None;
     private const OptionFlags Immutable = OptionFlags.Immutable;
+    private const OptionFlags DataPath = OptionFlags.Protected | OptionFlags.LocatesData;
 
     public ServerOptions(IReadOnlyList<IOptionSource> modules)
         : this(new OptionTable())
@@ -89,13 +90,13 @@ internal sealed class ServerOptions(OptionTable table)
     public UnixFileMode UnixSocketPermissions => (UnixFileMode)Convert.ToInt32(_unixSocketPermissions.Value, 8);
 
     private readonly DirectoryOption _dir = table.BeginSection(OptionSection.General).Add(new DirectoryOption(
-        "dir", Environment.CurrentDirectory, OptionFlags.Protected, "The data directory."));
+        "dir", Environment.CurrentDirectory, DataPath, "The data directory."));
 
     /// <summary>The full path of the data directory.</summary>
     public string Directory => _dir.Value;
 
     private readonly TextOption _dbFileName = table.Add(new TextOption(
-        "dbfilename", "dump.rdb", OptionFlags.Protected, "The snapshot file, in the data directory.", CheckDbFileName,
+        "dbfilename", "dump.rdb", DataPath, "The snapshot file, in the data directory.", CheckDbFileName,
         "file name"));
 
     public string DbFileName => _dbFileName.Value;

@@ -42,7 +42,7 @@ internal sealed class ProtectedModeTests
             + "--enable-protected-configs local --enable-debug-command local";
         await machines.LeaveRunningAsync(1, new Example(start, ""));
         await Eventually.TrueAsync("an answer", async () => await machines.TypeAsync(1, "redis-cli PING") == "PONG\n");
-        Assert.That(await machines.TypeAsync(1, "redis-cli CONFIG SET dbfilename own.rdb"), Does.Contain("OK"));
+        Assert.That(await machines.TypeAsync(1, "redis-cli CONFIG SET dbfilename dump.rdb"), Does.Contain("OK"));
         Assert.That(await machines.TypeAsync(1, "redis-cli DEBUG SLEEP 0"), Does.Contain("OK"));
         Assert.That(await machines.TypeAsync(2, "redis-cli -h 10.0.0.1 CONFIG SET dbfilename other.rdb"),
             Does.Contain("can't set protected config"));

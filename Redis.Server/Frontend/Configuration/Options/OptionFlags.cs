@@ -39,6 +39,12 @@ internal enum OptionFlags
     /// </summary>
     Volatile = 256,
 
+    /// <summary>
+    /// The option says where the node's data is. CONFIG SET accepts only the present place, because the files stay
+    /// there, and a restart after CONFIG REWRITE would not find them.
+    /// </summary>
+    LocatesData = 512,
+
     /// <summary>The option decides what applications see, so all members of a group use one value.</summary>
     Group = 1024,
 

@@ -27,7 +27,7 @@ internal sealed class SecuritySection(OptionTable table)
 
     private readonly EnumOption<CommandAccess> _protectedConfigs = table.Add(new EnumOption<CommandAccess>(
         "enable-protected-configs", CommandAccess.No, EnumNames.CommandAccesses, OptionFlags.Immutable,
-        "Who may CONFIG SET protected options (dir, dbfilename)."));
+        "Who may CONFIG SET protected options (backup-to)."));
 
     public CommandAccess ProtectedConfigs => _protectedConfigs.Value;
 
