@@ -11,7 +11,7 @@ namespace Redis.Server.Replica;
 /// Edits are found in own.AtStartup, the values that the node started with. The warning is about own.InFile, the
 /// values in its file now, which CONFIG REWRITE may have changed since.
 /// </remarks>
-internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState state, CommandContext context,
+internal sealed class GroupOptionAdopter(ServerOptions server, GroupOptionState state, CommandContext context,
     NodeIdentity self, NodeStatus status, ILogger logger)
 {
     public void Adopt(IEnumerable<Option> options, OwnOptions own)
@@ -38,11 +38,19 @@ internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState sta
                 differences.Add($"{option.Name} '{inFile}' (the group has '{ofGroup}')");
         }
 
-        string advice = needsRestart
-            ? "Give all nodes the same values in their files, and restart those that you have edited"
-            : "CONFIG SET changes the group's value, and CONFIG REWRITE this node's file";
+        string advice = AdviceFor(needsRestart);
         status.OptionsWarning =
             differences.Count == 0 ? "" : $"its configuration has {string.Join(", ", differences)}. {advice}";
+    }
+
+    private string AdviceFor(bool needsRestart)
+    {
+        if (needsRestart)
+            return "Give all nodes the same values in their files or arguments, and restart those that you have edited";
+
+        return server.ConfigFile is null
+            ? "The group's value applies. Put it into this node's arguments for its next start"
+            : "The group's value applies. CONFIG REWRITE saves it in this node's file, which its arguments override";
     }
 
     private void SetIfChanged(string name, string before, string value)
@@ -50,7 +58,7 @@ internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState sta
         if (value == before)
             return;
 
-        if (table.Set([(name, value)]) is { } refusal)
+        if (server.Table.Set([(name, value)]) is { } refusal)
         {
             logger.LogWarning("This node cannot use the group's value of {Name}: {Reason}", name, refusal);
             return;
@@ -61,7 +69,7 @@ internal sealed class GroupOptionAdopter(OptionTable table, GroupOptionState sta
 
     private string DatabasesOfGroup()
     {
-        int edited = GroupDatabases.Edited(state, table);
+        int edited = GroupDatabases.Edited(state, server.Table);
         int databases = edited > 0 ? edited : context.Options.Databases;
         return databases.ToString(CultureInfo.InvariantCulture);
     }

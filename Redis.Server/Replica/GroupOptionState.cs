@@ -40,6 +40,12 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     /// <summary>Raised after an entry or a snapshot has changed the state.</summary>
     public event Action? Changed;
 
+    /// <summary>
+    /// Raised before <see cref="Changed"/>, with a member and the options that it has set or edited. The member is null
+    /// for the changes that a snapshot brings.
+    /// </summary>
+    public event Action<int?, IEnumerable<string>>? Overridden;
+
     public static OptionValues NoValues { get; } = OptionValues.Empty.WithComparers(StringComparer.Ordinal);
 
     /// <summary>The last change of each option that has had one.</summary>
@@ -94,6 +100,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         OptionValues configuration = ReadValues(ref reader);
         OptionValues fromConfigSet = ReadValues(ref reader);
         bool isRestart = reader.Byte() != 0;
+        OptionValues before = Overrides;
         if (isRestart)
         {
             if (ConfigurationOf(node) is { } previous)
@@ -102,6 +109,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
                 AddMissingOverrides(configuration);
         }
 
+        Overridden?.Invoke(node, ChangedSince(before).Concat(fromConfigSet.Keys));
         Record(node, isInitial, configuration, fromConfigSet);
     }
 
@@ -153,6 +161,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
 
     public void Restore(RdbExtras extras)
     {
+        OptionValues before = Overrides;
         Overrides = NoValues;
         _configurations.Clear();
         if (extras.Find(Field) is { } bytes)
@@ -163,6 +172,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
                 _configurations[reader.Int()] = ReadValues(ref reader); // the node id is read first
         }
 
+        Overridden?.Invoke(null, ChangedSince(before));
         Changed?.Invoke();
     }
 
@@ -187,6 +197,8 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
 
         Changed?.Invoke();
     }
+
+    private IEnumerable<string> ChangedSince(OptionValues before) => Overrides.Except(before).Select(pair => pair.Key);
 
     private void OverrideEditedValues(OptionValues previous, OptionValues configuration)
     {

@@ -32,6 +32,9 @@ internal sealed class GroupOptions
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _setBeforeMember = [];
 
+    // The cluster time of each option's last CONFIG SET at this node.
+    private readonly Dictionary<string, long> _setAt = [];
+
     // This node's values: those at startup, those in its file now, and the uncommitted ones from CONFIG SET.
     private OwnOptions _own;
     private int _proposalsInFlight;
@@ -51,7 +54,7 @@ internal sealed class GroupOptions
         _options = options;
         _self = self;
         _state = GroupOptionState.Of(context);
-        _adopter = new GroupOptionAdopter(_table, _state, context, self, status, logger);
+        _adopter = new GroupOptionAdopter(options, _state, context, self, status, logger);
         OptionValues started = ValuesOf(SharedOptions.Where(option => !option.IsDefault));
         _own = new OwnOptions(AtStartup: started, InFile: started, Uncommitted: GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
@@ -60,6 +63,7 @@ internal sealed class GroupOptions
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
+        _state.Overridden += DropOlderValues;
         _state.Changed += AdoptGroupValues;
     }
 
@@ -124,13 +128,15 @@ internal sealed class GroupOptions
         }
 
         _setBeforeMember.ExceptWith(values.Keys);
+        foreach (string name in values.Keys)
+            _setAt[name] = _consensus.Clock.Estimate;
 
         // A leader that cannot announce, such as a single node, still needs an entry for the options that affect data.
         if (!CanPropose)
             return _dataOptions.ProposeAsLeader(done);
 
         bool isRewrite = values.IsEmpty;
-        return TryAnnounce(isCommitted =>
+        return TryAnnounce(values, isCommitted =>
         {
             if (!isCommitted)
                 done();
@@ -146,14 +152,40 @@ internal sealed class GroupOptions
     {
         Affinity.Require(ThreadRole.Apply);
         RefreshAnnouncement();
-        if (IsDue && _proposalsInFlight == 0)
-            TryAnnounce(static _ => { });
+        if (!IsDue || _proposalsInFlight > 0)
+            return;
+
+        // A follower catches up first, because the group may have committed later values while it was cut off.
+        DropValuesSetBeforeJoining();
+        if (IsLeader || _own.Uncommitted.IsEmpty)
+            TryAnnounce(_own.Uncommitted, static _ => { });
+        else if (_consensus.TryBegin(OnCaughtUp))
+            _proposalsInFlight++;
     }
+
+    private void OnCaughtUp(bool hasPassed)
+    {
+        _proposalsInFlight--;
+        if (hasPassed && IsDue)
+            TryAnnounce(_own.Uncommitted, static _ => { });
+    }
+
+    /// <summary>The last change wins. A snapshot does not date its changes, so they count as later.</summary>
+    private void DropOlderValues(int? member, IEnumerable<string> names)
+    {
+        if (!_table.IsMember || member == _self.NodeId)
+            return;
+
+        IEnumerable<string> older = names.Where(name => member is null || WasSetBefore(name, _context.Now));
+        _own = _own with { Uncommitted = _own.Uncommitted.RemoveRange(older) };
+    }
+
+    private bool WasSetBefore(string name, long time) => _setAt.TryGetValue(name, out long setAt) && setAt < time;
 
     /// <summary>A run's first announcement has the values from startup, so the file may need a second one.</summary>
     private void FinishConfigRewrite(Action done)
     {
-        bool isProposed = !_nextAnnouncement.IsRecorded && TryAnnounce(_ => done());
+        bool isProposed = !_nextAnnouncement.IsRecorded && TryAnnounce(GroupOptionState.NoValues, _ => done());
         if (!isProposed)
             done();
     }
@@ -237,15 +269,14 @@ internal sealed class GroupOptions
     }
 
     /// <summary>
-    /// Proposes the next announcement, with the uncommitted values from CONFIG SET. The callback learns whether it was
+    /// Proposes the next announcement, with these values from CONFIG SET. The callback learns whether it was
     /// committed. Returns false, without calling back, if it cannot be proposed.
     /// </summary>
-    private bool TryAnnounce(Action<bool> done)
+    private bool TryAnnounce(OptionValues proposed, Action<bool> done)
     {
         DropValuesSetBeforeJoining();
         RefreshAnnouncement();
         OptionAnnouncement next = _nextAnnouncement;
-        OptionValues proposed = _own.Uncommitted;
 
         if (IsLeader && next.AwaitsDefaults)
             ProposeEmptyInitialConfiguration();

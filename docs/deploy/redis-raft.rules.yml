@@ -231,7 +231,7 @@ groups:
           severity: info
         annotations:
           summary: "The configuration of {{ $labels.instance }} differs from the options of its group"
-          action: "redis-raft-server status HOST:PORT names them. CONFIG REWRITE gives the node's file the group's values."
+          action: "redis-raft-server status HOST:PORT names them. Put the group's values into the node's file or arguments."
           runbook: "docs/operations.md#change-options-at-run-time"
 
       - alert: RedisRaftSourceLost

@@ -368,6 +368,62 @@ internal sealed class GroupOptionTests
         AssertTimeout(cluster, 70);
     }
 
+    [TestCase(3, "log", 80)]
+    [TestCase(1, "log", 80)]
+    [TestCase(3, "log", 60)]
+    [TestCase(3, "snapshot", 80)]
+    [TestCase(3, "another change", 80)]
+    public void AValueSetWithoutAMajority_YieldsToALaterOne(int cutOff, string way, int later)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[2].Call("CONFIG SET timeout 60");
+        cluster.Converge();
+        cluster.Network.Partition(cutOff);
+        Assert.That(cluster[cutOff].Call("CONFIG SET timeout 70 lfu-decay-time 7"), Is.EqualTo("OK"));
+        cluster.RunFor(4000);
+        Assert.That(cluster[2].Call($"CONFIG SET timeout {later}"), Is.EqualTo("OK"));
+        if (way == "snapshot")
+            cluster.Leader.Compact();
+
+        cluster[cutOff].WithholdEntries(way == "another change");
+        cluster.Network.Heal();
+        if (way == "another change")
+        {
+            cluster.RunUntil(() => cluster[cutOff].KnowsLeader);
+            cluster[cutOff].Connect().Send("CONFIG SET lfu-log-factor 7");
+            cluster.RunFor(500);
+            cluster[cutOff].WithholdEntries(false);
+        }
+
+        AssertTimeout(cluster, later);
+        Assert.That(cluster[2].Call("CONFIG GET lfu-decay-time"), Is.EqualTo("[lfu-decay-time, 7]"));
+    }
+
+    [Test]
+    public void AValueSetWithoutAMajority_ReplacesAnEarlierOneThatTheNodeHasMissed()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Network.Partition(3);
+        cluster[2].Call("CONFIG SET timeout 60");
+        cluster.RunFor(4000);
+        cluster[3].Call("CONFIG SET timeout 70");
+        cluster.Network.Heal();
+
+        AssertTimeout(cluster, 70);
+    }
+
+    [Test]
+    public void ANodeWithoutAFile_IsAdvisedToChangeItsArguments()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[1].Call("CONFIG SET timeout 70");
+        Assert.That(cluster[1].Call("INFO raft"), Does.Contain("arguments").And.Not.Contain("REWRITE"));
+
+        RestartAll(cluster, "--timeout 70");
+
+        Assert.That(cluster[1].Call("INFO raft"), Does.Not.Contain("options_warning"));
+    }
+
     [Test]
     public void ASingleNode_ForgetsAValueAtARestart_AndSharesItWithANewMember()
     {

@@ -365,7 +365,7 @@ internal static class Conditions
         Meaning = "The configuration of a node differs from the options of its group",
         Summary = terms => $"The configuration of {terms.Node} differs from the options of its group",
         Action = "redis-raft-server status HOST:PORT names them. "
-            + "CONFIG REWRITE gives the node's file the group's values.",
+            + "Put the group's values into the node's file or arguments.",
         Runbook = "operations.md#change-options-at-run-time",
         Field = "raft_options_warning",
         Measure = node => [Reading.Count(node.Status.OptionsWarning)],
