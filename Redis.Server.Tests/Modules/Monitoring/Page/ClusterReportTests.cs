@@ -163,6 +163,28 @@ internal sealed class ClusterReportTests
     }
 
     [Test]
+    public void ANoticeOfSeveralMembers_IsShownOnceAndLast_WithAnAddressInItsAdvice()
+    {
+        PageWarning[] WarningsOf(int id) =>
+        [
+            Conditions.OptionsDiffer.ToPageWarning(new Reading(1), $"node {id}"),
+            Conditions.ArchiveLate.ToPageWarning(new Reading(40), ""),
+        ];
+        ClusterReport report = Report(
+            Member(1, Healthy with { Warnings = WarningsOf(1) }), Member(2, Healthy with { Warnings = WarningsOf(2) }));
+
+        Assert.That(report.Warnings, Has.Count.EqualTo(2));
+        Assert.That(report.Warnings[1].Summary, Does.Contain("node 1").And.Contain("1 other node"));
+        Assert.That(report.Warnings[1].Action, Does.Contain($"status {report.Members[0].Address} "));
+    }
+
+    [TestCase(MemberReportCache.Unreachable, ExpectedResult = true)]
+    [TestCase("is busy", ExpectedResult = false)]
+    public bool OnlyAMemberThatDoesNotAnswer_LosesItsBadge(string trouble) =>
+        Encoding.UTF8.GetString(Report(Member(1, Healthy), Member(2, Healthy) with { Trouble = trouble }).ToJson())
+            .Contains("\"isUnreachable\":true", StringComparison.Ordinal);
+
+    [Test]
     public void SlowCommands_AreShownWithTheirKey_AndWithoutValues()
     {
         CommandTable table = new(Node.Commands);

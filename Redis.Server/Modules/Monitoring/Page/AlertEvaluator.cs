@@ -8,7 +8,10 @@ namespace Redis.Server.Modules.Monitoring;
 /// </summary>
 internal static class AlertEvaluator
 {
-    /// <summary>The alerts that are firing, critical ones first.</summary>
+    // In the advice of a condition, this stands for any node that runs.
+    private const string AnyAddress = "HOST:PORT";
+
+    /// <summary>The alerts that are firing, critical ones first and notices last.</summary>
     /// <param name="leader">The leader's id, or 0.</param>
     /// <param name="members">All members. The last report of a member that no longer responds is ignored.</param>
     public static IReadOnlyList<PageWarning> Evaluate(int leader, IReadOnlyList<MemberReport> members)
@@ -27,7 +30,24 @@ internal static class AlertEvaluator
         if (leader == 0 && members.Count > 0)
             firing = firing.Prepend(NoLeader.ToPageWarning(new Reading(0), node: ""));
 
-        return [.. firing.OrderBy(warning => warning.Severity != Critical)];
+        string address = fresh.FirstOrDefault()?.Address ?? AnyAddress;
+        ILookup<bool, PageWarning> byIsNotice = firing
+            .Select(one => one with { Action = one.Action.Replace(AnyAddress, address, StringComparison.Ordinal) })
+            .ToLookup(one => one.Severity == Notice);
+        return
+        [
+            .. byIsNotice[false].OrderBy(warning => warning.Severity != Critical),
+            .. byIsNotice[true].GroupBy(notice => notice.Alert, (_, same) => Merge([.. same])),
+        ];
+    }
+
+    private static PageWarning Merge(PageWarning[] notices)
+    {
+        if (notices is [var only])
+            return only;
+
+        string others = notices.Length == 2 ? "1 other node" : $"{notices.Length - 1} other nodes";
+        return notices[0] with { Summary = $"{notices[0].Summary}. The same holds for {others}" };
     }
 
     // Warnings is null from a release before 0.8.0, so they are derived from the figures in its report.

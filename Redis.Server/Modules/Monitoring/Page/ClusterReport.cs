@@ -17,7 +17,11 @@ namespace Redis.Server.Modules.Monitoring;
 /// Its replication progress as the leader reports it; null for the leader itself, or if there is no leader.
 /// </param>
 internal sealed record MemberReport(int Id, string Address, string Role, string Trouble, double Age, double ClockAhead,
-    NodeReport? Latest, FollowerReport? Lag);
+    NodeReport? Latest, FollowerReport? Lag)
+{
+    /// <summary>page.js reads it by this name.</summary>
+    public bool IsUnreachable => Trouble == MemberReportCache.Unreachable;
+}
 
 /// <summary>
 /// An inclusive range of slots. <c>Moves</c> is true while the range is migrating; page.js reads it by that name.

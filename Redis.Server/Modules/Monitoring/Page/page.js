@@ -6,6 +6,7 @@ const pollInterval = 2000;
 const requestTimeout = 5000;
 const minSteps = 20;
 const slots = 16384;
+const noteStyles = { critical: "bad", info: "quiet" };
 
 const byId = id => document.getElementById(id);
 const shown = new Map();
@@ -83,9 +84,18 @@ function figures(node) {
     element("dt", "", "Clients"), element("dd", "", count(node.clients)));
 }
 
+/** The text of a member's badge and its CSS class. */
+function badgeOf(member, leader) {
+  if (member.isUnreachable)
+    return ["unreachable", "bad"];
+  if (member.id === leader)
+    return ["leader", "good"];
+  return [member.role === "voter" ? "follower" : member.role, "quiet"];
+}
+
 function card({ member, leader, isAsked }) {
   const [state, style] = stateOf(member, leader);
-  const role = member.id === leader ? "leader" : member.role === "voter" ? "follower" : member.role;
+  const [badge, badgeStyle] = badgeOf(member, leader);
   const where = element("small", "", element("span", "theirs", member.address));
   const page = isAsked ? null : pageOf(member);
   if (isAsked)
@@ -94,7 +104,7 @@ function card({ member, leader, isAsked }) {
     where.append(" · ", page);
   return element("article", `card${member.trouble ? " gone" : ""}`,
     element("header", "", element("h3", "", `Node ${member.id}`),
-      element("span", `tag ${role === "leader" ? "good" : "quiet"}`, role)),
+      element("span", `tag ${badgeStyle}`, badge)),
     where, element("p", style, state), ...(member.latest ? [figures(member.latest),
       element("small", "", `release ${member.latest.release}, up for ${duration(member.latest.uptime)}`)] : []));
 }
@@ -167,7 +177,7 @@ function draw(report) {
     .filter(Boolean).join(" · ");
 
   show("attention", report.warnings, () => report.warnings.map(warning =>
-    element("div", `note ${warning.severity === "critical" ? "bad" : "warn"}`,
+    element("div", `note ${noteStyles[warning.severity] ?? "warn"}`,
       element("span", "theirs", warning.summary), element("span", "", warning.action))));
   show("members", members.map(member => ({ member, leader, isAsked: member.id === report.asked })),
     all => all.map(card));
