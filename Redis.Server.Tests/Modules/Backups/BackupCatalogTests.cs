@@ -136,6 +136,38 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         Assert.That(_store.Files.Keys.Where(BackupName.IsBackup), Is.EquivalentTo((string[])[written, next]));
     }
 
+    /// <summary>From the oldest backup on: c is cold, g good, d damaged, f cold and foreign, w just written.</summary>
+    [TestCase("cccw", 2, ExpectedResult = "cccw")]
+    [TestCase("ccccw", 2, ExpectedResult = "-cccw")]
+    [TestCase("ccccccgw", 3, ExpectedResult = "--ccccgw")]
+    [TestCase("gccccw", 2, ExpectedResult = "g-cccw")]
+    [TestCase("cccdw", 2, ExpectedResult = "cccdw")]
+    [TestCase("fccfcw", 2, ExpectedResult = "fccfcw")]
+    [TestCase("wccccc", 2, ExpectedResult = "wccccc")]
+    public string ABackupThatCannotBeFetched_GoesOnlyBeyondTwiceTheNumber(string kinds, int keep) =>
+        PruneSeries(kinds, keep);
+
+    [Test]
+    public void BackupsThatCannotBeFetched_GoOldestFirst_UpToTheFirstFailure()
+    {
+        _store.Undeletable = "redis-raft-20260103T000000Z-aaaaaaaa.tar";
+        Assert.That(PruneSeries("ccccccw", 2), Is.EqualTo("-cccccw"));
+    }
+
+    [TestCase("ccw", ExpectedResult = new long[] { 1, 2, 9 })]
+    [TestCase("cccw", ExpectedResult = new long[] { 2, 9 })]
+    public long[] TheArchive_IsPrunedToTheOldestBackupThatCannotBeFetched(string kinds)
+    {
+        foreach (int day in (int[])[1, 2, 9])
+        {
+            long noon = new DateTimeOffset(2026, 1, day, 12, 0, 0, TimeSpan.Zero).ToUnixTimeMilliseconds();
+            _store.Files[$"{new ArchiveName("aaaaaaaa", day, day, noon, noon, 1, IsBase: false)}"] = [];
+        }
+
+        PruneSeries(kinds, 2);
+        return [.. new BackupCatalog(_store).Archive.Select(file => file.Last)];
+    }
+
     /// <summary>Backup 0 is the oldest of 14.</summary>
     [TestCase(1, ExpectedResult = true)]
     [TestCase(2, ExpectedResult = false)]
@@ -326,6 +358,19 @@ internal sealed class BackupCatalogTests(bool isAtomic)
             Is.EqualTo(new[] { name }));
     }
 
+    private string PruneSeries(string kinds, int keep)
+    {
+        string[] names = [.. kinds.Select(kind => Add(kind == 'f' ? "f" : "a"))];
+        _store.Cold.UnionWith(names.Where((_, i) => kinds[i] is 'c' or 'f'));
+        foreach (string name in names.Where((_, i) => kinds[i] == 'd'))
+            Damage(name);
+
+        string written = names[kinds.IndexOf('w', StringComparison.Ordinal)];
+        new BackupCatalog(_store).Prune(written, BackupArchive.Read(new MemoryStream(_store.Files[written])), keep,
+            new BackupCheck(SimulatedTools.Context.SnapshotCheck, default), _ => { });
+        return string.Concat(names.Select((name, i) => _store.Files.ContainsKey(name) ? kinds[i] : '-'));
+    }
+
     private static string Id(char group) => new(group, 32);
 
     /// <summary>Changes the value of the key.</summary>
@@ -389,7 +434,8 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     {
         using RdbOutput output = new(compress: false);
         RdbExtras extras = [];
-        new SnapshotFields(new EntryId(1, _day), _day, Id('0'), ClusterConfiguration.Empty).AddTo(extras);
+        long time = new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero).AddDays(_day).ToUnixTimeMilliseconds();
+        new SnapshotFields(new EntryId(1, _day), time, Id('0'), ClusterConfiguration.Empty).AddTo(extras);
         if (origin is { } group)
             extras.Add("raft-backup-origins", Encoding.ASCII.GetBytes(Id(group)));
 
@@ -411,6 +457,8 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
         public string Unreadable { get; set; } = "";
 
+        public HashSet<string> Cold { get; } = [];
+
         public string? Undeletable { get; set; }
 
         /// <summary>A file that listings lack, as in an eventually consistent store.</summary>
@@ -427,7 +475,10 @@ internal sealed class BackupCatalogTests(bool isAtomic)
 
         public void Read(string name, Action<Stream> read)
         {
-            using MemoryStream file = name == Unreadable ? throw new IOException("access denied") : new(Files[name]);
+            if (name == Unreadable || Cold.Contains(name))
+                throw new IOException("access denied");
+
+            using MemoryStream file = new(Files[name]);
             using HashingStream pipe = new(file); // cannot seek
             read(isAtomic ? file : pipe);
         }

@@ -131,10 +131,19 @@ internal sealed class BackupCatalog
         List<StoredBackup> others =
             _clusters.OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written && !backup.HasFailureMarker);
         List<StoredBackup> keptIncludingWritten = pruner.PruneBackups(written, others, keep, check);
+        StoredBackup? oldestWithinBound = pruner.PruneUnfetchable(keptIncludingWritten, keep);
 
         // Until enough backups exist, even the archived entries before the oldest one stay.
         if (keptIncludingWritten.Count == keep)
+        {
             pruner.PruneArchive(contents, oldestKept: keptIncludingWritten[^1]);
+        }
+        else if (oldestWithinBound is not null && !Archive.IsEmpty
+            && keptIncludingWritten.FindLast(backup => backup.Positions is not null) is { } oldestReadable)
+        {
+            // Of a backup that cannot be fetched, only the time in its name is known.
+            pruner.PruneArchive(contents, oldestReadable, before: oldestWithinBound.Time);
+        }
 
         pruner.DeleteOldMarkers(_markers, written);
         pruner.DeleteFailureMarkers(_orphanedFailureMarkers);

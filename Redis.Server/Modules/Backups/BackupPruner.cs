@@ -10,6 +10,8 @@ internal sealed class BackupPruner(
     // Each check downloads a backup. So of a long series, only this many of the newest and the oldest are checked.
     private const int MaxChecked = 10;
 
+    private readonly HashSet<StoredBackup> _deleted = [];
+
     /// <summary>
     /// Keeps the cluster's newest good backups, and deletes its older ones in any state. A backup that is found to
     /// be damaged is deleted too, unless it is recent.
@@ -51,8 +53,37 @@ internal sealed class BackupPruner(
         return kept;
     }
 
-    /// <summary>Deletes the archived log files that no kept backup needs. Call it after PruneBackups.</summary>
-    public void PruneArchive(BackupContents newest, StoredBackup oldestKept)
+    /// <summary>
+    /// Bounds the backups that PruneBackups could not fetch, such as those in cold storage. They may be good, so only
+    /// those beyond twice <paramref name="keep"/> are deleted, and only if they are older than the one just written.
+    /// </summary>
+    /// <returns>The oldest backup within that bound; null if there are fewer.</returns>
+    public StoredBackup? PruneUnfetchable(List<StoredBackup> kept, int keep)
+    {
+        StoredBackup written = kept[0];
+        List<StoredBackup> older = cluster.Backups.FindAll(backup =>
+            string.CompareOrdinal(backup.Name, written.Name) < 0 && (kept.Contains(backup) || IsUnfetchable(backup)));
+        if (older.Count + 1 < 2L * keep)
+            return null;
+
+        int staying = (2 * keep) - 1;
+        foreach (StoredBackup backup in older.Skip(staying).Except(kept).Reverse())
+        {
+            if (!Delete(backup))
+                break;
+        }
+
+        return older[staying - 1];
+
+        bool IsUnfetchable(StoredBackup backup) =>
+            backup is { Failure: IOException, HasFailureMarker: false } && !_deleted.Contains(backup);
+    }
+
+    /// <summary>
+    /// Deletes the archived log files that no kept backup needs, and that end before a time. Call it after
+    /// PruneBackups.
+    /// </summary>
+    public void PruneArchive(BackupContents newest, StoredBackup oldestKept, long before = long.MaxValue)
     {
         // Positions has the log position of each group's snapshot, and is null if the backup is unreadable.
         if (archive.IsEmpty || oldestKept.Positions is not { } positions)
@@ -61,7 +92,7 @@ internal sealed class BackupPruner(
         HashSet<string> removedGroups = [.. cluster.Groups.Except(BackupClusters.GroupsIn(newest))];
         foreach (ArchiveName file in ArchiveCatalog.Obsolete(archive, positions, removedGroups))
         {
-            if (!TryDelete($"{file}"))
+            if (file.To < before && !TryDelete($"{file}"))
                 break;
         }
     }
@@ -95,6 +126,7 @@ internal sealed class BackupPruner(
         if (!TryDelete(backup.Name))
             return false;
 
+        _deleted.Add(backup);
         if (backup.HasUnfinishedMarker)
             TryDelete(backup.Name + BackupName.Unfinished);
         if (backup.HasFailureMarker)
