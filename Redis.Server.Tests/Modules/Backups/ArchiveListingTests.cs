@@ -79,7 +79,7 @@ internal sealed class ArchiveListingTests
         before = GC.GetTotalMemory(forceFullCollection: true);
         using StoreHistory source = new(store, default);
         History history = new([source]);
-        Assert.That(history.FindEnd(Group, 0)!.Last, Is.EqualTo(files));
+        Assert.That(history.FindEnd(Group, 0, 0)!.Last, Is.EqualTo(files));
         Assert.That(history.Read(Group, 0, null, []).Take(read).Last().Index, Is.EqualTo(read));
         Assert.That(history.ReadBackward(Group, 0, long.MaxValue, []).Take(read).Last().Index,
             Is.EqualTo(files - read + 1));

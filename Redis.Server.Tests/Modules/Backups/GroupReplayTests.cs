@@ -16,6 +16,7 @@ namespace Redis.Server.Tests.Modules.Backups;
 /// A source is a kind and its first and last index. Segments are <c>s</c>, <c>d</c> if damaged, and <c>t</c> or
 /// <c>c</c> from a history with another term or clock. <c>n</c> is a node's directory, and <c>o</c> one of another
 /// group. <c>b</c> is a backup of three groups, and <c>m</c> marks a skip. In a snapshot, k is the group's letter.
+/// <c>x</c> is a segment of a node that lost its log after entry 3, and went on ten seconds later by appending x.
 /// </remarks>
 internal sealed class GroupReplayTests
 {
@@ -37,6 +38,59 @@ internal sealed class GroupReplayTests
     [LongInGate(DefaultCases = 1)]
     public void AReachableTarget_GetsExactlyItsWrites(string sources, int target, string state) =>
         Assert.That(Replay(sources, target), Is.EqualTo(state));
+
+    [TestCase("s16 x38", 0, "23xxxxx at 18000")]
+    [TestCase("s18 x35", 0, "23xx at 15000")]
+    [TestCase("s16 x46", 0, "23xxx at 16000")]
+    [TestCase("s13 s47 x44 x58", 0, "23xxxxx at 18000")]
+    [TestCase("s14 s58 x34 x56", 0, "23xxx at 16000")]
+    [TestCase("b2 b5 s16 x38", 0, "a3xxxxx at 18000")]
+    [TestCase("b2 b7 s18 x35", 0, "a3xx at 15000")]
+    [TestCase("b5 s13 x47", 0, "23xxxx at 17000")]
+    [TestCase("s18 x36", 15500, "23xx at 15500")]
+    [TestCase("s18 x36", -6, "23xx at 15999")]
+    [TestCase("s14 s57 x38", 6500, "23456 at 6500")]
+    [TestCase("b5 s17 x34", 7000, "a67 at 7000")]
+    [LongInGate(DefaultCases = 2)]
+    public void OfTwoBranches_TheOneOfTheTargetsTimeIsReplayed(string sources, int target, string state) =>
+        Assert.That(Replay(sources, target), Is.EqualTo(state));
+
+    [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void ANodeThatStartsFromOlderFiles_IsRestored_WithoutTheFilesBeforeThem([Values(1, 40)] int writes)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(
+            new ClusterSettings { Nodes = 1, Options = "--backup-to store --backup-archive-every 1" });
+        SimulatedNode node = cluster[1];
+        string id = node.Server.Host.Self.ClusterId;
+        node.Call("SET k 0");
+        cluster.RunFor(2500);
+        Dictionary<string, byte[]> older = node.Disk.Contents();
+        Repeat(20, "DECR k");
+        ArchiveName[] abandoned = [.. cluster.Store.Archive];
+        node.ReplaceDisk();
+        foreach ((string path, byte[] content) in older)
+            node.Disk.Put(path, content);
+
+        node.Start();
+        cluster.RunUntil(() => node.IsLeader);
+        Repeat(writes, "INCR k");
+        node.Restart();
+        cluster.RunFor(4000);
+
+        Assert.That(Replay(cluster.Store, RecoveryTarget.Latest, id), Does.StartWith($"{writes} at "));
+        Array.ForEach(abandoned, file => cluster.Store.Files.Remove($"{file}"));
+        Assert.That(Replay(cluster.Store, RecoveryTarget.Latest, id), Does.StartWith($"{writes} at "));
+        Assert.That(node.Warnings, Has.One.Contains("entries that this node's log lacks"));
+
+        void Repeat(int count, string command)
+        {
+            for (int i = 0; i < count; i++)
+                node.Call(command);
+
+            cluster.RunFor(2500);
+        }
+    }
 
     [TestCase("s15", 5001, "ends with entry 5 .* --until latest$")]
     [TestCase("s15", -7, "ends with entry 5 ")]
@@ -125,7 +179,7 @@ internal sealed class GroupReplayTests
             Does.StartWith($"{value} at ").And.StartWith("run_id:"));
     }
 
-    /// <summary>A positive target is a time. A negative one is the index before which the replay stops.</summary>
+    /// <summary>A target is a time, 0 for the latest, or the negated index before which the replay stops.</summary>
     private static string Replay(string sources, int target)
     {
         using TemporaryDirectory directory = new();
@@ -138,6 +192,8 @@ internal sealed class GroupReplayTests
                 WriteDirectory(node = directory.Path, kind == 'n' ? 'a' : 'b', first, last);
             else if (kind == 'b')
                 PutBackup(store, last, [.. "bac".Select((id, slot) => (id, $"{slot}", Snapshot(id, last)))]);
+            else if (kind == 'x')
+                PutLaterBranch(store, first, last);
             else if (kind == 'm')
                 new ArchivedSkips(store, "aaaaaaaa", 1).Store([new EntryPart(last, EntryPart.Whole)]);
             else
@@ -150,7 +206,20 @@ internal sealed class GroupReplayTests
             };
         }
 
-        return Replay(store, target < 0 ? RecoveryTarget.Before(-target) : RecoveryTarget.Until(target), node: node);
+        RecoveryTarget until = target == 0 ? RecoveryTarget.Latest : RecoveryTarget.Until(target);
+        return Replay(store, target < 0 ? RecoveryTarget.Before(-target) : until, node: node);
+    }
+
+    private static void PutLaterBranch(SimulatedStore store, int first, int last)
+    {
+        using ArchiveWriter writer = new(store, IdOf('a'), term: 2, LogPoint.Of(EntryAt(first - 1)), default);
+        for (int index = first; index <= last; index++)
+            writer.Add(EntryAt(index));
+
+        writer.Flush();
+
+        static LogEntry EntryAt(int index) => index <= 3 ? Entry(index) : new(
+            new EntryId(2, index), EntryType.Application, (10 + index) * 1000, RespClient.Request("APPEND", "k", "x"));
     }
 
     /// <summary>Returns the value of k, and the time up to which the group had that state.</summary>

@@ -105,7 +105,7 @@ internal sealed class ArchiveBudget(ModuleContext node, ILogger logger, IBackupS
     private long TotalLogBytes() => inventory.LogBytesAfter(0);
 
     /// <summary>Waits for a new snapshot, but not so long that uploads are delayed. An older one serves too.</summary>
-    private void TakeSnapshot()
+    public void TakeSnapshot()
     {
         long startedAt = Platform.Timestamp;
         Task<string?> taken = node.Control.Snapshots.TakeAsync(keepsTail: true); // keeps entries for lagging followers

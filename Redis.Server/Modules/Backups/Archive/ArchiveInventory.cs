@@ -135,6 +135,11 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Snapsho
     public bool HasBackupSince(long time) =>
         _backups.Exists(backup => backup.Time >= time - ClockTolerance && backup.Contains(group));
 
+    /// <summary>The newest usable backup among those that began after a time, or null.</summary>
+    public ArchiveStart? NewestBackupAfter(long time) =>
+        StartsOf(_backups.TakeWhile(backup => backup.Time > time).Where(backup => backup.NamedGroup == group))
+            .FirstOrDefault();
+
     /// <summary>
     /// The newest usable backup or base; null if there is none, so that a replay must begin at entry 1.
     /// </summary>

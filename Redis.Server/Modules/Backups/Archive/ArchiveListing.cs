@@ -87,9 +87,12 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
     public ArchiveListing Of(string group) => new(_blocks.FindAll(block => block.Group == group));
 
     /// <summary>The files of a group whose indexes include this one.</summary>
-    public IEnumerable<ArchiveName> Containing(string group, long index) => _blocks
-        .Where(block => block.First <= index && block.Last >= index && block.Group == group)
-        .SelectMany(Decode).Select(file => file.Name).Where(file => file.First <= index && file.Last >= index);
+    public IEnumerable<ArchiveName> Containing(string group, long index) => Overlapping(group, index, index);
+
+    /// <summary>The files of a group that have any of these indexes.</summary>
+    public IEnumerable<ArchiveName> Overlapping(string group, long first, long last) => _blocks
+        .Where(block => block.First <= last && block.Last >= first && block.Group == group)
+        .SelectMany(Decode).Select(file => file.Name).Where(file => file.First <= last && file.Last >= first);
 
     /// <summary>The files of one group by their last index. Deleting them in this order opens no gap.</summary>
     public IEnumerable<ArchiveName> OldestFirst(string group)

@@ -37,6 +37,7 @@ internal sealed class ArchiveTerm : IDisposable
     private readonly ArchivedSkips _skips; // stores which entries operators have skipped, for a replay to skip too
     private readonly ArchiveBudget _budget;
     private readonly CheckpointProposer _checkpoints;
+    private readonly long _term;
     private long _retainAfter;
     private long? _uploadedAt; // when the last successful Upload began; null before this term's first
     private long? _gapBridgedAt;
@@ -44,6 +45,9 @@ internal sealed class ArchiveTerm : IDisposable
     private ImportCheck _importCheck;
     private long _lackedFilesAt; // when an inspection last found archived entries missing
     private volatile bool _lacksBackup;
+
+    // The time at which an abandoned branch ends, from the inspection that finds it until CoverBranch has succeeded.
+    private long? _abandonedEnd;
 
     // When the store was last inspected, and the time of the newest backup then.
     private (long At, long BackupTime)? _inspection;
@@ -55,6 +59,7 @@ internal sealed class ArchiveTerm : IDisposable
         _logger = logger;
         _store = store;
         _isCurrent = isCurrent;
+        _term = term;
         string groupId = node.Group.Self.ClusterId;
         _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), node.SnapshotCheck, stop);
         _skips = new ArchivedSkips(store, BackupName.ShortId(groupId), term);
@@ -114,6 +119,8 @@ internal sealed class ArchiveTerm : IDisposable
     private bool IsFirstUpload => _uploadedAt is null;
 
     private bool HasSnapshot => _node.Control.Snapshots.Latest.Last.Index != 0;
+
+    private bool HasSnapshotOfTerm => _node.Control.Snapshots.Latest.Last.Term == _term;
 
     private bool IsBackupRunning => Backups.IsRunningAt(_node.Group.Time);
 
@@ -178,6 +185,26 @@ internal sealed class ArchiveTerm : IDisposable
         _importCheck = ImportCheck.Done;
     }
 
+    /// <summary>Stores a base for a new branch, because all backups that are kept may be of the old one.</summary>
+    /// <exception cref="IOException">The store has failed.</exception>
+    public void CoverBranch()
+    {
+        // A deposed leader lacks its successor's entries too, but it commits no later one.
+        if (_abandonedEnd is not { } end || Position.Time <= end || !_isCurrent())
+            return;
+
+        if (!HasSnapshotOfTerm)
+            _budget.TakeSnapshot();
+        if (!HasSnapshotOfTerm)
+            return;
+
+        WriteBase(after: 0);
+        _abandonedEnd = null;
+        _logger.LogWarning("backup-to has entries that this node's log lacks, up to {Time}. The archive goes on "
+            + "without them. To get them, restore into another cluster with that time as --until",
+            LogPoint.Format(end));
+    }
+
     public void Dispose() => _writer.Dispose();
 
     private void UploadNextFile(long through)
@@ -215,6 +242,9 @@ internal sealed class ArchiveTerm : IDisposable
         {
             _inventory.Refresh();
             _skips.OnListed(_inventory.Names);
+            if (IsFirstUpload)
+                _abandonedEnd ??= BranchCheck.FindAbandonedEnd(_node, _inventory);
+
             replayEnd = _inventory.FindReplayEnd(Position.Index);
         }
         catch (IOException)

@@ -201,6 +201,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
         // Keys that the cluster imported from a file are in no log entry, so the archive may need a snapshot of them.
         TryRun(term.CoverImport, BaseFailure, ref _baseFailureLoggedAt);
+        TryRun(term.CoverBranch, BaseFailure, ref _baseFailureLoggedAt);
         TryRun(term.EnforceBudget, BudgetFailure, ref _budgetFailureLoggedAt);
     }
 

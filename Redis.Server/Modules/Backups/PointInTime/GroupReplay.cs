@@ -71,7 +71,7 @@ internal sealed class GroupReplay(
         bool hasEntryAfterTarget = nextEntryTime is not null;
         if (hasEntryAfterTarget)
             AppendScriptAnswers(node, entries, last);
-        else if (!ReachesTarget(last.Index, last.Time, history.FindEnd(group, last.Index)))
+        else if (!ReachesTarget(last.Index, last.Time, history.FindEnd(group, last.Index, last.Time)))
             throw Unreachable(last.Index, last.Time, problems);
 
         if (target.IsLatest)
@@ -169,7 +169,7 @@ internal sealed class GroupReplay(
         (ReplayBase Base, LoadVerdict Verdict)? unloadable = null;
         foreach (ReplayBase found in history.FindBases(group, target))
         {
-            LogRange? end = history.FindEnd(group, found.Index);
+            LogRange? end = history.FindEnd(group, found.Index, found.Time);
             long endIndex = end?.Last ?? found.Index;
             long endTime = end?.To ?? found.Time;
             if (endIndex < unloadable?.Base.Index)
@@ -184,6 +184,9 @@ internal sealed class GroupReplay(
             try
             {
                 (string groupId, LogPoint last) = Download(found, path);
+                if (history.IsAbandoned(group, last, target))
+                    throw new InvalidDataException("the group later started from an older log, and went on from there");
+
                 if (Check(path) is not { HasFailed: true } verdict)
                     return (found.Name, groupId, last);
 

@@ -85,20 +85,23 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
 
     /// <summary>
     /// The last range that can be reached from an index without a gap. Uses only the listing, and reads no file.
+    /// Ranges that end before the entry's time are of an abandoned branch (<see cref="BranchOrder"/>).
     /// </summary>
-    public LogRange? FindEnd(string group, long index)
+    public LogRange? FindEnd(string group, long index, long time)
     {
         LogRange? end = null;
         foreach (LogRange range in RangesOf(group))
         {
             // A node's log counts even if it ends exactly at the index, because it shows that nothing happened after
             // that entry.
-            bool reachesFurther = range.Last > index || (range.Last == index && range.IsNodeLog);
+            bool reachesFurther = range.IsNodeLog
+                ? range.Last >= index : (range.To, range.Last).CompareTo((time, index)) > 0;
             bool leavesGap = range.First > index + 1;
             if (reachesFurther && !leavesGap)
             {
                 end = range;
                 index = range.Last;
+                time = range.To;
             }
         }
 
@@ -110,8 +113,25 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public string ReadGroupId(string group)
     {
         List<string> problems = [];
-        return Open(group, index: 1, tried: [], new ReadAhead([], Downloads), problems)?.Excerpt.GroupId
+        Pass pass = BeginPass(group, long.MaxValue, plan: [], problems);
+        return Open(pass, index: 1, notBefore: 0, tried: [])?.Excerpt.GroupId
             ?? throw new IOException(string.Join("; ", problems));
+    }
+
+    /// <summary>Whether a snapshot's last entry is in a branch that was abandoned before the target.</summary>
+    public bool IsAbandoned(string group, LogPoint last, RecoveryTarget target)
+    {
+        Pass pass = BeginPass(group, target.MaxTime, plan: [], problems: []);
+        LogRange[] later = [.. Overlapping(group, 1, last.Index)
+            .Where(range => pass.Order.Includes(range) && range.To > last.Time)];
+        if (later.Any(range => range.Last <= last.Index))
+            return true;
+
+        // Usually only the entry's own leader has archived it, and no download is needed.
+        if (later.Length == 0 || (later is [var only] && only.Term == last.Id.Term))
+            return false;
+
+        return ReadUntilGap(pass, last.Index - 1, expected: null).Take(1).Any(entry => LogPoint.Of(entry) != last);
     }
 
     /// <summary>Reads a group's entries after an index, until none of the sources has the next one.</summary>
@@ -123,13 +143,14 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public IEnumerable<LogEntry> Read(
         string group, long index, LogPoint? expected, List<string> problems, RecoveryTarget? target = null)
     {
-        ReadAhead files = new(RangesToFetch(group, index, target ?? RecoveryTarget.Latest), Downloads);
-        return ReadUntilGap(group, index, expected, files, problems);
+        target ??= RecoveryTarget.Latest;
+        Pass pass = BeginPass(group, target.MaxTime, RangesToFetch(group, index, target), problems);
+        return ReadUntilGap(pass, index, expected);
     }
 
     /// <summary>
     /// The archived ranges with entries after an index, in order, up to the target. A range that lies within another is
-    /// left out.
+    /// left out, unless it is of a later branch.
     /// </summary>
     public IEnumerable<LogRange> RangesToFetch(string group, long index, RecoveryTarget target)
     {
@@ -138,10 +159,10 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         foreach (LogRange range in RangesOf(group)
             .Where(range => !range.IsNodeLog && target.Includes(range.First, range.From)))
         {
-            if (range.Last <= (longest?.Last ?? index))
+            if (range.Last <= index || (range.Last <= longest?.Last && range.To <= longest.To))
                 continue;
 
-            if (longest is not null && longest.First < range.First)
+            if (longest is not null && (longest.First < range.First || longest.To > range.To))
                 yield return longest;
 
             longest = range;
@@ -156,7 +177,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     {
         IEnumerable<LogRange> plan =
             RangesToFetch(group, index: 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
-        ReadAhead files = new(plan, Downloads);
+        Pass pass = BeginPass(group, until, plan, problems);
         long highestRead = 0;
         foreach (LogRange range in plan)
         {
@@ -166,7 +187,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             // Read the part of this range that is still unread. Without Take, ReadUntilGap would go on into later
             // ranges. Starting anew for each range is what crosses the gaps.
             long before = Math.Max(highestRead, range.First - 1);
-            IEnumerable<LogEntry> entries = ReadUntilGap(group, before, expected: null, files, problems);
+            IEnumerable<LogEntry> entries = ReadUntilGap(pass, before, expected: null);
             foreach (LogEntry entry in entries.Take((int)(range.Last - before)))
             {
                 highestRead = entry.Index;
@@ -184,7 +205,9 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             .Where(range => range.First <= range.Last && range.To >= since && range.From <= until);
 
         // For each range, fetch ahead the file that Open will choose for its first entry.
-        ReadAhead files = new(plan.Select(range => Best(Containing(group, range.First)) ?? range), Downloads);
+        BranchOrder order = BranchOrder.At(until, RangesOf(group));
+        ReadAhead files = new(plan.Select(range => Containing(group, range.First).Max(order) ?? range), Downloads);
+        Pass pass = new(group, order, files, problems);
         long lowestRead = long.MaxValue;
         foreach (LogRange range in plan)
         {
@@ -195,7 +218,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             // 40-50, this step must return 80 down to 40, to keep the order. The next returns 39 down to 1.
             long last = Containing(group, range.First).Append(range).Max(other => other.Last);
             long count = Math.Min(last, lowestRead - 1) - range.First + 1;
-            IEnumerable<LogEntry> entries = ReadUntilGap(group, range.First - 1, expected: null, files, problems);
+            IEnumerable<LogEntry> entries = ReadUntilGap(pass, range.First - 1, expected: null);
             foreach (LogEntry entry in entries.Take((int)count).Reverse())
             {
                 lowestRead = entry.Index;
@@ -205,9 +228,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         }
     }
 
-    /// <summary>Prefers an archived range to a node's log, and then the range that reaches furthest.</summary>
-    private static LogRange? Best(IEnumerable<LogRange> ranges) =>
-        ranges.MaxBy(range => (!range.IsNodeLog, range.Last));
+    private Pass BeginPass(string group, long until, IEnumerable<LogRange> plan, List<string> problems) =>
+        new(group, BranchOrder.At(until, RangesOf(group)), new ReadAhead(plan, Downloads), problems);
 
     /// <summary>
     /// Log matching (Raft paper, section 5.3): an entry's predecessor in its range must be the entry that was returned
@@ -225,28 +247,40 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     private IEnumerable<LogRange> RangesOf(string group) =>
         SortedSequences.Merge(_listings.Select(listing => listing.Of(group)), Ascending);
 
-    private IEnumerable<LogRange> Containing(string group, long index) =>
-        _listings.SelectMany(listing => listing.Containing(group, index));
+    private IEnumerable<LogRange> Containing(string group, long index) => Overlapping(group, index, index);
 
-    private IEnumerable<LogEntry> ReadUntilGap(
-        string group, long index, LogPoint? expected, ReadAhead files, List<string> problems)
+    private IEnumerable<LogRange> Overlapping(string group, long first, long last) =>
+        _listings.SelectMany(listing => listing.Overlapping(group, first, last));
+
+    private IEnumerable<LogEntry> ReadUntilGap(Pass pass, long index, LogPoint? expected)
     {
         List<LogRange> tried = [];
 
         // The loop ends when Open returns null: no remaining range has the next entry.
-        while (Open(group, index + 1, tried, files, problems) is var (range, excerpt))
+        while (Open(pass, index + 1, notBefore: expected?.Time ?? 0, tried) is var (range, excerpt))
         {
+            // From where a preferred range begins, this one may be an abandoned branch.
+            long? handover = range.IsNodeLog ? null : Overlapping(pass.Group, index + 1, range.Last)
+                .Where(other => other.First > index + 1 && pass.Order.Compare(other, range) > 0)
+                .Min(other => (long?)other.First);
+
             // The excerpt is the range's content, and may begin with entries that were returned already. "previous"
             // follows this file's entries, whereas "expected" is the last entry returned from any file.
             EntryId previous = excerpt.Previous;
             long? previousTime = excerpt.PreviousTime;
             foreach (LogEntry entry in excerpt.Entries)
             {
+                if (entry.Index == handover && entry.Index == index + 1)
+                {
+                    tried.Remove(range); // it is needed again if the other cannot be read
+                    break;
+                }
+
                 if (entry.Index > index)
                 {
                     if (entry.Index != index + 1 || !MatchesExpected(previous, previousTime, expected))
                     {
-                        problems.Add($"{range.Name} belongs to a different history");
+                        pass.Problems.Add($"{range.Name} belongs to a different history");
                         break;
                     }
 
@@ -262,31 +296,30 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     }
 
     /// <summary>
-    /// Opens a range that contains the index and is not among those tried, to which it is added. Archived entries are
-    /// preferred, because they are known to be committed, whereas a node's log may end with uncommitted entries.
+    /// Opens a range that contains the index and is not among those tried, to which it is added. Time never goes
+    /// back within a branch, so a range that ends before <paramref name="notBefore"/> is of an abandoned one.
     /// </summary>
-    private (LogRange Range, LogExcerpt Excerpt)? Open(
-        string group, long index, List<LogRange> tried, ReadAhead files, List<string> problems)
+    private (LogRange Range, LogExcerpt Excerpt)? Open(Pass pass, long index, long notBefore, List<LogRange> tried)
     {
         tried.RemoveAll(range => range.Last < index);
-        while (Best(Containing(group, index).Where(IsUntried)) is { } next)
+        while (Containing(pass.Group, index).Where(IsCandidate).Max(pass.Order) is { } next)
         {
             tried.Add(next);
             try
             {
-                LogExcerpt excerpt = files.Read(next);
+                LogExcerpt excerpt = pass.Files.Read(next);
                 _failedDownloads.Remove(next.Name);
                 return (next, excerpt);
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
             {
-                OnReadFailed(group, index, next, exception, problems);
+                OnReadFailed(pass.Group, index, next, exception, pass.Problems);
             }
         }
 
         return null;
 
-        bool IsUntried(LogRange range) => !tried.Exists(other => other.Name == range.Name);
+        bool IsCandidate(LogRange range) => range.To >= notBefore && !tried.Exists(other => other.Name == range.Name);
     }
 
     private void OnReadFailed(string group, long index, LogRange range, Exception failure, List<string> problems)
@@ -305,4 +338,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         if (failure is IOException)
             OnFailed(new FailedDownload(range.Name, group, range.To, failure.Message));
     }
+
+    /// <summary>One reading of a group's log.</summary>
+    private sealed record Pass(string Group, BranchOrder Order, ReadAhead Files, List<string> Problems);
 }

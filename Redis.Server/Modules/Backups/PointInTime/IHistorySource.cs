@@ -22,6 +22,9 @@ internal sealed record LogRange(
     /// Whether this is a node's log, which has the newest entries, but may end with uncommitted ones.
     /// </summary>
     public bool IsNodeLog { get; init; }
+
+    /// <summary>The term of the leader that archived it.</summary>
+    public long Term { get; init; }
 }
 
 /// <summary>
@@ -37,8 +40,8 @@ internal class RangeListing(IEnumerable<LogRange> ranges)
 
     public virtual IEnumerable<LogRange> Descending(string group) => Of(group).Reverse();
 
-    public virtual IEnumerable<LogRange> Containing(string group, long index) =>
-        Of(group).Where(range => range.First <= index && range.Last >= index);
+    public virtual IEnumerable<LogRange> Overlapping(string group, long first, long last) =>
+        Of(group).Where(range => range.First <= last && range.Last >= first);
 }
 
 /// <summary>A file that a source lists, but has failed to deliver. Its contents may be intact.</summary>

@@ -103,8 +103,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
 
         public override IEnumerable<LogRange> Descending(string group) => AsRanges(store, files.Of(group).Descending);
 
-        public override IEnumerable<LogRange> Containing(string group, long index) =>
-            AsRanges(store, files.Containing(group, index));
+        public override IEnumerable<LogRange> Overlapping(string group, long first, long last) =>
+            AsRanges(store, files.Overlapping(group, first, last));
 
         private static IEnumerable<LogRange> AsRanges(IBackupStore store, IEnumerable<ArchiveName> files) => files
             .Where(file => !file.IsBase)
@@ -113,6 +113,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
                 LogExcerpt? excerpt = null;
                 store.Read($"{file}", stream => excerpt = ArchiveSegment.Read(stream));
                 return excerpt!;
-            }));
+            })
+            { Term = file.Term });
     }
 }
