@@ -79,6 +79,8 @@ internal static class Program
                     Progress = Console.IsErrorRedirected ? null : new ProgressLine(Console.Error),
                 };
                 return tools.Run(name, rest);
+            case [var word, ..] when MistypedSubcommand.Find(word, Subcommands.Select(one => one.Name)) is { } mistake:
+                throw mistake;
             default:
                 return await RunNodeAsync(args, StandardInput).ConfigureAwait(false);
         }

@@ -39,7 +39,7 @@ internal sealed class DamagedSurvivorTests : IDisposable
         Inflict(fault);
         Run(ExitCode.DataDamaged, "log", "verify", _directory.Path);
 
-        string output = Run(ExitCode.Success, "recover", "--yes", "--dir", _directory.Path);
+        string output = Run(ExitCode.Success, "recover", "--yes", "--force", "--dir", _directory.Path);
 
         Assert.That(output, Does.Contain("WARNING").And.Not.Contain("recovering"));
         AssertRecovered(kept);
@@ -126,7 +126,7 @@ internal sealed class DamagedSurvivorTests : IDisposable
         string[] before = Directory.GetFileSystemEntries(_directory.Path);
 
         string output = Run(ExitCode.DataDamaged,
-            "recover", "--yes", "--dir", _directory.Path, "--raft.fail-keys", FatalEntries.Prefix);
+            "recover", "--yes", "--force", "--dir", _directory.Path, "--raft.fail-keys", FatalEntries.Prefix);
 
         Assert.That(output, Does.Contain("The state could not be restored"));
         Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
@@ -183,7 +183,8 @@ internal sealed class DamagedSurvivorTests : IDisposable
         File.Delete(_directory["redisraft.db.0000000001"]);
         string[] before = Directory.GetFileSystemEntries(_directory.Path);
 
-        Assert.That(Run(ExitCode.DataDamaged, "recover", "--yes", "--dir", _directory.Path), Does.Contain("backup"));
+        Assert.That(Run(ExitCode.DataDamaged, "recover", "--yes", "--force", "--dir", _directory.Path),
+            Does.Contain("backup"));
         Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
     }
 
@@ -224,7 +225,7 @@ internal sealed class DamagedSurvivorTests : IDisposable
         return $"{output}";
     }
 
-    private string Recover() => Run(ExitCode.Success, "recover", "--yes", "--dir", _directory.Path);
+    private string Recover() => Run(ExitCode.Success, "recover", "--yes", "--force", "--dir", _directory.Path);
 
     private void AssertRecovered(int kept)
     {

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
-using Redis.Server.Protocol;
 using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
@@ -84,9 +83,28 @@ internal sealed class LocalClusterPlanTests
             Is.EqualTo(new[] { "9121", "9122", "9123" }));
     }
 
+    [TestCase("*", ExpectedResult = "http://127.0.0.1:9125/")]
+    [TestCase("::1", ExpectedResult = "http://[::1]:9125/")]
+    public string APage_HasTheAddressOfItsNode(string bind) =>
+        $"{Parse(["--groups", "2", "--metrics-port", "9121", "--metrics-bind", bind]).EachGroup[1].PageOf(2)}";
+
+    [TestCase(false, ExpectedResult = "kill -9 7")]
+    [TestCase(true, ExpectedResult = "taskkill /f /pid 7")]
+    public string TheCommandThatKills_IsTheSystems(bool isWindows) => new ShellSyntax(isWindows).Kill(7);
+
+    [TestCase(false, "/data/node1", ExpectedResult = "/data/node1")]
+    [TestCase(false, "it's $5", ExpectedResult = @"'it'\''s $5'")]
+    [TestCase(false, "", ExpectedResult = "''")]
+    [TestCase(true, @"C:\data\node1", ExpectedResult = @"C:\data\node1")]
+    [TestCase(true, @"C:\my data\", ExpectedResult = @"""C:\my data\\""")]
+    [TestCase(true, "a\"&b", ExpectedResult = "\"a\"\"&b\"")]
+    public string AWord_IsQuotedForTheSystemsShell(bool isWindows, string word) =>
+        new ShellSyntax(isWindows).Quote(word);
+
     [Test]
     public void WithACertificate_NodesUseOnlyTls_AndTheHintsShowHowToConnect()
     {
+        ShellSyntax shell = ShellSyntax.OfThisSystem;
         using TestAuthority authority = new("ours");
         string[] files = authority.ServerOptions("node");
         string relative = Path.GetRelativePath(Directory.GetCurrentDirectory(), files[1]);
@@ -95,8 +113,8 @@ internal sealed class LocalClusterPlanTests
         Assert.Multiple(() =>
         {
             Assert.That(plan.ToolOptions,
-                Is.EqualTo($" -a secret --tls --cacert {ConfigTokenizer.Quote(authority.CaFile)}"
-                    + $" --cert {ConfigTokenizer.Quote(files[1])} --key {ConfigTokenizer.Quote(files[3])}"));
+                Is.EqualTo($" -a secret --tls --cacert {shell.Quote(authority.CaFile)}"
+                    + $" --cert {shell.Quote(files[1])} --key {shell.Quote(files[3])}"));
             Assert.That(string.Join(' ', plan.ArgumentsOf(2)),
                 Does.StartWith("--tls-cluster yes --port 0 --tls-port 7002 ")
                     .And.Contain("--raft.cluster-password secret --requirepass secret"));

@@ -112,6 +112,8 @@ internal static class ClusterMap
                 // HELLO sets that name, because unlike CLIENT SETNAME it needs no permission.
                 client.Call("HELLO", "2", "SETNAME", ReportedRole.ToolName);
                 reply = client.Call("CLUSTER", "NODES");
+                if (reply is { IsError: true, Text: ReportedRole.NoClusterSupport })
+                    throw new NotANodeException(link.Address);
             }
 
             if (reply.IsError)

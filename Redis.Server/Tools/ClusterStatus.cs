@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Raft.Storage.Driver;
@@ -36,10 +37,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         get
         {
             if (access.Tls is null)
-                return "If it needs TLS, add --tls and --cacert";
+                return "If it needs TLS, add --tls and --cacert. Otherwise check that it runs, or name another node";
             if (access.Arguments.Contains("--cert"))
                 return "If it runs, check --cacert and --cert; its log names a refusal";
-            return "If it needs a client certificate, add --cert and --key. Check --cacert too";
+            return "If it needs a client certificate, add --cert and --key. Check --cacert too, and that it uses TLS";
         }
     }
 
@@ -157,21 +158,25 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>INFO raft of the given node. If it cannot be read, prints the reason and returns null.</summary>
     private RaftInfo? QuerySeed(TextWriter output, bool json)
     {
-        RaftInfo? seed = RaftInfo.Query(host, port, ReplyTimeout, access, out string refusal);
-        if (seed is null)
+        RaftInfo? seed = RaftInfo.TryQuery(host, port, ReplyTimeout, access, out Exception? failure);
+        if (failure is not null)
         {
-            const string PasswordAdvice = "For a password set REDISCLI_AUTH, or add --user and --password";
-            string text;
-            if (json)
-                text = new JsonObject { ["error"] = refusal.Length > 0 ? refusal : "no answer" }.ToJsonString(Indented);
-            else if (refusal.Length > 0)
-                text = $"{host}:{port} answers: {refusal}. {PasswordAdvice}";
-            else
-                text = $"{host}:{port} does not answer. {TlsAdvice}";
-            output.WriteLine(text);
+            JsonObject error = new() { ["error"] = (failure as NodeRefusalException)?.Answer ?? "no answer" };
+            output.WriteLine(json ? error.ToJsonString(Indented) : Explain(failure));
         }
         return seed;
     }
+
+    private string Explain(Exception failure) => failure switch
+    {
+        NodeRefusalException or NotANodeException => NodeRefusalException.Explain(failure),
+        { InnerException: SocketException cause } when !MayBeCausedByTls(cause) =>
+            $"{host}:{port} does not answer ({failure.Message}). Check the address, start the node, or name another",
+        _ => $"{host}:{port} does not answer. {TlsAdvice}",
+    };
+
+    private static bool MayBeCausedByTls(SocketException failure) =>
+        failure.SocketErrorCode is SocketError.ConnectionReset or SocketError.ConnectionAborted or SocketError.Shutdown;
 
     private IEnumerable<MemberStatus> QueryPeers(RaftInfo seed) =>
         seed.Members.Select(member => QueryMember(member, seed.Field("raft_dbid")));

@@ -83,7 +83,8 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
                         throw;
                 }
 
-                failure = exception is NodeRefusalException ? exception.Message : $"{Address}: {exception.Message}";
+                bool namesNode = exception.Message.Contains(Address, StringComparison.Ordinal);
+                failure = namesNode ? exception.Message : $"{Address}: {exception.Message}";
                 SwitchToNext();
             }
 

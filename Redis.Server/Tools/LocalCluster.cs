@@ -95,6 +95,8 @@ internal sealed class LocalCluster : IDisposable
                     $"{node.Number,-5} {node.Port,-6} {info?.Role ?? "?",-9} {node.ProcessId,-8} {node.Directory}");
             }
         }
+
+        PrintPages();
         NodeGroup first = _groups[0].Group;
         int port = first.Nodes[0].Port;
         LocalNode leader = first.Leader ?? first.Nodes[0];
@@ -106,11 +108,27 @@ internal sealed class LocalCluster : IDisposable
               redis-cli{_plan.ToolOptions} -c -p {port} GET greeting
               redis-cli{_plan.ToolOptions} -p {port} INFO raft
               redis-benchmark{_plan.ToolOptions}{benchmark} -p {leader.Port} -t set,get -n 100000 -q
-              kill -9 {leader.ProcessId}          # the leader: the others elect a new one
+
+            Kill the leader, and the others elect a new one:
+              {ShellSyntax.OfThisSystem.Kill(leader.ProcessId)}
 
             Ctrl-C stops all nodes; run the same command again and they come back with their data.
             """);
         _output.Flush();
+    }
+
+    private void PrintPages()
+    {
+        _output.WriteLine();
+        if (_plan.MetricsPort == 0)
+        {
+            _output.WriteLine("For a page about the cluster, add --metrics-port 9121.");
+            return;
+        }
+
+        _output.WriteLine("Each node serves a page about the cluster:");
+        foreach ((LocalNode node, LocalClusterPlan plan, _) in AllNodes())
+            _output.WriteLine($"  {plan.PageOf(node.Number)}  (node {node.Number}, port {node.Port})");
     }
 
     /// <summary>Reports exits and leader changes until the cluster is stopped.</summary>

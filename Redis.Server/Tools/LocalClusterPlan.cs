@@ -31,6 +31,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>Metrics port of the first node; the other nodes use the following ports. 0 disables metrics.</summary>
     public int MetricsPort { get; init; }
 
+    private string PageHost { get; init; } = Host;
+
     /// <summary>Nodes reach each other this many ports higher, where a benchmark's proxies listen.</summary>
     public int ProxyOffset { get; init; }
 
@@ -64,6 +66,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             string path = directory.Value ?? "./local-cluster";
             if (path.Length == 0)
                 throw syntax.Invalid("--dir is empty");
+            if (options.Value is [var stray, ..] && !stray.StartsWith("--", StringComparison.Ordinal))
+                throw syntax.Invalid($"'{stray}' is not an option. Use --nodes for a number, or --include for a file");
 
             LocalClusterPlan plan = new(nodeCount, firstPort, path, options.Value, Password: "")
             {
@@ -102,7 +106,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         {
             Directory = Path.GetFullPath(Directory),
             Password = parsed.Security.RequirePass,
-            MetricsPort = metricsPort
+            MetricsPort = metricsPort,
+            PageHost = PageHostOf(parsed),
         };
         return plan.WithAccess(parsed);
     }
@@ -156,12 +161,18 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         };
     }
 
+    private static string PageHostOf(ServerOptions parsed)
+    {
+        string? first = parsed.Table.Find("metrics-bind")?.Text.Split(' ')[0];
+        return IPAddress.TryParse(first, out IPAddress? address) && !address.Equals(IPAddress.Any) ? first : Host;
+    }
+
     private static bool IsTlsPath(string option) =>
         option is "tls-cert-file" or "tls-key-file" or "tls-client-cert-file" or "tls-client-key-file"
             or "tls-ca-cert-file" or "tls-ca-cert-dir";
 
     private static string QuoteAll(List<string> words) =>
-        string.Concat(words.Select(word => " " + ConfigTokenizer.Quote(word)));
+        string.Concat(words.Select(word => " " + ShellSyntax.OfThisSystem.Quote(word)));
 
     /// <summary>
     /// Creates the directories and checks the ports, so that problems are reported before anything starts.
@@ -195,6 +206,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     public string PeerAddressOf(int node) => $"{Host}:{PortOf(node) + ProxyOffset}";
 
     public int MetricsPortOf(int node) => MetricsPort + node - 1;
+
+    public Uri PageOf(int node) => new UriBuilder(Uri.UriSchemeHttp, PageHost, MetricsPortOf(node)).Uri;
 
     public string DirectoryOf(int node) => Path.Combine(Directory, $"node{node}");
 

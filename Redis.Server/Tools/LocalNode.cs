@@ -76,7 +76,7 @@ internal sealed class LocalNode : IDisposable
 
     /// <summary>The shell command that starts this node by hand.</summary>
     public static string CommandLine(LocalClusterPlan plan, int number) =>
-        string.Join(' ', plan.Program.Concat(plan.ArgumentsOf(number)).Select(ConfigTokenizer.Quote));
+        string.Join(' ', plan.Program.Concat(plan.ArgumentsOf(number)).Select(ShellSyntax.OfThisSystem.Quote));
 
     /// <summary>INFO raft; null if the node does not reply.</summary>
     public RaftInfo? QueryInfo() => HasExited

@@ -73,7 +73,15 @@ internal sealed class RaftInfo
     /// </summary>
     public static RaftInfo? Query(string host, int port, TimeSpan timeout, NodeAccess access, out string refusal)
     {
-        refusal = "";
+        RaftInfo? info = TryQuery(host, port, timeout, access, out Exception? failure);
+        refusal = (failure as NodeRefusalException)?.Answer ?? "";
+        return info;
+    }
+
+    /// <summary>Queries INFO raft, or returns null and the reason.</summary>
+    public static RaftInfo? TryQuery(string host, int port, TimeSpan timeout, NodeAccess access, out Exception? failure)
+    {
+        failure = null;
         try
         {
             using RespClient connection = access.Connect(host, port, timeout);
@@ -82,15 +90,11 @@ internal sealed class RaftInfo
                 throw new NodeRefusalException($"{host}:{port}", reply.Text);
             if (new RaftInfo(reply.Text) is { State.Length: > 0 } info)
                 return info;
-            return null;
-        }
-        catch (NodeRefusalException e)
-        {
-            refusal = e.Answer;
-            return null;
+            throw new NotANodeException($"{host}:{port}");
         }
         catch (Exception e) when (e is IOException or FormatException) // unreachable, or not a node
         {
+            failure = e;
             return null;
         }
     }

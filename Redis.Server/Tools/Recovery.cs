@@ -26,6 +26,8 @@ internal sealed class Recovery(
     public static Subcommand Subcommand =>
         new("recover", "Makes a stopped node the only member of a new cluster, after the majority was lost.", Define);
 
+    private bool IsForced { get; init; }
+
     private TextWriter Output => context.Output;
 
     private string ScratchSnapshot => Path.Combine(_scratch, _files.Snapshot);
@@ -39,10 +41,14 @@ internal sealed class Recovery(
         Lazy<string?> directory =
             syntax.Text("--dir", "directory", "The node's data directory, unless its configuration file names it.");
         Lazy<bool> yes = syntax.Flag("--yes", "Do not ask for confirmation.");
+        Lazy<bool> force = syntax.Flag("--force", "Do not ask the other members whether the cluster still runs.");
         Lazy<string?> badKeysDirectory = BadKeyRemover.Declare(syntax);
         Lazy<IReadOnlyList<string>> rest = syntax.ServerArguments("The node's configuration file and other options.");
         syntax.Handle(context =>
         {
+            if (rest.Value is [var first, ..] && Directory.Exists(first))
+                throw syntax.Invalid($"'{first}' is no configuration file: name a data directory with --dir");
+
             string[] arguments = directory.Value is { } path ? [.. rest.Value, "--dir", path] : [.. rest.Value];
             ServerOptions options = CommandLine.Parse(context.Modules, arguments, TextReader.Null);
             // One argument may hold both an option and its value, as in "--dir data".
@@ -50,12 +56,12 @@ internal sealed class Recovery(
                 throw syntax.Invalid("name the data directory with --dir");
 
             BadKeyRemover? badKeys = badKeysDirectory.Value is { } saved ? new(saved, context) : null;
-            return RunAsync(options, arguments, badKeys, context, yes.Value).GetAwaiter().GetResult();
+            return RunAsync(options, arguments, badKeys, context, yes.Value, force.Value).GetAwaiter().GetResult();
         });
     }
 
-    private static async Task<int> RunAsync(
-        ServerOptions options, string[] arguments, BadKeyRemover? badKeys, ToolContext context, bool isConfirmed)
+    private static async Task<int> RunAsync(ServerOptions options, string[] arguments, BadKeyRemover? badKeys,
+        ToolContext context, bool isConfirmed, bool isForced)
     {
         try
         {
@@ -65,12 +71,13 @@ internal sealed class Recovery(
 
             // Locks the directory, which fails if a node is running on it.
             using DataDirectory locked = DataDirectory.Open(path, new PosixDisk());
-            Recovery recovery = new(path, options, arguments, badKeys, context);
+            Recovery recovery = new(path, options, arguments, badKeys, context) { IsForced = isForced };
             return await recovery.RunAsync(isConfirmed).ConfigureAwait(false);
         }
         catch (DataDirectoryLockedException exception)
         {
-            context.Output.WriteLine(exception.Message);
+            context.Output.WriteLine(
+                $"The data directory '{exception.Directory}' is in use by another process. Stop the node first.");
             return ExitCode.DirectoryLocked;
         }
         catch (StorageException exception)
@@ -141,7 +148,7 @@ internal sealed class Recovery(
 
     /// <summary>
     /// Turns the copy into a new cluster: one node applies the whole log and saves a snapshot, which a second node
-    /// imports. Returns null if the operator does not confirm that.
+    /// imports. Returns null if the old cluster still runs, or the operator does not confirm.
     /// </summary>
     private async Task<(string ClusterId, string Address)?> RebuildAsync(Metadata survivor, bool isConfirmed)
     {
@@ -152,6 +159,16 @@ internal sealed class Recovery(
         using (IIsolatedNode node = await OpenSurvivorAsync(survivor).ConfigureAwait(false))
         {
             RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
+            if (!IsForced && new RunningCluster(options, survivor, status.Configuration).FindEvidence() is { } evidence)
+            {
+                Output.WriteLine($"""
+                    The cluster runs without this node: {evidence}.
+                    Start this node, or replace it if it does not start. To give up the others' data, stop them first.
+                    To make a separate cluster from a copy of a node's directory, add --force and another --raft.addr.
+                    """);
+                return null;
+            }
+
             Describe(survivor, status);
             if (!isConfirmed && !Confirm())
                 return null;
@@ -333,7 +350,8 @@ internal sealed class Recovery(
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
 
         // The marker would make the only node wait for a leader's snapshot, and a damaged lease would stop its start.
-        foreach (string name in (string[])[StateDigests.MarkerFileName, LeaseFile.FileName])
+        // The new cluster has no peers.
+        foreach (string name in (string[])[StateDigests.MarkerFileName, LeaseFile.FileName, ReplicaFiles.PeersName])
         {
             if (File.Exists(Path.Combine(directory, name)))
                 File.Move(Path.Combine(directory, name), Path.Combine(aside, name));

@@ -33,10 +33,14 @@ internal static class SkipCommand
             catch (Exception exception)
                 when (exception is StorageException or IOException or UnauthorizedAccessException)
             {
-                context.Output.WriteLine(exception.Message);
-                if (exception is DataDirectoryLockedException)
+                if (exception is DataDirectoryLockedException locked)
+                {
+                    context.Output.WriteLine($"The data directory '{locked.Directory}' is in use by another process. "
+                        + "Stop the node first, or send RAFT.HELD SKIP to the running cluster.");
                     return ExitCode.DirectoryLocked;
+                }
 
+                context.Output.WriteLine(exception.Message);
                 Exception cause = exception.InnerException ?? exception;
                 return cause is StorageException ? ExitCode.DataDamaged : ExitCode.DirectoryUnusable;
             }
@@ -49,7 +53,13 @@ internal static class SkipCommand
 
     private static int Run(string directory, long index, bool isForced, TextWriter output)
     {
-        if (!Directory.Exists(directory) || LogTool.LogsIn(directory) is not [string logName])
+        if (!Directory.Exists(directory))
+        {
+            output.WriteLine($"There is no directory '{directory}'.");
+            return ExitCode.CommandFailed;
+        }
+
+        if (LogTool.LogsIn(directory) is not [string logName])
         {
             output.WriteLine($"There is not exactly one log in '{directory}'.");
             return ExitCode.CommandFailed;

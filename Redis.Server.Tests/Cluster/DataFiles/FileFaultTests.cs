@@ -53,7 +53,8 @@ internal sealed class FileFaultTests : FreshSimulation
             }
 
             using StringWriter output = new();
-            int code = Tool.Run("recover", ["--yes", "--dir", directory.Path, "--raft.addr", "10.0.0.1:6379"], output);
+            int code = Tool.Run(
+                "recover", ["--yes", "--force", "--dir", directory.Path, "--raft.addr", "10.0.0.1:6379"], output);
             if (code != ExitCode.Success && RowOf(path) == "snapshot")
             {
                 Assert.That($"{output}", Does.Contain("restore a backup"), cell);

@@ -178,7 +178,7 @@ public sealed class DivergenceTests
             using StringWriter output = new();
 
             int exitCode = Redis.Server.Program.Tools(TextReader.Null, output)
-                .Run("recover", ["--dir", directory, "--yes"]);
+                .Run("recover", ["--dir", directory, "--yes", "--force"]);
 
             Assert.That(exitCode, Is.Zero, output.ToString());
             Assert.That(output.ToString(), Does.Contain("data differed").And.Contain("diverged/"));

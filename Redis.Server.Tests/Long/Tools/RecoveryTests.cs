@@ -44,6 +44,27 @@ internal sealed class RecoveryTests() : FreshCluster(1, TestCluster.ProductTimin
         Assert.That((await node.InfoAsync()).Field("raft_dbid"), Is.Not.EqualTo(id));
     }
 
+    [Test]
+    public async Task BesideItsCluster_ItIsRefused_AndAloneItCanBeRepeated()
+    {
+        using TestCluster cluster = await TestCluster.FormAsync(3);
+        TestNode node = await cluster.FollowerAsync();
+        Assert.That(await node.AskAsync("SET", "kept", "yes"), Is.EqualTo("+OK"));
+        Assert.That(await node.TerminateAsync(), Is.Zero);
+        string[] arguments = ["--dir", node.Directory, "--yes"];
+
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "recover", arguments), Does.Contain("runs without"));
+        Assert.That(Directory.GetDirectories(node.Directory), Is.Empty);
+
+        cluster.Running.ToList().ForEach(other => other.Process.Kill());
+        await Tool.RunAsync(ExitCode.Success, "recover", arguments);
+        await Tool.RunAsync(ExitCode.Success, "recover", arguments);
+        node.Start();
+        await node.ReadyAsync();
+        await cluster.LeaderAsync();
+        Assert.That(await node.AskAsync("GET", "kept"), Is.EqualTo("$yes"));
+    }
+
     /// <summary>Releases before 0.7.0 leave no stamp. A Redis may have left its dump.rdb.</summary>
     [TestCase("--dbfilename dump-6379.rdb", 0, true, false)]
     [TestCase("--dbfilename snapshot --raft.log-filename raftlog.db", 0, true, false)]

@@ -78,6 +78,8 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
 
         if (problems.Count > 0)
             throw new IOException(string.Join("; ", problems.Distinct()));
+        if (!history.Ranges.Any())
+            throw new IOException($"there is no archived log in {_from.Value}. Nodes write it to their backup-to");
         if (_filter.Value.Matches == 0)
             throw new IOException("no entry matches");
     }

@@ -226,7 +226,8 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
         catch (System.ComponentModel.Win32Exception exception)
         {
-            throw new IOException($"'{program}' cannot be run: {exception.Message}", exception);
+            throw new IOException(
+                $"'{program}' is taken for a storage program, but cannot be run: {exception.Message}", exception);
         }
     }
 

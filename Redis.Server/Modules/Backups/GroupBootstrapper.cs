@@ -53,14 +53,17 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
         long start = Platform.Timestamp;
         while (true)
         {
-            string failure = "";
-            RaftInfo?[] infos = [.. nodes.Select(node => Ask(node, ref failure))];
-            if (failure.Length == 0 && condition(infos!))
+            List<IOException> failures = [];
+            RaftInfo?[] infos = [.. nodes.Select(node => Ask(node, failures))];
+            if (failures.Count == 0 && condition(infos!))
                 return infos!;
+
+            if (failures.Count(failure => failure is NodeRefusalException { IsDenial: true }) == nodes.Count)
+                throw failures[0];
 
             if (Platform.ElapsedSince(start) > FormationTimeout)
             {
-                throw new IOException(failure.Length > 0 ? failure : string.Create(CultureInfo.InvariantCulture,
+                throw failures.LastOrDefault() ?? new IOException(string.Create(CultureInfo.InvariantCulture,
                     $"{string.Join(", ", nodes)} have not formed a group in {FormationTimeout.TotalSeconds} s"));
             }
 
@@ -68,12 +71,14 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
         }
     }
 
-    private RaftInfo? Ask(string node, ref string failure)
+    private RaftInfo? Ask(string node, List<IOException> failures)
     {
         (string host, int port) = HostPort.Parse(node);
-        RaftInfo? info = RaftInfo.Query(host, port, ReplyTimeout, access, out string refusal);
-        if (info is null)
-            failure = refusal.Length > 0 ? $"{node} answers: {refusal}" : $"{node} does not answer";
+        RaftInfo? info = RaftInfo.TryQuery(host, port, ReplyTimeout, access, out Exception? failure);
+        if (failure is NodeRefusalException or NotANodeException)
+            failures.Add((IOException)failure);
+        else if (failure is not null)
+            failures.Add(new IOException($"{node} does not answer ({failure.Message})", failure));
 
         return info;
     }

@@ -54,7 +54,8 @@ internal static class StoreOptions
             catch (Exception e) when (e is IOException or InvalidDataException or OperationCanceledException
                 or StorageException or UnauthorizedAccessException)
             {
-                context.Report(e is OperationCanceledException ? "stopped" : $"{command} failed: {e.Message}");
+                context.Report(e is OperationCanceledException
+                    ? "stopped" : $"{command} failed: {NodeRefusalException.Explain(e)}");
                 return ExitCode.CommandFailed;
             }
             finally

@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Raft.Storage.Log;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools.Log;
@@ -47,6 +48,12 @@ internal static class LogCommand
     /// </summary>
     private static bool Verify(string directory, string? snapshot, ToolContext context)
     {
+        if (!Directory.Exists(directory))
+        {
+            context.Output.WriteLine($"There is no directory '{directory}'.");
+            return false;
+        }
+
         if (snapshot is not null)
         {
             string? named = SharedDirectory.Find(directory, logName: null, snapshot, port: null);
@@ -66,6 +73,11 @@ internal static class LogCommand
 
     private static IEnumerable<string> SegmentsIn(string directory) =>
         LogTool.SegmentsIn(directory).Select(name => Path.Combine(directory, name));
+
+    // A damaged segment still has its name, and a renamed one its header.
+    private static bool MayBeSegment(string path) =>
+        SegmentFile.TryParseName(Path.GetFileNameWithoutExtension(path), Path.GetFileName(path), out _)
+        || SegmentFile.TryReadHeader(new PosixDisk(), path, out _);
 
     private static void DefineShow(SubcommandSyntax syntax)
     {
@@ -93,6 +105,13 @@ internal static class LogCommand
     {
         try
         {
+            if (File.Exists(path) && !MayBeSegment(path))
+            {
+                output.WriteLine($"'{path}' is not a file of a log. Name a node's data directory. "
+                    + "The subcommand 'backup log' shows the log archive.");
+                return false;
+            }
+
             string[] files = Directory.Exists(path)
                 ? [.. SharedDirectory.NodesIn(path).SelectMany(SegmentsIn)] : [path];
             if (files.Length == 0)

@@ -57,7 +57,8 @@ internal static class ConnectionOptions
             }
             catch (FormatException exception)
             {
-                throw syntax.Invalid(exception.Message);
+                throw syntax.Invalid(Files.Aggregate(exception.Message,
+                    (text, file) => text.Replace(file.ServerOption, file.Name, StringComparison.Ordinal)));
             }
         });
     }

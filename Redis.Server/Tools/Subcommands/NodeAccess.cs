@@ -10,7 +10,16 @@ internal sealed class NodeRefusalException(string address, string answer) : IOEx
 
     /// <summary>Whether authentication or authorization failed, so that a retry is pointless.</summary>
     public bool IsDenial => LoginRefusal.IsLoginError(Answer);
+
+    /// <summary>The message of any failure, for a tool's user. That of a refused login says how to log in.</summary>
+    public static string Explain(Exception failure) => failure is NodeRefusalException { IsDenial: true }
+        ? $"{failure.Message.TrimEnd('.')}. For a password set REDISCLI_AUTH, or add --user and --password"
+        : failure.Message;
 }
+
+/// <summary>Another server, such as a Redis, has replied.</summary>
+internal sealed class NotANodeException(string address)
+    : IOException($"{address} answers, but is not a node of Redis on Raft");
 
 /// <summary>The credentials and TLS settings with which a tool connects to nodes.</summary>
 /// <param name="User">The user; empty for the default user.</param>

@@ -10,7 +10,7 @@ namespace Redis.Server.Tools.Subcommands;
 /// </summary>
 internal sealed class SubcommandSyntax
 {
-    private const string ProgramName = "redis-raft-server";
+    public const string ProgramName = "redis-raft-server";
 
     private readonly Cli.Command _command;
     private readonly Invocation _invocation;
@@ -33,8 +33,9 @@ internal sealed class SubcommandSyntax
         Invocation invocation = new(context);
         new SubcommandSyntax(program, invocation).Add(subcommand);
 
+        List<string> words = Normalize(arguments, invocation);
         Cli.ParseResult result = program.Parse(
-            [subcommand.Name, .. Normalize(arguments, invocation)],
+            [subcommand.Name, .. words],
             new Cli.ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
         invocation.Result = result;
 
@@ -46,9 +47,20 @@ internal sealed class SubcommandSyntax
         }
 
         if (result.Errors.Count > 0)
-            throw invocation.Invalid(string.Join('\n', result.Errors.Select(error => error.Message).Distinct()));
+        {
+            throw invocation.Invalid(FindTypo(words, result.CommandResult.Command)
+                ?? string.Join('\n', result.Errors.Select(error => error.Message).Distinct()));
+        }
 
-        return result.Invoke(new() { Output = context.Output, EnableDefaultExceptionHandler = false });
+        try
+        {
+            return result.Invoke(new() { Output = context.Output, EnableDefaultExceptionHandler = false });
+        }
+        catch (ConfigurationException)
+            when (invocation.TakesServerOptions && FindTypo(words, result.CommandResult.Command) is { } typo)
+        {
+            throw invocation.Invalid(typo); // the mistyped option was taken for one of the server
+        }
     }
 
     /// <summary>Adds a nested subcommand, such as <c>show</c> of <c>log</c>.</summary>
@@ -141,6 +153,23 @@ internal sealed class SubcommandSyntax
     /// <summary>A parser for arguments of the form host:port.</summary>
     public static string Address(string text) =>
         HostPort.TryParse(text, out _, out _) ? text : throw new FormatException("expected host:port");
+
+    /// <summary>Describes the first word that is nearly an option or a nested subcommand; null if none is.</summary>
+    private static string? FindTypo(List<string> words, Cli.Command command)
+    {
+        string[] nested = [.. command.Subcommands.Select(one => one.Name)];
+        if (nested.Length > 0 && words is [var first, ..] && NameSuggestion.Find(first, nested) is { } subcommand)
+            return $"'{first}': unknown subcommand. Did you mean {subcommand}?";
+
+        string[] options = ["help", .. command.Options.Select(option => option.Name[2..])];
+        foreach (string word in words.Where(word => word.StartsWith('-')).Select(word => word.Split('=')[0]))
+        {
+            if (NameSuggestion.Find(word.TrimStart('-'), options) is { } nearest && word != $"--{nearest}")
+                return $"'{word}': unknown option. Did you mean --{nearest}?";
+        }
+
+        return null;
+    }
 
     private static string[] Validate<T>(Cli.Parsing.ArgumentResult result, string prefix, Func<string, T> parse)
     {

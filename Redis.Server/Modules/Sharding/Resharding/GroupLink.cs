@@ -127,7 +127,7 @@ internal sealed class GroupLink : IDisposable
         RespReply reply = Call("RAFT.SHARDGROUP", "STATE");
         if (reply.IsError)
         {
-            throw new IOException($"{_leader.Address} answers: {reply.Text}" +
+            throw new NodeRefusalException(_leader.Address, reply.Text +
                 (reply.Text == Refusal.NoSharding.Text ? " (set raft.sharding to yes on all nodes)" : ""));
         }
 

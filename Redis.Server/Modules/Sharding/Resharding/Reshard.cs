@@ -1,4 +1,5 @@
 using System.Globalization;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Sharding;
 
@@ -28,6 +29,7 @@ internal sealed class Reshard
     private long _nextReportInterval;
     private long _movedKeys;
     private int _movedSlots;
+    private bool _hasBegunMoving;
 
     private Reshard(ReshardArguments arguments, List<GroupLink> groups, TextWriter output, CancellationToken stop)
     {
@@ -36,26 +38,35 @@ internal sealed class Reshard
         _output = output;
         _stop = stop;
         _plan = PlanOnceConverged();
+        _hasBegunMoving = _plan.Unfinished.Any();
     }
 
     /// <summary>Returns the exit code: 0 once all slots have moved and all groups know it.</summary>
     public static int Run(ReshardArguments arguments, TextWriter output, CancellationToken stop)
     {
         List<GroupLink> groups = [];
+        Reshard? reshard = null;
         try
         {
             GroupLink.FindAll(arguments.Access, arguments.Addresses, allowsUnreachable: arguments.Reverts, groups);
             if (!arguments.Reverts)
                 ForgetUnreachableEmptyGroups(groups, output);
 
-            new Reshard(arguments, groups, output, stop).Run();
+            reshard = new Reshard(arguments, groups, output, stop);
+            reshard.Run();
             return ExitCode.Success;
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            output.WriteLine(exception is IOException ? $"{arguments.Command} failed: {exception.Message}" : "stopped");
-            output.WriteLine("No key is lost. Run it again to continue, or \"reshard HOST:PORT --back\" "
-                + "to undo the unfinished move.");
+            output.WriteLine(exception is IOException
+                ? $"{arguments.Command} failed: {NodeRefusalException.Explain(exception)}" : "stopped");
+
+            // Without a plan, a group that does not answer may be the target of an earlier run's move.
+            bool mayBeUnfinished = reshard?._hasBegunMoving ?? groups.Count > 0;
+            output.WriteLine(mayBeUnfinished
+                ? $"No key is lost. Run it again to continue, or \"reshard {arguments.Addresses[0]} --back\" "
+                    + "to undo the unfinished move."
+                : "This run has moved nothing.");
             return ExitCode.CommandFailed;
         }
         finally
@@ -194,6 +205,7 @@ internal sealed class Reshard
             return;
         }
 
+        _hasBegunMoving = true;
         _stop.ThrowIfCancellationRequested();
         if (batch.From != SlotPlan.NoGroup)
         {
