@@ -27,6 +27,21 @@ internal sealed class NamedNodeTests
         Assert.That(report.Entries["all"].Description, Does.Contain("customers: The node has stopped"));
     }
 
+    [TestCase("orders", "orders", "all")]
+    [TestCase(null, "all", "orders")]
+    public async Task BesideANodeWithoutAKey_AHealthCheck_CoversTheNodeOfItsName_OrElseThatNode(
+        string? stopped, string failing, string passing)
+    {
+        using IHost host = Build(new MemoryDisk(), null, "orders");
+        await host.StartAsync();
+        ((RaftNode<long>)NodeOf(host, stopped)).Member.Fail(exception: null);
+
+        HealthReport report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+
+        Assert.That(report.Entries[failing].Status, Is.EqualTo(HealthStatus.Unhealthy));
+        Assert.That(report.Entries[passing].Status, Is.Not.EqualTo(HealthStatus.Unhealthy));
+    }
+
     [Test]
     public async Task AHostedSurvivor_IsRecoveredAsItsRefusalSays()
     {
@@ -49,20 +64,20 @@ internal sealed class NamedNodeTests
         Assert.That(await NodeOf(recovered, "orders").ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(8));
     }
 
-    private static IRaftNode<long> NodeOf(IHost host, string name) =>
+    private static IRaftNode<long> NodeOf(IHost host, string? name) =>
         host.Services.GetRequiredKeyedService<IRaftNode<long>>(name);
 
-    private static IHost Build(MemoryDisk disk, params string[] names)
+    private static IHost Build(MemoryDisk disk, params string?[] names)
     {
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(settings: null);
         builder.Services.AddHealthChecks()
             .AddCheck<RaftHealthCheck<long>>("orders", HealthStatus.Degraded)
             .AddCheck<RaftHealthCheck<long>>("all", HealthStatus.Degraded);
-        foreach (string name in names)
+        foreach (string? name in names)
         {
             builder.Services.AddRaftNode<TestCounters, long>(name).Configure(options =>
             {
-                options.Directory = $"/{name}";
+                options.Directory = $"/{name ?? "plain"}";
                 options.Address = "node:1";
                 options.Members = [options.Address];
                 options.Adjust(node => node with { Disk = disk, Transport = new MemoryNetwork().At(node.Address) });

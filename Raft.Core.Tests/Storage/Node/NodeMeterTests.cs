@@ -37,6 +37,33 @@ internal sealed class NodeMeterTests
     }
 
     [Test]
+    public async Task EveryMeasurement_NamesItsGroupAndNode_WithOtherKeysThanItsMeter()
+    {
+        string name = $"{Guid.NewGuid():N}";
+        ConcurrentDictionary<Instrument, KeyValuePair<string, object?>[]> seen = new();
+        using MeterListener listener = new();
+        listener.InstrumentPublished = (instrument, self) =>
+        {
+            if (instrument.Meter.Tags?.Any(tag => name.Equals(tag.Value)) == true && seen.TryAdd(instrument, []))
+                self.EnableMeasurementEvents(instrument);
+        };
+        listener.SetMeasurementEventCallback<int>((instrument, _, tags, _) => seen[instrument] = tags.ToArray());
+        listener.SetMeasurementEventCallback<long>((instrument, _, tags, _) => seen[instrument] = tags.ToArray());
+        listener.SetMeasurementEventCallback<double>((instrument, _, tags, _) => seen[instrument] = tags.ToArray());
+        listener.Start();
+        await using RaftTestCluster<long> cluster = await StartAsync(name);
+        await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
+        listener.RecordObservableInstruments();
+
+        Assert.That(seen, Has.Count.EqualTo(10));
+        foreach ((Instrument instrument, KeyValuePair<string, object?>[] tags) in seen)
+        {
+            Assert.That(tags.Select(tag => tag.Value), Has.Member(name).And.Member(cluster[0].Members[0].Address));
+            Assert.That(tags.Concat(instrument.Meter.Tags!).Select(tag => tag.Key), Is.Unique);
+        }
+    }
+
+    [Test]
     public async Task ACall_CountsAsUnanswered_OnlyIfTheClusterGaveNoAnswer()
     {
         string name = $"{Guid.NewGuid():N}";

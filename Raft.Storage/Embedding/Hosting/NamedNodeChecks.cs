@@ -8,9 +8,6 @@ internal sealed class NamedNodeChecks<TResult>(IServiceProvider services, string
 {
     public static RaftHealthCheck<TResult> CreateCheck(IServiceProvider services)
     {
-        if (services.GetService<IRaftNode<TResult>>() is { } unnamed)
-            return new RaftHealthCheck<TResult>(unnamed);
-
         string[] names = [.. services.GetServices<NodeName>().Select(node => node.Name)];
         return new RaftHealthCheck<TResult>(services.GetRequiredKeyedService<IRaftNode<TResult>>(names[0]))
         {
@@ -20,7 +17,14 @@ internal sealed class NamedNodeChecks<TResult>(IServiceProvider services, string
 
     public async Task<HealthCheckResult> CheckAsync(HealthCheckContext context, CancellationToken cancellation)
     {
-        string[] chosen = context.Registration?.Name is { } own && names.Contains(own) ? [own] : names;
+        string? own = Array.Find(names, name => name == context.Registration?.Name);
+        if (own is null && services.GetService<IRaftNode<TResult>>() is { } unnamed)
+        {
+            return await new RaftHealthCheck<TResult>(unnamed).CheckHealthAsync(context, cancellation)
+                .ConfigureAwait(false);
+        }
+
+        string[] chosen = own is null ? names : [own];
         HealthCheckResult[] results = await Task.WhenAll(chosen.Select(name =>
             new RaftHealthCheck<TResult>(services.GetRequiredKeyedService<IRaftNode<TResult>>(name))
                 .CheckHealthAsync(context, cancellation))).ConfigureAwait(false);

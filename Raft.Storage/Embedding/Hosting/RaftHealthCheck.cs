@@ -12,7 +12,8 @@ namespace Raft.Storage;
 /// A node that serves is degraded while something needs an operator, such as differing states or a slow or full disk.
 /// </summary>
 /// <remarks>
-/// If a host has only nodes with names, a check that has the name of one checks that node, and any other checks all.
+/// A check that has the name of a node checks that node. Any other checks the node without a name, or if there is none,
+/// all nodes with this result type.
 /// </remarks>
 /// <typeparam name="TResult">The type of the state machine's results.</typeparam>
 /// <param name="node">The node to check.</param>

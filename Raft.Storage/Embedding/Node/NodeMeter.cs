@@ -20,6 +20,7 @@ internal sealed class NodeMeter : IDisposable
 
     private readonly RaftNodeOptions _options;
     private readonly KeyValuePair<string, object?>[] _tags;
+    private readonly KeyValuePair<string, object?>[] _measurementTags;
     private readonly Meter _meter;
     private readonly Histogram<double> _calls;
     private readonly Histogram<double> _syncs;
@@ -35,6 +36,10 @@ internal sealed class NodeMeter : IDisposable
         if (options.ClusterName.Length > 0) // groups may share an address
             _tags = [.. _tags, new("raft.cluster", options.ClusterName)];
 
+        // Some collectors ignore a meter's tags. Others add them to those of each measurement, where a repeated key
+        // would be invalid.
+        _measurementTags = [new("raft.group", options.ClusterName), new("raft.address", options.Address)];
+
         // A node that runs only to warm up the JIT compiler uses another meter name, so that collectors ignore it.
         string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage";
         _meter = new Meter(name, version: null, _tags);
@@ -43,18 +48,15 @@ internal sealed class NodeMeter : IDisposable
             tags: null, Seconds);
         _syncs = _meter.CreateHistogram(
             "raft.log.sync.duration", "s", "How long the disk took to make entries durable.", tags: null, Seconds);
-        _meter.CreateObservableGauge(
-            "raft.leader", () => status()?.Role == RaftRole.Leader ? 1 : 0, description: "1 on the leader.");
-        _meter.CreateObservableGauge("raft.term", () => status()?.Term ?? 0, description: "The current term.");
-        _meter.CreateObservableGauge("raft.committed", () => status()?.Cursors.Committed ?? 0,
-            description: "The last entry known to be committed.");
-        _meter.CreateObservableGauge("raft.applied", () => status()?.Cursors.Applied ?? 0,
-            description: "The last entry that the state machine has finished.");
-        _meter.CreateObservableGauge("raft.log.size", logSize, "By", "Bytes of the log after the latest snapshot.");
-        _meter.CreateObservableGauge("raft.disk.damaged", () => scrubber.DamagedFiles,
-            description: "Damaged files that are not replaced yet.");
-        _meter.CreateObservableGauge("raft.disk.damage.found", () => scrubber.DamageCount,
-            description: "How often a file was found damaged since the start.");
+        AddGauge("raft.leader", () => status()?.Role == RaftRole.Leader ? 1 : 0, "1 on the leader.");
+        AddGauge("raft.term", () => status()?.Term ?? 0, "The current term.");
+        AddGauge("raft.committed", () => status()?.Cursors.Committed ?? 0, "The last entry known to be committed.");
+        AddGauge("raft.applied", () => status()?.Cursors.Applied ?? 0,
+            "The last entry that the state machine has finished.");
+        AddGauge("raft.log.size", logSize, "Bytes of the log after the latest snapshot.", unit: "By");
+        AddGauge("raft.disk.damaged", () => scrubber.DamagedFiles, "Damaged files that are not replaced yet.");
+        AddGauge("raft.disk.damage.found", () => scrubber.DamageCount,
+            "How often a file was found damaged since the start.");
     }
 
     /// <summary>Whether anything collects the metrics or traces of calls. If not, calls skip measuring.</summary>
@@ -68,20 +70,24 @@ internal sealed class NodeMeter : IDisposable
         foreach ((string key, object? value) in _tags)
             activity?.SetTag(key, value);
 
-        return new Call(_calls, kind, activity);
+        return new Call(this, kind, activity);
     }
 
     /// <summary>Adds the gauge that shows whether the members' state machines have diverged.</summary>
-    public void Observe(StateDigests digests) => _meter.CreateObservableGauge(
+    public void Observe(StateDigests digests) => AddGauge(
         "raft.state.differs", () => digests.NeedsAttention ? 1 : 0,
-        description: "1 while states differ without a majority, and for an hour after this node's has differed.");
+        "1 while states differ without a majority, and for an hour after this node's has differed.");
 
-    public void RecordSync(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds);
+    public void RecordSync(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds, _measurementTags);
 
     public void Dispose() => _meter.Dispose();
 
+    private void AddGauge<T>(string name, Func<T> read, string description, string? unit = null)
+        where T : struct =>
+        _meter.CreateObservableGauge(name, () => new Measurement<T>(read(), _measurementTags), unit, description);
+
     /// <summary>A call in progress. It counts as failed unless <see cref="Succeeded"/> is called.</summary>
-    public sealed class Call(Histogram<double> calls, string kind, Activity? activity) : IDisposable
+    public sealed class Call(NodeMeter meter, string kind, Activity? activity) : IDisposable
     {
         private readonly long _began = Platform.Timestamp;
         private bool _succeeded;
@@ -95,9 +101,8 @@ internal sealed class NodeMeter : IDisposable
 
         public void Dispose()
         {
-            calls.Record(
-                Platform.ElapsedSince(_began).TotalSeconds, new KeyValuePair<string, object?>("raft.call", kind),
-                new("raft.answered", _isAnswered));
+            TagList tags = [new("raft.call", kind), new("raft.answered", _isAnswered), .. meter._measurementTags];
+            meter._calls.Record(Platform.ElapsedSince(_began).TotalSeconds, tags);
             activity?.SetTag("raft.answered", _isAnswered);
             activity?.SetStatus(_succeeded ? ActivityStatusCode.Unset : ActivityStatusCode.Error).Dispose();
         }
