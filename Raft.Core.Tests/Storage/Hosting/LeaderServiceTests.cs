@@ -22,7 +22,7 @@ public sealed class LeaderServiceTests
         await Task.WhenAll(services.Select(service => service.StartAsync(default)));
 
         var first = await runs.Reader.ReadAsync().AsTask().WaitAsync(Limit);
-        Assert.That(cluster[first.Node].IsLeader && !first.Ended.IsCancellationRequested);
+        Assert.That(services[first.Node].Node.IsLeader && !first.Ended.IsCancellationRequested);
         await cluster[first.Node].HandOverAsync();
         var second = await runs.Reader.ReadAsync().AsTask().WaitAsync(Limit);
         await TestCluster.UntilAsync(() => first.Ended.IsCancellationRequested);
@@ -125,6 +125,8 @@ public sealed class LeaderServiceTests
     private sealed class Service(IRaftNode<NoState> node, Func<long, CancellationToken, Task> work)
         : RaftLeaderService<NoState>(node)
     {
+        public IRaftNode<NoState> Node => LocalNode; // a name that existing services use
+
         protected override Task LeadAsync(long term, CancellationToken cancellationToken) =>
             work(term, cancellationToken);
     }

@@ -35,7 +35,7 @@ internal static class Workload
         {
             TypedCounter typed => typed.ProposeAsync(Padding, token),
             RaftDictionary<string> map => map.SetAsync($"key-{number}", Padding),
-            _ => node.ProposeAsync(new byte[Padding.Length], token, default),
+            _ => node.ProposeAsync(new byte[Padding.Length], token),
         });
     }
 

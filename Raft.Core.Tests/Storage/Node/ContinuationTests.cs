@@ -69,6 +69,8 @@ public sealed class ContinuationTests
             async p => await (await p.Await(RaftNode.StartAsync(Lone(), new TestCounters()))).DisposeAsync(),
         ["RaftNode.DisposeAsync()"] = p => WithNodeAsync(node => p.Await(node.DisposeAsync().AsTask())),
         ["RaftNode.Completion"] = p => WithNodeAsync(node => After(p.Await(node.Completion), () => FailAsync(node))),
+        ["RaftNodeExtensions.ProposeAsync(node, payload, token)"] =
+            p => WithNodeAsync(node => p.Await(node.ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid()))),
         ["RaftNode.RecoverAloneAsync()"] = p => WithNodeAsync(node => p.Await(node.RecoverAloneAsync())),
         ["RaftLeadership.Ended"] = p => WithNodeAsync(
             async node => await After(p.Await((await node.LeadAsync()).Ended), () => FailAsync(node))),

@@ -12,6 +12,9 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>The node that was passed to the constructor.</summary>
+    protected IRaftNode<TResult> LocalNode => node;
+
     /// <summary>
     /// Does the leader's work. It is called each time this node becomes the leader, after the node has applied all
     /// entries of earlier leaders, and never concurrently. It is called again after a
