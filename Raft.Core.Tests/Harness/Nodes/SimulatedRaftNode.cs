@@ -86,10 +86,19 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
     {
         Crash();
         Disk = new FaultyDisk();
+        CallOffline(options => RaftNode.RestoreAsync(options, backup));
+    }
+
+    /// <summary>Ends the process, and makes a call for a stopped node. Time passes until it has succeeded.</summary>
+    public TTask CallOffline<TTask>(Func<RaftNodeOptions, TTask> call)
+        where TTask : Task
+    {
+        Crash();
         SimulatedProcess tool = new(World, this) { IsServer = false };
-        Task restoring = null!;
-        World.Scheduler.Invoke(() => tool.Run(() => restoring = RaftNode.RestoreAsync(OptionsIn(tool), backup), ""));
-        World.Await(restoring);
+        TTask task = null!;
+        World.Scheduler.Invoke(() => tool.Run(() => task = call(OptionsIn(tool)), ""));
+        World.Await(task);
+        return task;
     }
 
     public override RaftLogOptions Configure(RaftLogOptions options) =>

@@ -8,6 +8,8 @@ internal sealed record StoredCount
     public string? Checkpoint { get; set; }
 
     public long Count { get; set; }
+
+    public Exception? SaveFailure { get; set; }
 }
 
 /// <summary>Counts its entries. Like a collection, it reads an empty snapshot as an empty state.</summary>
@@ -53,7 +55,14 @@ internal sealed class DurableCounter : Counter, IDurableStateMachine<long>
         _database.Count = Count;
     }
 
-    public void SaveFiles(string directory) => File.WriteAllBytes(Path.Combine(directory, "count"), Write(Count));
+    public void SaveFiles(string directory)
+    {
+        Rule.Holds(_database.Checkpoint is not null, $"the database is saved before its first commit");
+        if (_database.SaveFailure is { } failure)
+            throw failure;
+
+        File.WriteAllBytes(Path.Combine(directory, "count"), Write(Count));
+    }
 
     public void RestoreFiles(string directory) => Count = Read(File.ReadAllBytes(Path.Combine(directory, "count")));
 }

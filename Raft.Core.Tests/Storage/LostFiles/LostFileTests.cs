@@ -54,8 +54,8 @@ internal sealed class LostFileTests
         foreach (string path in scene.Intact.Keys.Where(path => LostFileScene.RowOf(path) == "log segment"))
             survivor.Disk.Put(path, hasLog ? scene.Earlier[^1].GetValueOrDefault(path) : null);
 
-        RaftNodeOptions options = new() { Directory = "/data", Address = survivor.Address, Disk = survivor.Disk };
-        Assert.That(RaftNode.AcceptLossAsync(options).GetAwaiter().GetResult(), Does.Contain("is missing"));
+        string? loss = survivor.CallOffline(options => RaftNode.AcceptLossAsync(options)).Result;
+        Assert.That(loss, Does.Contain("is missing"));
         survivor.Start();
         survivor.Call(node => node.RecoverAloneAsync());
         survivor.Restart(CrashKind.Lost);

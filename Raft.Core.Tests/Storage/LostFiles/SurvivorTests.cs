@@ -70,11 +70,14 @@ internal sealed class SurvivorTests
 
     [Test]
     [LongInGate]
-    public void WithNeitherLogNorSnapshot_ASurvivorHasItsDatabase()
+    public void WithNeitherLogNorSnapshot_ASurvivorHasItsDatabase([Values] bool hasFoundersFirstState)
     {
         SurvivorScene scene = new(MachineKind.Database, nodes: 3, hasSnapshots: false);
         using SimulatedNodes<long> cluster = scene.Copy();
         Array.ForEach(scene.Segments, path => cluster[2].Disk.Put(path, null));
+        if (!hasFoundersFirstState)
+            cluster[2].Disk.Put(SurvivorScene.Snapshot, null);
+
         AcceptLoss(cluster[2]);
 
         Assert.That(StartAndRecover(cluster[2]), Is.Null);
@@ -169,7 +172,9 @@ internal sealed class SurvivorTests
             disk.CutAt = step;
             try
             {
-                AcceptLoss(cluster[1]);
+                // Outside the simulator, so that the power cut is an exception. A sole member has nobody to ask.
+                RaftNodeOptions options = new() { Directory = "/data", Address = cluster[1].Address, Disk = disk };
+                RaftNode.AcceptLossAsync(options).GetAwaiter().GetResult();
                 disk.CutAt = 0;
             }
             catch (Exception exception) when (exception is PowerCutException or StorageException)
@@ -261,12 +266,8 @@ internal sealed class SurvivorTests
             _ => Writes,
         };
 
-    private static string? AcceptLoss(Machine survivor)
-    {
-        survivor.Crash();
-        RaftNodeOptions options = new() { Directory = "/data", Address = survivor.Address, Disk = survivor.Disk };
-        return RaftNode.AcceptLossAsync(options).GetAwaiter().GetResult();
-    }
+    private static string? AcceptLoss(Machine survivor) =>
+        survivor.CallOffline(options => RaftNode.AcceptLossAsync(options)).Result;
 
     /// <summary>Returns why the start or the recovery has failed, or null.</summary>
     private static Exception? StartAndRecover(Machine survivor)

@@ -154,6 +154,9 @@ internal sealed class NodeMember
 
     public bool IsLeaving { get; set; }
 
+    /// <summary>Whether a recovery is under way. It would remove a node that joined meanwhile.</summary>
+    public bool IsRecoveringAlone { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Whether this node started with an empty log.</summary>
     public bool IsNew { get; private set; }
 
@@ -395,8 +398,8 @@ internal sealed class NodeMember
     {
         WasRemoved = true;
         Fail(IsLeaving ? null : RaftUnavailableException.Permanent(
-            $"The node at {_options.Address} was removed from its cluster. "
-            + "To join again it needs an empty directory."));
+            $"The node at {_options.Address} was removed from its cluster. Keep its files: if another node was "
+            + "recovered alone, they may hold writes that the cluster lacks. To let it join again, move them aside."));
     }
 
     /// <summary>Appends an entry without a waiter, if this node leads and admits it. Called within a step.</summary>

@@ -60,7 +60,8 @@ public static class RaftNode
     /// <param name="backup">What <see cref="RaftNode{TResult}.BackupAsync"/> wrote. If it cannot seek, such as the
     /// body of a request, it is copied to a temporary file first.</param>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
-    /// <exception cref="InvalidOperationException">The directory already belongs to a node.</exception>
+    /// <exception cref="InvalidOperationException">The directory already belongs to a node, or a working cluster with
+    /// this name answers at <see cref="RaftNodeOptions.Members"/>.</exception>
     /// <exception cref="SnapshotDamagedException">The stream is not a complete backup.</exception>
     /// <exception cref="StorageException">The directory cannot be used, or the backup's application version exceeds
     /// <see cref="RaftNodeOptions.ApplicationVersion"/>.</exception>
@@ -79,10 +80,15 @@ public static class RaftNode
     /// node afterwards, and call <see cref="RaftNode{TResult}.RecoverAloneAsync"/>. If its former peers return, it can
     /// destroy acknowledged writes on them too.
     /// </summary>
+    /// <remarks>
+    /// It first asks the other nodes, and changes nothing if their cluster still works. If only the database or the
+    /// snapshot is left, the next start founds a new cluster from that.
+    /// </remarks>
     /// <param name="options">The node's settings.</param>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
     /// <returns>A description of what is missing; null if nothing is known to be.</returns>
-    /// <exception cref="StorageException">The directory does not exist, is in use, or cannot be repaired.</exception>
+    /// <exception cref="StorageException">The directory does not exist, is in use, or cannot be repaired, or it has a
+    /// loss while the cluster still works.</exception>
     public static async Task<string?> AcceptLossAsync(
         RaftNodeOptions options, CancellationToken cancellationToken = default)
     {
@@ -92,7 +98,7 @@ public static class RaftNode
         await Platform.Run(Accept, cancellationToken).ConfigureAwait(false);
         return loss;
 
-        void Accept() => loss = SurvivorRepair.AcceptLoss(options);
+        void Accept() => loss = SurvivorRepair.AcceptLoss(options, cancellationToken);
     }
 }
 
@@ -121,6 +127,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly Lock _openLock = new();
     private readonly NodeMembership _membership; // bootstraps or joins a cluster, and starts Raft
     private readonly MembershipCalls<TResult> _membershipCalls; // implements LeadAsync, LeaveAsync and the like
+    private readonly ForcedRecovery<TResult> _recovery;
     private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
@@ -165,6 +172,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _stopping = _stop.Token;
         _failures = new(options, _member, _membership.Cluster, _loop, () => _hasDisposalBegun);
         _membershipCalls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
+        _recovery = new(this, options, _member, _requests, _drain, _failures, _stopping);
         _idleHeartbeats = new IdleHeartbeats(options);
         _member.Replica.Housekeeping += _idleHeartbeats.Update;
         _member.Replica.StartClock();
@@ -412,12 +420,18 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <see cref="CompareStatesAsync"/> has shown that the chosen node's state differs from the majority's, restart the
     /// node first. Otherwise its wrong in-memory state becomes the cluster's.
     /// </summary>
+    /// <remarks>
+    /// It first asks the other members for a few election timeouts, in addition to
+    /// <see cref="RaftNodeOptions.Timeout"/>. It cannot tell a lost member from one that is stopped or cut off, so
+    /// never call it at every start.
+    /// </remarks>
     /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
-    /// <exception cref="RaftUnavailableException">This node has stopped, belongs to no cluster, has no data, or
-    /// needs <see cref="RaftNode.AcceptLossAsync"/> first. Nothing was done.</exception>
+    /// <exception cref="RaftUnavailableException">The cluster still has a leader or a majority; or this node has
+    /// stopped, belongs to no cluster, has no data, or needs <see cref="RaftNode.AcceptLossAsync"/> first.
+    /// Nothing was done.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
     public Task RecoverAloneAsync(CancellationToken cancellationToken = default) =>
-        _membershipCalls.RecoverAloneAsync(cancellationToken);
+        _recovery.RunAsync(cancellationToken).OnThreadPool();
 
     /// <summary>
     /// Writes a backup for <see cref="RaftNode.RestoreAsync"/>, with every entry acknowledged before this call. The
@@ -614,10 +628,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
             // Only a new node refuses to start with a state that cannot be stored. An existing member has data to
             // serve, so it starts and reports that fault.
-            if (!files.IsMember)
+            if (!files.IsMember && !files.Snapshots.Exists)
                 _typed?.CheckInitialState();
 
             _loop.Open(files);
+            if (!files.IsMember && files.Snapshots.Exists)
+                LostIdentity.PrepareToRejoin(files, _options, _logger);
 
             // A member with damaged files may rejoin as a new one, but only with a state machine in its initial state.
             // A loaded snapshot or a database of the machine's own rules that out.

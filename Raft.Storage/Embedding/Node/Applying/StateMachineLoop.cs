@@ -83,6 +83,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <summary>Whether the state machine's own database has kept the state from before the restart.</summary>
     public bool HasKeptState { get; private set; }
 
+    /// <summary>Whether this start has founded a new cluster from the database or snapshot of a lost one.</summary>
+    public bool HasFoundedAfterLoss { get; private set; }
+
     /// <summary>Tracks what the state machine is doing, so that a call that hangs can be reported.</summary>
     public StateMachineWatchdog Watchdog { get; }
 
@@ -105,7 +108,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         Version.Open(files);
         _durable?.Open(files);
-        new SurvivorRepair(files, _logger).CompleteAtStart(log => SaveDatabaseIfNeeded(files, log));
+        HasFoundedAfterLoss = new SurvivorRepair(files, _logger).CompleteAtStart(_options, RecoveryOf(files));
+        _results.Restore(written: null); // a repair may have loaded them, and the start does so again
         HasKeptState = _durable?.CheckpointIndex > 0;
     }
 
@@ -115,6 +119,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Version.Open(files); // again, because damaged files may have been replaced since Open
         _applier.Refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
         _applier.Refusals?.ForgetAfter(files.Log!.Last.Index);
+        RecoveryOf(files)?.SaveFirstState(files.Log!);
         RecoveryOf(files)?.EnsureLeaderCanResend(files.Log!);
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
@@ -168,15 +173,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     }
 
     private DatabaseRecovery<TResult>? RecoveryOf(ReplicaFiles files) =>
-        _durable is null ? null : new(files, _durable, _options);
-
-    private EntryId? SaveDatabaseIfNeeded(ReplicaFiles files, RaftLog log)
-    {
-        EntryId? saved = RecoveryOf(files)?.SaveIfNeeded(log, Snapshots, _results, _logger);
-        _results.Restore(written: null); // the start loads them again
-        Watchdog.Enter(StateMachineActivity.Idle);
-        return saved;
-    }
+        _durable is null ? null : new(files, _durable, Snapshots, _results, Watchdog, _options, _logger);
 
     /// <summary>Only a token without a stored result shows that a proposal has not taken effect.</summary>
     private bool MayHaveTakenEffect(Request proposal)

@@ -6,6 +6,8 @@ namespace Raft.Storage.Node;
 /// </summary>
 internal sealed class Deadline : IDisposable
 {
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
+
     private readonly CancellationToken _caller;
     private readonly CancellationTokenSource _timeout;
     private readonly CancellationTokenSource _limit;
@@ -33,8 +35,10 @@ internal sealed class Deadline : IDisposable
         }
     }
 
-    /// <summary>Waits before the next attempt; false if the deadline passes first.</summary>
-    public Task<bool> DelayAsync(TimeSpan pause) => WaitAsync(limit => Platform.Delay(pause, limit));
+    /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
+    public async Task<bool> WaitForRetryAsync(Task nodeStopped) => !nodeStopped.IsCompleted
+        && await WaitAsync(limit => Platform.Delay(RetryPause, limit)).ConfigureAwait(false)
+        && !nodeStopped.IsCompleted;
 
     public void Dispose()
     {

@@ -16,7 +16,7 @@ namespace Raft.Storage.Node;
 /// <para>
 /// The checkpoint also contains the store id, which identifies the node's data directory. The checkpoint is valid only
 /// with that directory: log indexes mean nothing in another cluster, and no other directory has the journal. It ends
-/// with the application version of the database, unless that is 0.
+/// with the application version of the database, unless that is 0. A checkpoint at index 0 counts as none.
 /// </para>
 /// </remarks>
 internal sealed class DurableState<TResult>(
@@ -29,6 +29,15 @@ internal sealed class DurableState<TResult>(
     private string? _staging;
     private EntryId _checkpoint;
     private long _checkpointIndex;
+    private Origin _origin;
+
+    /// <summary>Where the database's content came from, according to its checkpoint.</summary>
+    private enum Origin
+    {
+        NoLog,
+        OtherDirectory,
+        ThisNode,
+    }
 
     /// <summary>The last entry that the database holds. Readable from any thread.</summary>
     public long CheckpointIndex => Volatile.Read(ref _checkpointIndex);
@@ -43,21 +52,7 @@ internal sealed class DurableState<TResult>(
     {
         _files = files;
         if (machine.ReadCheckpoint() is { } stored)
-        {
-            // Another directory's checkpoint is ignored if there is a snapshot, which then replaces the database.
-            if (TryParse(stored, out EntryId last, out int active))
-            {
-                version.Restore(active);
-                SetCheckpoint(last);
-            }
-            else if (!files.Snapshots.Exists)
-            {
-                throw new StorageException(
-                    $"The state machine's database has the checkpoint '{stored}', which the node in "
-                    + $"'{files.Directory.Path}' did not write. Keep a database together with its directory; a node "
-                    + "with an empty directory needs an empty database.");
-            }
-        }
+            Resume(stored, files);
 
         // Snapshot files are staged in the data directory. In tests that directory may exist only in memory. _staging
         // is then null, which selects the system's temporary directory.
@@ -165,6 +160,11 @@ internal sealed class DurableState<TResult>(
     /// <summary>Replaces the database by a snapshot's files.</summary>
     public void Restore(Stream archive, EntryId last)
     {
+        // The restore of a backup is an order to replace the former cluster's database.
+        bool isReplacedOnPurpose = _origin == Origin.OtherDirectory && _files!.Identity.IsFounding;
+        if (_origin != Origin.ThisNode && !isReplacedOnPurpose)
+            ReplacedDatabase.Keep(_files!, PackUnknown, options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode"));
+
         using (StagingDirectory staging = new(_staging))
         {
             staging.Unpack(archive);
@@ -174,14 +174,8 @@ internal sealed class DurableState<TResult>(
         Store(last);
     }
 
-    public void Dispose() => _journal?.Dispose();
-
-    private static InvalidOperationException Mismatch(string reason) => new(
-        $"The state machine's database does not match the log: {reason}. {SurvivorRepair.WayOut} Otherwise move the "
-        + "database aside, and the node rebuilds it from its snapshot and log. Keep the old one: it may have writes "
-        + "that they lack.");
-
-    private void Store(EntryId last)
+    /// <summary>Commits the database with a checkpoint, even if that is no later than its present one.</summary>
+    public void Store(EntryId last)
     {
         long store = _files!.Identity.StoreId;
         machine.Commit(version.Active == 0
@@ -190,15 +184,74 @@ internal sealed class DurableState<TResult>(
         SetCheckpoint(last);
     }
 
+    public void Dispose() => _journal?.Dispose();
+
+    private static InvalidOperationException Mismatch(string reason) => new(
+        $"The state machine's database does not match the log: {reason}. {SurvivorRepair.WayOut} Otherwise move the "
+        + "database aside, and the node rebuilds it from its snapshot and log. Keep the old one: it may have writes "
+        + "that they lack.");
+
+    private void Resume(string stored, ReplicaFiles files)
+    {
+        bool isValid = TryParse(stored, out bool hasOwnStoreId, out EntryId last, out int active);
+        if (isValid && last.Index == 0)
+            return;
+
+        // A directory without an identity has no store id to compare, so only the operator can vouch for the database.
+        bool belongsHere = files.IsMember ? hasOwnStoreId : SurvivorRepair.IsAccepted(files);
+        if (isValid && belongsHere)
+        {
+            version.Restore(active);
+            SetCheckpoint(last);
+            return;
+        }
+
+        _origin = Origin.OtherDirectory;
+        if (files.IsMember && files.Snapshots.Exists)
+            return; // the snapshot replaces the database
+
+        string finding = $"The state machine's database has the checkpoint '{stored}', which the node in "
+            + $"'{files.Directory.Path}' did not write.";
+        throw new StorageException(
+            $"{finding} Keep the database: it may be the last copy of the data. Put its directory back, if you have "
+            + "it. If the other nodes have a leader, move the database aside, because a node that joins them needs an "
+            + "empty database.")
+        {
+            Finding = isValid && !files.IsMember ? finding : null,
+        };
+    }
+
+    private void PackUnknown(Stream archive)
+    {
+        using StagingDirectory staging = new(_staging);
+        try
+        {
+            if (_origin == Origin.NoLog)
+                Store(EntryId.None); // SaveFiles may rely on an earlier Commit
+
+            machine.SaveFiles(staging.Path);
+        }
+        catch (Exception exception)
+        {
+            throw new IOException(exception.Message, exception); // each database has its own exception types
+        }
+
+        staging.Pack(archive);
+    }
+
     private void SetCheckpoint(EntryId last)
     {
+        if (last.Index > 0)
+            _origin = Origin.ThisNode;
+
         _checkpoint = last;
         Volatile.Write(ref _checkpointIndex, last.Index);
     }
 
-    /// <summary>Parses "store:term:index[:version]". False also if the store id is not this directory's.</summary>
-    private bool TryParse(string checkpoint, out EntryId last, out int active)
+    /// <summary>Parses "store:term:index[:version]".</summary>
+    private bool TryParse(string checkpoint, out bool hasOwnStoreId, out EntryId last, out int active)
     {
+        hasOwnStoreId = false;
         last = default;
         active = 0;
         if (checkpoint.Split(':') is not [string store, string termText, string indexText, .. string[] rest])
@@ -207,14 +260,13 @@ internal sealed class DurableState<TResult>(
             return false;
         if (rest is [var text] && !int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out active))
             return false;
-        if (store != _files!.Identity.StoreId.ToString("x", CultureInfo.InvariantCulture))
-            return false;
         if (!long.TryParse(termText, CultureInfo.InvariantCulture, out long term)
             || !long.TryParse(indexText, CultureInfo.InvariantCulture, out long index))
         {
             return false;
         }
 
+        hasOwnStoreId = store == _files!.Identity.StoreId.ToString("x", CultureInfo.InvariantCulture);
         last = new EntryId(term, index);
         return true;
     }

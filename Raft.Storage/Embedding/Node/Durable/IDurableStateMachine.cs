@@ -10,13 +10,14 @@ namespace Raft.Storage;
 /// <remarks>
 /// Let <see cref="IStateMachine{TResult}.Apply"/> write within a transaction, and end the transaction in
 /// <see cref="Commit"/>. Commits have to be atomic, but need not be synced: the node syncs its own log, and reapplies
-/// any entries that the database loses in a power failure.
+/// any entries that the database loses in a power failure. What the database of a cluster's first node holds before its
+/// first start becomes the first state of all nodes.
 /// </remarks>
 /// <typeparam name="TResult">The result of a proposal.</typeparam>
 public interface IDurableStateMachine<TResult> : IStateMachine<TResult>
 {
     /// <summary>
-    /// Returns the checkpoint that was last stored by <see cref="Commit"/>, or null if the database is empty. The node
+    /// Returns the checkpoint that was last stored by <see cref="Commit"/>, or null if there is none yet. The node
     /// calls this when it starts, to learn which entries the database already has.
     /// </summary>
     string? ReadCheckpoint();
@@ -31,7 +32,8 @@ public interface IDurableStateMachine<TResult> : IStateMachine<TResult>
 
     /// <summary>
     /// Puts a consistent copy of the state into a directory, for a snapshot or a backup. No entry is applied meanwhile;
-    /// the node packs the files afterwards, on another thread. An exception fails only this snapshot.
+    /// the node packs the files afterwards, on another thread. An exception fails only this snapshot, but it stops a
+    /// new node, which saves its database once when it founds or joins a cluster.
     /// </summary>
     /// <param name="directory">
     /// An empty directory inside the node's data directory, so that immutable files can be hard-linked into it. The

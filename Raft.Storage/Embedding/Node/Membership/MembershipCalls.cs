@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Membership;
 
@@ -16,8 +15,6 @@ internal sealed class MembershipCalls<TResult>(
     RequestQueue requests, CallDrain drain, CallFailures<TResult> failures, CancellationToken stopping)
 {
     private const int MostUpToDateVoter = 0; // in place of a node id
-
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
     /// <summary>
     /// Waits until this node is elected and has applied all entries of earlier leaders. It starts no election, and has
@@ -98,33 +95,6 @@ internal sealed class MembershipCalls<TResult>(
         }
 
         member.Fail(exception: null); // an orderly stop
-    }
-
-    /// <summary>
-    /// Makes this node the only member, after the majority is lost for good. The loop forces that configuration once,
-    /// and then polls until the node has elected itself and applied its whole log.
-    /// </summary>
-    public async Task RecoverAloneAsync(CancellationToken cancellationToken)
-    {
-        using CallDrain.Scope call = drain.Enter();
-        node.EnsureHasState();
-        using Deadline deadline = new(options, cancellationToken);
-        bool hasBegun = false;
-        do
-        {
-            if (!hasBegun)
-                hasBegun = TryBeginRecovery();
-
-            // The new term's first entry is applied after all recovered ones.
-            if (hasBegun && node.Status is { Role: RaftRole.Leader } status
-                && member.Replica.Loop.AppliedIndex >= status.Cursors.Last)
-            {
-                return;
-            }
-        }
-        while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
-
-        throw hasBegun ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
     }
 
     /// <summary>
@@ -219,48 +189,6 @@ internal sealed class MembershipCalls<TResult>(
     private bool IsOwnRemovalReportedByPeer(MembershipRequest request) =>
         request.Change == MembershipChange.Remove && request.NodeId == node.NodeId && member.WasRemoved;
 
-    /// <summary>Forces a configuration of this node alone. False before a join, and while a snapshot loads.</summary>
-    private bool TryBeginRecovery()
-    {
-        bool hasBegun = false;
-        string? obstacle = null;
-        member.Step(server =>
-        {
-            bool awaitsFirstEntry = member.IsBootstrapping && server.Cursors.Last == 0;
-            if (awaitsFirstEntry || member.Replica.Snapshots.Installer.IsInstalling)
-                return;
-
-            obstacle = FindObstacleToRecovery(server); // an exception within a step would stop the node
-            if (obstacle is not null)
-                return;
-
-            hasBegun = true;
-            member.Replica.Digests.WarnIfDiverged();
-            foreach (long index in options.SkippedEntries.Where(index => index > server.Cursors.Last))
-                node.Logger.LogWarning("Remove {Index} from SkippedEntries: a new command will get that index", index);
-
-            // Programs use terms as fencing tokens, so skip all that the lost members may have reached.
-            long minTerm = RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required);
-            server.RecoverAlone(minTerm);
-        });
-        return obstacle is null ? hasBegun : throw RaftUnavailableException.Permanent($"Nothing was done. {obstacle}");
-    }
-
-    private string? FindObstacleToRecovery(RaftServer server)
-    {
-        if (server.Configuration.UsedIds.Count == 0)
-        {
-            return "This node has neither a log nor a snapshot. Recover another node, restore a backup with "
-                + $"RaftNode.{nameof(RaftNode.RestoreAsync)}, or begin again with an empty directory.";
-        }
-
-        if (server.Configuration.Find(server.NodeId)?.Role == MemberRole.Witness)
-            return "This node is a witness and has no data. Recover another node.";
-
-        return node.Loop.DescribeLeadOfDatabase(member.Replica.Files!.Log!) is { } lead
-            ? $"{lead} {SurvivorRepair.WayOut}" : null;
-    }
-
     /// <summary>Whether a request takes away this node's vote, or makes another node the leader.</summary>
     private bool MayEndOwnLeadership(MembershipRequest request) =>
         request.NodeId == node.NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership;
@@ -282,8 +210,5 @@ internal sealed class MembershipCalls<TResult>(
         }
     }
 
-    /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
-    private async Task<bool> WaitForRetryAsync(Deadline deadline) =>
-        !node.Completion.IsCompleted && await deadline.DelayAsync(RetryPause).ConfigureAwait(false)
-        && !node.Completion.IsCompleted;
+    private Task<bool> WaitForRetryAsync(Deadline deadline) => deadline.WaitForRetryAsync(node.Completion);
 }

@@ -120,6 +120,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public async Task<string> BootstrapAsync(string? clusterId)
     {
+        await Platform.Yield(); // off the socket loop, because the start may save a large database
         Files.IsWitness = false;
         Files.SaveIdentity(clusterId ?? Metadata.NewClusterId(), nodeId: 1, isFounding: true);
         _startRaft();

@@ -29,7 +29,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     // The value of Number in the state of a leader that is ready to serve. Other nodes send 0.
     private const int ReadyLeader = 1;
 
-    private static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
+    public static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
 
     /// <summary>False, because these frames cannot request a change of a member's address.</summary>
     public bool CanRequestMove => false;
@@ -41,7 +41,13 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (HostPort.AreSame(address, dialer.OwnAddress))
             return membership().BootstrapState with { Seeds = null };
 
-        NodeAnswer answer = await AskAsync(address, StateRequest, cancellationToken).ConfigureAwait(false);
+        return StateOf(await AskAsync(address, StateRequest, cancellationToken).ConfigureAwait(false), address);
+    }
+
+    public static bool IsReadyLeader(NodeAnswer answer) => answer is { Reply: NodeReply.State, Number: ReadyLeader };
+
+    public static BootstrapState StateOf(NodeAnswer answer, string address)
+    {
         if (answer.Reply == NodeReply.State && answer.Text.Split('\n', 4) is [var run, var phase, var id, var name])
             return new BootstrapState(run, phase, id, Seeds: null, name);
 
@@ -56,8 +62,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
-        await AskAsync(address, StateRequest, cancellationToken).ConfigureAwait(false)
-            is { Reply: NodeReply.State, Number: ReadyLeader };
+        IsReadyLeader(await AskAsync(address, StateRequest, cancellationToken).ConfigureAwait(false));
 
     /// <summary>
     /// Checks that the given node is at the address. Returns false if it replies that this node has been removed, and
@@ -240,6 +245,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
                 NodeReply.Refused,
                 ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
         }
+
+        if (member.IsRecoveringAlone)
+            return new(NodeReply.Retry, "it is being recovered");
 
         // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersProtocol). A node of
         // 0.1.0 is refused later, when it connects as a peer.

@@ -83,8 +83,14 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
     /// </param>
     /// <param name="cancellation">Abandons the request.</param>
     /// <exception cref="IOException">There is no reply, or the peer is not a node.</exception>
-    public async Task<NodeAnswer> SendRequestAsync(
-        string address, MembershipFrame request, Action onSending, CancellationToken cancellation)
+    public Task<NodeAnswer> SendRequestAsync(
+        string address, MembershipFrame request, Action onSending, CancellationToken cancellation) =>
+        SendRequestAsync(options, transport, address, request, onSending, cancellation);
+
+    /// <summary>The same without a running node.</summary>
+    public static async Task<NodeAnswer> SendRequestAsync(
+        RaftNodeOptions options, INodeTransport transport, string address, MembershipFrame request, Action onSending,
+        CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Platform.CancelAfter(limit, NodeConnection.HandshakeTimeout(options));

@@ -15,7 +15,7 @@ internal sealed class NodeNetwork : IPeerLinks, IDisposable
 
     public NodeNetwork(RaftNodeOptions options, INodeHost host, RaftTracing tracing, ILogger logger)
     {
-        INodeTransport transport = options.Transport?.ForNode() ?? new TcpNodeTransport(options);
+        INodeTransport transport = TransportOf(options);
         Dialer = new NodeDialer(options, transport, host);
         _mesh = new PeerMesh(Dialer, tracing, logger);
         _acceptor = new NodeAcceptor(transport, NodeConnection.HandshakeTimeout(options), host, logger);
@@ -24,6 +24,9 @@ internal sealed class NodeNetwork : IPeerLinks, IDisposable
     public NodeDialer Dialer { get; }
 
     public PeerMesh Mesh => _mesh;
+
+    public static INodeTransport TransportOf(RaftNodeOptions options) =>
+        options.Transport?.ForNode() ?? new TcpNodeTransport(options);
 
     /// <summary>The protocol version of a node that this one has dialed; 0 while there is no connection.</summary>
     public int ProtocolOf(int nodeId) => _mesh.LinkTo(nodeId) is { HasOutbound: true } link ? link.Version : 0;

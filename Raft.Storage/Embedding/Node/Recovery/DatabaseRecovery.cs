@@ -3,15 +3,63 @@ using Raft.Core;
 
 namespace Raft.Storage.Node;
 
-/// <summary>Keeps the writes of a state machine's own database that the node's files have lost.</summary>
+/// <summary>Keeps the writes of a state machine's own database that the node's files lack.</summary>
 /// <remarks>
 /// A database may be ahead of the log after any crash, and the leader then resends the entries. Only after an accepted
 /// loss may it become the snapshot, because the members and tokens of the missing entries are unknown.
 /// </remarks>
 internal sealed class DatabaseRecovery<TResult>(
-    ReplicaFiles files, DurableState<TResult> durable, RaftNodeOptions options)
+    ReplicaFiles files, DurableState<TResult> durable, StateMachineSnapshots<TResult> snapshots,
+    TokenResults<TResult> results, StateMachineWatchdog watchdog, RaftNodeOptions options, ILogger logger)
 {
     private const long BatchBytes = 4 * 1024 * 1024;
+
+    private ClusterConfiguration OnlyThisNode => ClusterConfiguration.Empty.With(
+        new Member(files.Identity.NodeId, IsVoter: true, options.Address, files.Identity.StoreId));
+
+    /// <summary>
+    /// On a founder, makes the database the first snapshot. The log begins after it, so every other member gets the
+    /// rows that the database had before its first start. An interrupted attempt is repeated.
+    /// </summary>
+    public void SaveFirstState(RaftLog log)
+    {
+        bool hasHistory = log.Last.Index > 0 || files.Snapshots.Exists || durable.CheckpointIndex > 0;
+        if (!files.Identity.IsFounding || hasHistory)
+            return;
+
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        EntryId first = new(files.Identity.Term + 1, Index: 1);
+        files.SaveTermAndVote(first.Term, votedFor: 0);
+        durable.Store(EntryId.None); // SaveFiles may rely on an earlier Commit
+        try
+        {
+            Write(first, time: 0, OnlyThisNode);
+            durable.Store(first);
+        }
+        catch (IOException failure) when (failure.InnerException is NotSupportedException or NotImplementedException)
+        {
+            logger.LogWarning("SaveFiles is not implemented, so the database's existing rows reach no other node");
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            throw new StorageException($"The database cannot become the first snapshot: {failure.Message}", failure);
+        }
+    }
+
+    /// <summary>On a node that has lost its identity, saves the database as the snapshot, unless it is older.</summary>
+    public bool TrySaveWithoutLog()
+    {
+        using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
+        SurvivorSnapshot snapshot = SurvivorSnapshot.Read(files.Directory, clusterId: null, results);
+        if (durable.CheckpointIndex == 0 || durable.CheckpointIndex < snapshot.Last.Index)
+            return false;
+
+        Write(durable.Checkpoint, snapshot.Intact?.Time ?? 0, snapshot.Members);
+        return true;
+    }
+
+    /// <summary>Records that the database has the state of a new cluster's snapshot, and so needs no restore.</summary>
+    public void Adopt(EntryId last) => durable.Store(last);
 
     /// <summary>A sole voter would put entries of its own in the place of those that only the database has.</summary>
     public void EnsureLeaderCanResend(RaftLog log)
@@ -33,8 +81,7 @@ internal sealed class DatabaseRecovery<TResult>(
     }
 
     /// <summary>Saves the database as the snapshot, unless the snapshot and the log lead to the same state.</summary>
-    public EntryId? SaveIfNeeded(
-        RaftLog log, StateMachineSnapshots<TResult> snapshots, TokenResults<TResult> results, ILogger logger)
+    public EntryId? SaveIfNeeded(RaftLog log)
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
         EntryId checkpoint = durable.Checkpoint;
@@ -47,7 +94,7 @@ internal sealed class DatabaseRecovery<TResult>(
         foreach (LogEntry entry in EntriesOf(log, snapshot.Last.Index, checkpoint.Index))
         {
             time = Math.Max(time, entry.Time);
-            hasAllResults &= TryRestoreResult(entry, results);
+            hasAllResults &= TryRestoreResult(entry);
         }
 
         bool hasAllEntries = log.Base.Index <= snapshot.Last.Index && !durable.IsMissingFrom(log);
@@ -64,10 +111,7 @@ internal sealed class DatabaseRecovery<TResult>(
         if (checkpoint.Term > files.Identity.Term)
             files.SaveTermAndVote(checkpoint.Term, votedFor: 0);
 
-        Member self = new(files.Identity.NodeId, IsVoter: true, options.Address, files.Identity.StoreId);
-        ClusterConfiguration members =
-            MembersAt(checkpoint.Index, log, snapshot) ?? ClusterConfiguration.Empty.With(self);
-        Write(snapshots.Capture(checkpoint, time, members), checkpoint);
+        Write(checkpoint, time, MembersAt(checkpoint.Index, log, snapshot) ?? OnlyThisNode);
         logger.LogWarning(
             "The database, up to entry {Entry}, has become the snapshot. The tokens of lost entries are forgotten",
             checkpoint);
@@ -99,7 +143,7 @@ internal sealed class DatabaseRecovery<TResult>(
         }
     }
 
-    private bool TryRestoreResult(in LogEntry entry, TokenResults<TResult> results)
+    private bool TryRestoreResult(in LogEntry entry)
     {
         if (entry.Type != EntryType.Application || options.SkippedEntries.Contains(entry.Index))
             return true;
@@ -110,8 +154,9 @@ internal sealed class DatabaseRecovery<TResult>(
             || durable.TryRestoreResult(entry with { Payload = payload }, results);
     }
 
-    private void Write(SnapshotCapture capture, EntryId last)
+    private void Write(EntryId last, long time, ClusterConfiguration members)
     {
+        SnapshotCapture capture = snapshots.Capture(last, time, members);
         try
         {
             using SnapshotStream file = files.Snapshots.Create(last);
@@ -120,6 +165,7 @@ internal sealed class DatabaseRecovery<TResult>(
         finally
         {
             capture.Release?.Invoke();
+            watchdog.Enter(StateMachineActivity.Idle);
         }
     }
 }

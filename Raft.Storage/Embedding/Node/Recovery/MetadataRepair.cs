@@ -13,7 +13,7 @@ internal static class MetadataRepair
         IDisk disk = directory.Disk;
         string path = directory.PathOf(MetadataFile.FileName);
         string[] segments = SegmentFile.NamesIn(directory, RaftNodeOptions.LogName);
-        if (LogOwner.FindUnlessSaved(disk, directory.Path, segments, ReadSaved(disk, path)) is not { } owner)
+        if (LogOwner.FindUnlessSaved(disk, directory.Path, segments, ReadSaved(directory)) is not { } owner)
             return null;
 
         SurvivorSnapshot snapshot = SurvivorSnapshot.Read(directory, owner.ClusterId);
@@ -41,8 +41,11 @@ internal static class MetadataRepair
         return $"'{path}' was missing, damaged or another node's, so the node's latest vote may be lost.";
     }
 
-    private static Metadata? ReadSaved(IDisk disk, string path)
+    /// <summary>Null unless the file is readable and has an identity.</summary>
+    public static Metadata? ReadSaved(DataDirectory directory)
     {
+        IDisk disk = directory.Disk;
+        string path = directory.PathOf(MetadataFile.FileName);
         try
         {
             Metadata? saved = disk.Exists(path) ? MetadataFile.Inspect(disk, path).Current : null;
@@ -54,13 +57,13 @@ internal static class MetadataRepair
         }
     }
 
-    private static LogRecovery? InspectLog(DataDirectory directory)
+    public static LogRecovery? InspectLog(DataDirectory directory)
     {
         try
         {
             return LogRecovery.Inspect(directory.Disk, directory.Path, RaftNodeOptions.LogName);
         }
-        catch (LogDamagedException)
+        catch (StorageException damage) when (damage is LogDamagedException or ForeignFileException)
         {
             return null;
         }

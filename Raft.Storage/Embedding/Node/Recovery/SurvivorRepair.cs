@@ -23,7 +23,11 @@ internal sealed class SurvivorRepair(ReplicaFiles files, ILogger logger)
     public static bool CanRepair(StorageException refusal) => refusal is ForeignFileException foreign
         ? Path.GetFileName(foreign.File) != RaftNodeOptions.SnapshotName : refusal.Finding is not null;
 
-    public static string? AcceptLoss(RaftNodeOptions options)
+    /// <summary>Whether a loss was accepted since the last start.</summary>
+    public static bool IsAccepted(ReplicaFiles files) =>
+        files.Directory.Disk.Exists(files.Directory.PathOf(ReplicaFiles.AcceptedName));
+
+    public static string? AcceptLoss(RaftNodeOptions options, CancellationToken cancellation)
     {
         IDisk disk = options.Disk ?? Platform.Simulation?.Disk ?? new PosixDisk();
         string path = Path.GetFullPath(options.Directory);
@@ -32,12 +36,19 @@ internal sealed class SurvivorRepair(ReplicaFiles files, ILogger logger)
             _ = disk.List(path); // throws for a mistyped path, which opening would create
             List<string?> findings = [];
             using (DataDirectory directory = DataDirectory.Open(path, disk))
+            {
+                if (!SurvivorCheck.IsSurvivor(directory, options, cancellation))
+                    return null;
+
                 findings.Add(MetadataRepair.Run(directory, options));
+                if (options.Role != MemberRole.Witness && MetadataRepair.ReadSaved(directory) is null)
+                    return LostIdentity.Accept(directory);
+            }
 
             using ReplicaFiles files = options.OpenFiles();
             if (options.Role == MemberRole.Witness)
                 findings.Add(files.AcceptLoss());
-            else if (files.IsMember)
+            else
                 new SurvivorRepair(files, options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode")).Accept(findings);
 
             string description = string.Join(' ', findings.OfType<string>());
@@ -50,15 +61,19 @@ internal sealed class SurvivorRepair(ReplicaFiles files, ILogger logger)
     }
 
     /// <summary>Makes the snapshot and the log fit together, if a loss was accepted since the last start.</summary>
-    public void CompleteAtStart(Func<RaftLog, EntryId?> saveDatabase)
+    /// <returns>Whether the node had lost its identity too, and has founded a new cluster.</returns>
+    public bool CompleteAtStart<TResult>(RaftNodeOptions options, DatabaseRecovery<TResult>? database)
     {
-        if (!files.Directory.Disk.Exists(files.Directory.PathOf(ReplicaFiles.AcceptedName)))
-            return;
+        if (!IsAccepted(files))
+            return false;
 
+        bool hasFounded = false;
         try
         {
-            if (files.IsMember && !files.IsWitness)
-                FitLogToSnapshot(saveDatabase);
+            if (!files.IsMember)
+                hasFounded = LostIdentity.TryFound(files, options, database, logger);
+            else if (!files.IsWitness)
+                FitLogToSnapshot(log => database?.SaveIfNeeded(log));
         }
         catch (LogDamagedException)
         {
@@ -70,6 +85,7 @@ internal sealed class SurvivorRepair(ReplicaFiles files, ILogger logger)
         }
 
         files.Directory.Delete(ReplicaFiles.AcceptedName);
+        return hasFounded;
     }
 
     private void Accept(List<string?> findings)

@@ -8,11 +8,18 @@ internal sealed record SurvivorSnapshot(RaftSnapshot? Intact, string? Damage)
 {
     public EntryId Last => Intact?.Id.Last ?? EntryId.None;
 
-    public static SurvivorSnapshot Read(DataDirectory directory, string clusterId) =>
+    public ClusterConfiguration Members => Intact?.Configuration ?? ClusterConfiguration.Empty;
+
+    public bool Exists => Intact is not null || Damage is not null;
+
+    /// <summary>Null unless the snapshot is intact, and names its cluster.</summary>
+    public string? ClusterId { get; private init; }
+
+    public static SurvivorSnapshot Read(DataDirectory directory, string? clusterId) =>
         Read(directory, clusterId, new TokenResults<NoState>(format: null));
 
     public static SurvivorSnapshot Read<TResult>(
-        DataDirectory directory, string clusterId, TokenResults<TResult> results)
+        DataDirectory directory, string? clusterId, TokenResults<TResult> results)
     {
         string path = directory.PathOf(RaftNodeOptions.SnapshotName);
         if (!directory.Disk.Exists(path))
@@ -28,7 +35,7 @@ internal sealed record SurvivorSnapshot(RaftSnapshot? Intact, string? Damage)
                 StateMachineSnapshots<TResult>.ReadTables(state, content, new AppliedProposals(), results);
             return WitnessStateMachine<TResult>.HasSaved(machineState)
                 ? new SurvivorSnapshot(Intact: null, $"The snapshot '{path}' is that of a witness.")
-                : new SurvivorSnapshot(snapshot, Damage: null);
+                : new SurvivorSnapshot(snapshot, Damage: null) { ClusterId = NodeSnapshot.ReadClusterId(file) };
         }
         catch (SnapshotDamagedException damage)
         {

@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using Raft.Core;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.Node;
 
@@ -49,7 +50,7 @@ internal static class NodeBackup
         if (copy is not null)
             await backup.CopyToAsync(copy, cancellation).ConfigureAwait(false);
 
-        await Platform.Run(() => Restore(options, copy ?? backup), cancellation).ConfigureAwait(false);
+        await Platform.Run(() => Restore(options, copy ?? backup, cancellation), cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Runs the writer. If the writer throws, the exception reaches the reader through the pipe.</summary>
@@ -68,13 +69,32 @@ internal static class NodeBackup
         }
     }
 
-    /// <summary>Writes the backup's state as a snapshot with a new cluster id, term and membership.</summary>
-    private static void Restore(RaftNodeOptions options, Stream backup)
+    private static void Restore(RaftNodeOptions options, Stream backup, CancellationToken cancellation)
     {
         using ReplicaFiles files = options.OpenFiles();
         if (files.IsMember || files.Snapshots.Exists)
-            throw new InvalidOperationException($"'{options.Directory}' is in use: restore into an empty directory.");
+        {
+            throw new InvalidOperationException(
+                $"'{options.Directory}' is in use, and its data may be newer than the backup. Start the node without a "
+                + "restore, or restore into a new directory.");
+        }
 
+        ClusterSurvey survey = new(options);
+        if (Platform.Wait(survey.RunAsync(static () => ClusterConfiguration.Empty, cancellation)) is { } evidence)
+        {
+            throw new InvalidOperationException(
+                $"{ClusterSurvey.Refusal(evidence)} Start this node without a restore, and it joins. To replace that "
+                + $"cluster, stop it first. For a separate one, leave its nodes out of {nameof(options.Members)}.");
+        }
+
+        files.Directory.Delete(ReplicaFiles.AcceptedName); // an earlier accepted loss must not override the backup
+        FoundCluster(files, options, backup, awaitsMembers: true);
+    }
+
+    /// <summary>Writes a backup's state as a snapshot with a new cluster id, term and membership.</summary>
+    /// <returns>The snapshot's last entry.</returns>
+    public static EntryId FoundCluster(ReplicaFiles files, RaftNodeOptions options, Stream backup, bool awaitsMembers)
+    {
         RaftSnapshot original = NodeSnapshot.Read(
             backup, "the backup", clusterId: null, out Stream state, out NodeSnapshotContent content);
         int applicationVersion = NodeSnapshot.ReadVersion(state, content);
@@ -100,11 +120,16 @@ internal static class NodeBackup
             file.Commit(checksum);
         }
 
+        if (!awaitsMembers)
+            DurableNoteWriter.Reset(files.Directory, files.MetadataFile); // or the term would imply a lost log
+
+        files.IsWitness = false;
         files.MetadataFile.Update(saved => saved with { Term = term });
         ExcludeOlderBuilds(files, applicationVersion, term);
 
         // Save the identity last, so that an interrupted restore does not look like a member's directory.
-        files.SaveIdentity(clusterId, FirstNodeId, isFounding: true);
+        files.SaveIdentity(clusterId, FirstNodeId, isFounding: awaitsMembers);
+        return last;
     }
 
     /// <summary>

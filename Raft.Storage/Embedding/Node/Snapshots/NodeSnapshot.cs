@@ -82,7 +82,7 @@ internal static class NodeSnapshot
         if (!hasValidChecksum)
             throw new SnapshotDamagedException(path, "does not have the content that was written");
 
-        string found = Encoding.ASCII.GetString(head, MagicSize, Metadata.MaxClusterIdLength).TrimEnd();
+        string? found = ReadClusterId(file);
         if (clusterId is not null && found != clusterId)
             throw new ForeignFileException(path, $"cluster '{found}'", $"a node of cluster '{clusterId}'");
 
@@ -97,6 +97,15 @@ internal static class NodeSnapshot
         state = ReadFrom(file, start);
         SnapshotId id = new(last, file.Length, BinaryPrimitives.ReadUInt64LittleEndian(stored));
         return new RaftSnapshot(id, time, ClusterConfiguration.Decode(members));
+    }
+
+    /// <summary>Null if the snapshot was written outside a cluster.</summary>
+    public static string? ReadClusterId(Stream file)
+    {
+        Span<byte> padded = stackalloc byte[Metadata.MaxClusterIdLength];
+        file.Position = MagicSize;
+        file.ReadExactly(padded);
+        return Encoding.ASCII.GetString(padded).TrimEnd() is { Length: > 0 } id ? id : null;
     }
 
     /// <summary>Reads the application version from the start of the content.</summary>
