@@ -25,10 +25,12 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     {
         bool hasRead = false;
         bool hasWrite = false;
+        bool hasBarrier = false;
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
             ClientRequest request = queue[number];
             hasRead |= request.Kind == RequestKind.Read;
+            hasBarrier |= request.Barrier == BarrierInFlight.Requested;
             if (request.Kind == RequestKind.Write)
             {
                 hasWrite = true;
@@ -36,11 +38,12 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             }
         }
 
-        BatchContent content = (hasRead ? BatchContent.Reads : BatchContent.None)
+        BatchContent content = (hasRead || hasBarrier ? BatchContent.Reads : BatchContent.None)
             | (hasWrite ? BatchContent.Proposals : BatchContent.None);
-        replica.Submit(content, (Submitter: this, Queue: queue, HasRead: hasRead, HasWrite: hasWrite),
+        replica.Submit(content,
+            (Submitter: this, Queue: queue, HasRead: hasRead, HasWrite: hasWrite, HasBarrier: hasBarrier),
             static (server, batch) =>
-                batch.Submitter.SubmitLocked(batch.Queue, server, batch.HasRead, batch.HasWrite));
+                batch.Submitter.SubmitLocked(batch.Queue, server, batch.HasRead, batch.HasWrite, batch.HasBarrier));
     }
 
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
@@ -70,7 +73,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>The server is null while Raft is not running. The plan then refuses all reads and writes.</summary>
-    private void SubmitLocked(RequestQueue queue, RaftServer? server, bool hasRead, bool hasWrite)
+    private void SubmitLocked(RequestQueue queue, RaftServer? server, bool hasRead, bool hasWrite, bool hasBarrier)
     {
         BatchPlan plan = hasRead || hasWrite ? _router.PlanFor(queue, server) : default;
         if (plan.Forwards)
@@ -83,7 +86,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         // any entry proposed later, so a read never sees a write that follows it in the batch.
         bool needsReadIndex = hasRead && plan.ReadRefusal is null && !_router.MayReadStale(queue, server!);
         bool isReadConfirmed = false;
-        if (needsReadIndex)
+        if (needsReadIndex || (hasBarrier && server is not null))
             isReadConfirmed = replica.RequestRead(new RaftWaiter(queue, queue.LastStaged, IsRead: true));
 
         bool hasAnswerableRequest = false;
@@ -109,7 +112,9 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         RequestQueue queue, ClientRequest request, RaftServer? server, in BatchPlan plan, bool needsReadIndex)
     {
         Refusal? refusal = request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal;
-        if (request.Kind is RequestKind.Local or RequestKind.Reply)
+        if (request.Barrier == BarrierInFlight.Requested && server is not null)
+            request.MarkConfirming();
+        else if (request.Kind is RequestKind.Local or RequestKind.Reply)
             request.Accept();
         else if (queue.FirstRefusal is { } earlierRefusal)
             Refuse(queue, request, earlierRefusal);

@@ -87,16 +87,67 @@ internal sealed class LocalCommandOrderTests() : FreshSimulation("--enable-debug
         Assert.That(client.ReadReply(TimeSpan.FromMilliseconds(5)).Kind, Is.Not.EqualTo('-'));
     }
 
+    [TestCase("", "SET k v", "INFO keyspace", "keys=1")]
+    [TestCase("", "ACL SETUSER default >secret", "INFO keyspace", "# Keyspace")]
+    [TestCase("AUTH app pw", "ACL SETUSER app -info", "INFO", "^-NOPERM")]
+    [TestCase("AUTH app pw", "ACL DELUSER app", "INFO", "^$", "1")]
+    [TestCase("HELLO 3;CLIENT TRACKING on BCAST PREFIX k", "SET k v", "PING", @"^\[invalidate, \[k\]\] PONG")]
+    public void AQueryOnABusyConnection_FollowsTheAcknowledgedWrite(
+        string setup, string write, string query, string expected, string replyToWrite = "OK")
+    {
+        StartWithUserForNodes();
+        Cluster[1].Call("ACL SETUSER app on >pw ~* +@all");
+        using SimulatedClient client = Cluster[2].Connect();
+        client.Pipeline(["PING", .. setup.Split(';', StringSplitOptions.RemoveEmptyEntries)]);
+        Cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(100));
+        client.Send("GET other");
+        Cluster.RunFor(30);
+        AcknowledgeAheadOfFollower(write, replyToWrite);
+
+        client.Send(query, "INCR other");
+        Cluster.RunFor(500);
+
+        Assert.That(client.Read(), Is.EqualTo("nil"));
+        Assert.That(string.Join(' ', client.ReadReplies(client.Available).Select(SimulatedClient.Format)),
+            Does.Match(expected));
+    }
+
+    [Test]
+    public void AQueryOnANewBusyConnection_NeedsTheAcknowledgedPassword()
+    {
+        StartWithUserForNodes();
+        using SimulatedClient client = AcknowledgeAheadOfFollower("ACL SETUSER default >secret").Connect();
+
+        Assert.That(client.Pipeline("GET k", "INFO keyspace"), Is.All.StartsWith("-NOAUTH"));
+    }
+
+    [Test]
+    public void APingOnABusyConnection_FlushesTheCache_IfItsBarrierFails()
+    {
+        using SimulatedClient client = Cluster[2].Connect();
+        client.Pipeline("HELLO 3", "CLIENT TRACKING on");
+        Cluster.Network.Cut(2, 1);
+
+        client.Send("GET k", "PING");
+        Cluster.RunFor(12_000);
+
+        Assert.That(client.ReadReplies(client.Available).TakeLast(2).Select(SimulatedClient.Format),
+            Is.EqualTo(["[invalidate, nil]", "PONG"]));
+    }
+
+    private void StartWithUserForNodes() => Cluster = SimulatedCluster.Start(
+        new ClusterSettings { Options = "--raft.cluster-user nodes --raft.cluster-password other" });
+
     private void SlowDownCommits()
     {
         foreach (SimulatedNode node in Cluster.Nodes)
             node.SyncDelay = TimeSpan.FromMilliseconds(50);
     }
 
-    private SimulatedNode AcknowledgeAheadOfFollower(string write)
+    private SimulatedNode AcknowledgeAheadOfFollower(string write, string reply = "OK")
     {
         Cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(100));
-        Assert.That(Cluster[1].Call(write), Is.EqualTo("OK"));
+        Assert.That(Cluster[1].Call(write), Is.EqualTo(reply));
         return Cluster[2];
     }
 }

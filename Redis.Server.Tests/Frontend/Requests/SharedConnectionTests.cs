@@ -55,9 +55,9 @@ internal sealed class SharedConnectionTests
     ];
 
     private static readonly string[] CachedReads =
-        ["CLIENT CACHING yes; GET r%", "CLIENT CACHING yes; MULTI; PTTL r%; GET r%; EXEC"];
+        ["CLIENT CACHING yes; GET r%", "CLIENT CACHING yes; MULTI; PTTL r%; GET r%; EXEC", "GET r%; PING; GET r%"];
 
-    // These may need a barrier, which all callers share.
+    // These may need a barrier, which holds up the connection only if it is idle.
     private static readonly string[] QuestionsAboutTheNode =
     [
         "INFO replication; ROLE; LASTSAVE; LOLWUT; MODULE LIST; SET k% v",
@@ -84,7 +84,10 @@ internal sealed class SharedConnectionTests
             Assert.That(CountRounds(cluster, client, requests), Is.EqualTo(1), requests);
 
         foreach (string requests in QuestionsAboutTheNode)
+        {
             Assert.That(CountRounds(cluster, client, requests), Is.InRange(1, 2), requests);
+            Assert.That(CountRounds(cluster, client, $"GET k%; {requests}"), Is.EqualTo(1), requests);
+        }
 
         client.Call("CLIENT TRACKING on OPTIN");
         foreach (string requests in CachedReads)

@@ -380,7 +380,7 @@ internal sealed class Workload
     private Request[] Transaction() => Multi([.. Enumerable.Range(0, _random.Next(1, 5)).SelectMany(_ => Queued())]);
 
     /// <summary>Many callers, whose transactions are in flight together, between other requests.</summary>
-    private Request[] SharedConnection() => [.. Enumerable.Range(0, _random.Next(3, 9)).SelectMany(_ => Caller())];
+    private Request[] SharedConnection() => [.. Enumerable.Range(0, Pick(1, 1, 2, 8)).SelectMany(_ => Caller())];
 
     private Request[] Caller() => _random.Next(12) switch
     {
@@ -389,7 +389,7 @@ internal sealed class Workload
         5 => Multi(Pick(Scripts, Queues)()),
         6 => Lines($"WATCH {Key()}", $"GET {Key()}", Pick("UNWATCH", Local())),
         7 => Lines(Pick($"RPUSH {JobChecker.QueuePrefix}all <{++_counter}>", $"LPOP {JobChecker.QueuePrefix}all")),
-        _ => Pick(Counters, Counters, Scripts, Functions, Publishing, Optimistic)(),
+        _ => Pick(Counters, Counters, Scripts, Functions, Publishing, Optimistic, Introspection)(),
     };
 
     private Request[] Queued() => _random.Next(9) switch

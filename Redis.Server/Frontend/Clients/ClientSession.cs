@@ -102,6 +102,19 @@ internal sealed class ClientSession
     public bool IsOnUnixSocket { get; init; }
 
     /// <summary>
+    /// Returns the denial, or default if the command is allowed. A client that has logged in as a cluster node also has
+    /// a <c>PeerUser</c>. Its command is denied only if both users lack the permission. Thread-safe.
+    /// </summary>
+    public AclDenial CheckRights(Command command, CommandArgs args)
+    {
+        AclDenial denial = User.Rights.Check(command, args);
+        if (!denial.IsDenied)
+            return default;
+        bool isAllowedAsPeer = PeerUser is { } peer && !peer.Rights.Check(command, args).IsDenied;
+        return isAllowedAsPeer ? default : denial;
+    }
+
+    /// <summary>
     /// Called for each INFO, to recognize StackExchange.Redis even if it sends no library name or a custom one. That
     /// library sets a connection name, and then sends INFO replication and INFO server.
     /// </summary>

@@ -75,6 +75,12 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         ReadOnlySpan<byte> frame = request.Payload.Span;
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
+        if (request.Barrier != BarrierInFlight.None && RecheckAccess(request.Command!, args) is { } refusal)
+        {
+            node.Meter.RecordAnswered(request.Command, refusal, request.IsFailedCall, Requests);
+            return reply.Refuse(refusal);
+        }
+
         bool followsClientCaching = Requests.Tracking is { HasCachingCommand: true };
         long started = node.Meter.Start();
         RequestBytes = frame.Length;
@@ -88,6 +94,21 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             EndClientCaching(request.Command!);
 
         return result;
+    }
+
+    /// <summary>The error for a command whose barrier has brought a change of its user; otherwise null.</summary>
+    private byte[]? RecheckAccess(Command command, CommandArgs args)
+    {
+        ClientSession session = connection.Session;
+        if (node.Users.Replicated.LocksOut(session.AdmittedAt) || !session.IsAuthenticated || session.User.IsDeleted)
+            return [.. "-NOAUTH Authentication required.\r\n"u8];
+
+        AclDenial denial = session.CheckRights(command, args);
+        if (!denial.IsDenied)
+            return null;
+
+        OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(command, args));
+        return AclText.Bytes($"-{denial.Reply(UserName, command)}\r\n");
     }
 
     /// <summary>

@@ -62,6 +62,14 @@ internal enum RequestState : byte
     Resolved,
 }
 
+/// <summary>The barrier of a local command that waits for a read index like a read, after it was staged.</summary>
+internal enum BarrierInFlight : byte
+{
+    None,
+    Requested,
+    Failed,
+}
+
 /// <summary>
 /// One request from parsing to its reply. The object is a slot in a connection's queue of unanswered requests
 /// (<see cref="RequestQueue"/>), and is reused for a later request.
@@ -121,6 +129,8 @@ internal sealed class ClientRequest
 
     /// <summary>Whether no later request is staged until it is answered, so that its reply may be deferred.</summary>
     public bool IsFollowedByDrain { get; set; }
+
+    public BarrierInFlight Barrier { get; set; }
 
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
@@ -290,6 +300,20 @@ internal sealed class ClientRequest
 
     public void ResolveUncounted(Refusal refusal) => ResolveUncounted(refusal.Reply, refusal);
 
+    /// <summary>Refuses a read. A local command runs without its read index, as after any failed barrier.</summary>
+    public void FailRead()
+    {
+        if (Kind == RequestKind.Local)
+        {
+            Barrier = BarrierInFlight.Failed;
+            MarkReady();
+        }
+        else
+        {
+            ResolveUncounted(Refusal.NoQuorum);
+        }
+    }
+
     /// <summary>Frees the slot after the reply.</summary>
     public void Release()
     {
@@ -299,6 +323,7 @@ internal sealed class ClientRequest
         MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = IsFollowedByDrain = false;
         WatchesToExtend = null;
         OriginalCommands = null;
+        Barrier = BarrierInFlight.None;
         _parsed.Clear();
         if (_rented is { } rented)
         {

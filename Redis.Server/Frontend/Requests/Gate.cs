@@ -169,9 +169,15 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private void CheckAndStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         if (command is null || !command.Accepts(args.Count))
+        {
             RefuseUnknownOrMalformed(command, args);
-        else if (TryAccept(command, args, token))
+        }
+        else if (TryAccept(command, args, token, out bool needsReadIndex))
+        {
             Dispatch(command, args, frame, token);
+            if (needsReadIndex)
+                client.Requests[client.Requests.LastStaged].Barrier = BarrierInFlight.Requested;
+        }
     }
 
     private void RefuseUnknownOrMalformed(Command? command, CommandArgs args)
@@ -191,7 +197,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     /// <summary>Returns false after it has staged the request's error, or stopped the request at a barrier.</summary>
-    private bool TryAccept(Command command, CommandArgs args, StagedToken token)
+    private bool TryAccept(Command command, CommandArgs args, StagedToken token, out bool needsReadIndex)
     {
         client.Session.LastCommand = command.FullName;
 
@@ -200,7 +206,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         node.Logins.UpgradePeerToAclUser(client.Session);
 
         AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
-        if (BarrierRules.MustWait(command, args, access))
+        needsReadIndex = BarrierRules.MustWait(command, args, access);
+        if (needsReadIndex && !MayWaitInFlight(command, access))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;
@@ -233,6 +240,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return false;
     }
 
+    private bool MayWaitInFlight(Command command, AccessVerdict access) => access == AccessVerdict.Allowed
+        && AllowsFastPath && !pipeline.IsRoutedToOtherGroup && pipeline.Rules.MayShareReadIndex(command);
+
     private AccessVerdict CheckAccess(Command command, CommandArgs args, out AclDenial denial)
     {
         denial = default;
@@ -242,7 +252,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (NeedsAuth(command))
             return AccessVerdict.NeedsAuth;
 
-        denial = _access.Check(command, args);
+        denial = client.Session.CheckRights(command, args);
         return denial.IsDenied ? AccessVerdict.Denied : AccessVerdict.Allowed;
     }
 

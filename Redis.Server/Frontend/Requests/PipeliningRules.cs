@@ -21,7 +21,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </code>
 /// The <see cref="IConnectionRoute"/> adds the waits for requests that another shard group may answer.
 /// </remarks>
-internal readonly struct PipeliningRules(PipelineContext node, ClientConnection client)
+internal readonly struct PipeliningRules(ConnectionContext node, ClientConnection client)
 {
     /// <summary>Whether requests may be staged after a call that does not block, before it is answered.</summary>
     public bool AllowsPipelining(Command command) => command switch
@@ -38,6 +38,22 @@ internal readonly struct PipeliningRules(PipelineContext node, ClientConnection 
     /// </summary>
     public bool AllowsPipeliningInTransaction(Command command) =>
         AllowsPipelining(command) && !command.RunsOnReceipt && !command.Has(CommandFlags.Admin);
+
+    /// <summary>
+    /// Whether a local command that needs a barrier may wait for its batch's read index, and so hold up no later
+    /// request. That wait outlasts an election, so it is only for a command that follows a read or a write anyway.
+    /// </summary>
+    public bool MayShareReadIndex(Command command)
+    {
+        if (command is not LocalCommand || !AllowsPipelining(command) || !client.Session.IsAuthenticated)
+            return false;
+
+        // Only a barrier ends the replay early, and fetches other nodes' invalidations.
+        if (node.Group.IsReplayingLog || client.FetchInvalidationsAsync is not null)
+            return false;
+
+        return client.Requests.HasReadOrWrite(client.Requests.LastAnswered + 1, client.Requests.LastStaged);
+    }
 
     /// <summary>Whether a request needs no log entry, so that it may be staged while writes are held back.</summary>
     public bool IsKnownNotToWrite(Command? command, CommandArgs args)

@@ -235,7 +235,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
             bool isUnanswered = request.Kind == RequestKind.Read
                 && request.State is RequestState.Confirming or RequestState.Ready or RequestState.Repeating;
             if (includesConfirmed ? isUnanswered : isUnconfirmed)
-                request.ResolveUncounted(Refusal.NoQuorum);
+                request.FailRead();
         }
     }
 
@@ -254,10 +254,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         return false;
     }
 
-    /// <summary>Apply thread only.</summary>
-    public bool HasReadOrWriteAfterHead()
+    public bool HasReadOrWrite(long first, long last)
     {
-        for (long number = _lastAnswered + 2; number <= LastPublished; number++)
+        for (long number = first; number <= last; number++)
         {
             if (this[number].Kind is RequestKind.Read or RequestKind.Write)
                 return true;

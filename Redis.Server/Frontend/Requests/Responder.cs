@@ -111,6 +111,9 @@ internal sealed class Responder
             }
             else
             {
+                if (request.State == RequestState.Confirming)
+                    request.MarkReady();
+
                 bool hasReplied = TryRunLocal(queue, request);
                 request.Assert(hasReplied, "no write is staged after a request that may wait");
             }
@@ -189,7 +192,8 @@ internal sealed class Responder
     /// redirected only if the client has no other read or write in flight, which could otherwise overtake it.
     /// </summary>
     public bool TryRedirect(RequestQueue queue, ReadOnlyMemory<byte> payload) =>
-        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal } && !queue.HasReadOrWriteAfterHead()
+        _context.State.Slots is { LastRefusal: { Length: > 0 } refusal }
+            && !queue.HasReadOrWrite(queue.Head!.Number + 1, queue.LastPublished)
             && _loop.Router?.TryRedirect(queue, refusal, payload) == true;
 
     /// <summary>
@@ -349,6 +353,9 @@ internal sealed class Responder
     private bool TryRunLocal(RequestQueue queue, ClientRequest request)
     {
         request.Assert(request is { Kind: RequestKind.Local, State: RequestState.Ready }, "it cannot run now");
+        if (request.Barrier != BarrierInFlight.None && queue.Tracking is { Redirect: 0 } tracking)
+            SendInvalidationsOfBarrier(tracking, request.Barrier);
+
         BeginReply(queue);
         if (queue.Client.ExecuteLocal(request, _reply) == LocalResult.Deferred)
         {
@@ -358,6 +365,15 @@ internal sealed class Responder
 
         EndReply(queue, request);
         return true;
+    }
+
+    /// <summary>A client that caches takes the reply as proof that it has missed no invalidation.</summary>
+    private void SendInvalidationsOfBarrier(TrackingSession tracking, BarrierInFlight barrier)
+    {
+        if (barrier == BarrierInFlight.Failed)
+            Invalidations.InvalidateAllOf(tracking.Client);
+        else
+            Invalidations.Broadcast();
     }
 
     /// <summary>Sends the reply that is already stored in the request.</summary>

@@ -18,19 +18,6 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
             : CallerPayload.Build(CallerCache.Serialize(user, groupVersion), payload.Span);
     }
 
-    /// <summary>
-    /// Returns the denial, or default if the command is allowed. A client that has logged in as a cluster node also has
-    /// a <c>PeerUser</c>. Its command is denied only if both users lack the permission.
-    /// </summary>
-    public AclDenial Check(Command command, CommandArgs args)
-    {
-        AclDenial denial = client.Session.User.Rights.Check(command, args);
-        if (!denial.IsDenied)
-            return default;
-        bool isAllowedAsPeer = client.Session.PeerUser is { } peer && !peer.Rights.Check(command, args).IsDenied;
-        return isAllowedAsPeer ? default : denial;
-    }
-
     /// <summary>Adds a denial to the ACL log, and returns its error reply.</summary>
     public byte[] Deny(AclDenial denial, Command command, CommandArgs args)
     {
