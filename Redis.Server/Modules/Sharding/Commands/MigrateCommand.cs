@@ -6,6 +6,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
 {
+    private const int PortIndex = 2;
     private const int SingleKeyIndex = 3;
     private const int FirstOption = 6;
     private const int MaxLoginLength = 255;
@@ -45,6 +46,13 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
 
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        bool namesServer = Numbers.TryParseInteger(args[PortIndex], out long port) && port > 0;
+        if (namesServer && !sharding.State.HasOthers)
+        {
+            string reason = Parse(args, out _, out _) ?? ShardState.NotMigratingError;
+            return reply.Fail($"{reason}: to copy keys to another server, use DUMP and RESTORE");
+        }
+
         if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied;
 
