@@ -60,10 +60,7 @@ internal sealed class Node : INode
         _host.Ticked += () => Volatile.Write(ref _ticks, _ticks + 1);
         _cleanStop = new CleanStop(_host, _frontend.Listener, _frontend.Drain, Scripts.Of(Context).Monitor,
             options.Raft, loggers.CreateLogger<Node>());
-
-        // Last, because it cannot be rolled back: it replaces passwords that requirepass has not set.
-        options.Table.OnApply(
-            option => option.Name == "requirepass", _ => ConfiguredUsers.Reconfigure(engine.Users, options.Security));
+        ConfiguredUsers.FollowRequirePass(engine.Users, options);
     }
 
     /// <summary>All commands that clients can call: replicated, node-local, and those of the modules.</summary>

@@ -33,6 +33,9 @@ internal sealed record ClusterSettings : WorldSettings
     /// <summary>How many changes are kept for WATCH, as a power of 2; null for the usual number.</summary>
     public byte? RecentChangeBits { get; init; }
 
+    /// <summary>The initial <see cref="SimulatedCluster.VersionLimit"/>.</summary>
+    public int VersionLimit { get; init; } = Redis.Server.Engine.Formats.GroupVersion.Newest;
+
     public Formation Formation { get; init; }
 
     /// <summary>Whether raft.addr is a host name.</summary>

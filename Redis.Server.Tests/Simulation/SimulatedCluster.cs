@@ -15,6 +15,7 @@ internal sealed class SimulatedCluster : SimulatedWorld
     public SimulatedCluster(ClusterSettings settings)
         : base(settings)
     {
+        VersionLimit = settings.VersionLimit;
         for (int id = 1; id <= settings.Nodes; id++)
             _nodes.Add(new SimulatedNode(this, id));
     }
@@ -39,7 +40,7 @@ internal sealed class SimulatedCluster : SimulatedWorld
             field = value;
             _nodes.FindAll(node => node.IsUp).ForEach(node => node.ApplyVersionLimit());
         }
-    } = Redis.Server.Engine.Formats.GroupVersion.Newest;
+    }
 
     /// <summary>Whether disposing compares the nodes' states. A test that makes them differ clears it.</summary>
     public bool ComparesStatesAtEnd { get; set; } = true;

@@ -32,19 +32,12 @@ internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> repli
     /// <summary>The server is null while Raft is not running.</summary>
     public BatchPlan PlanFor(RequestQueue queue, RaftServer? server)
     {
-        bool isUp = nodeStatus.State == NodeState.Up;
-        if (isUp && server is { Role: RaftRole.Leader })
-            return AcceptIfLoginIsValid(queue, forwards: false);
-        if (server is not null && MayForward(queue, server))
-            return AcceptIfLoginIsValid(queue, forwards: true);
+        BatchPlan plan = PlanByRole(queue, server);
+        if (!queue.IsLoginUnchecked || server is null)
+            return plan;
 
-        // RefusalUnlessLeader returns null here only if this node leads and has come up just now.
-        bool prefersLoadingToMoved = isUp && WillForwardOnceCaughtUp(queue, server);
-        Refusal? writeRefusal = group.RefusalUnlessLeader(server, prefersLoadingToMoved) ?? queue.LoginRefusal;
-        Refusal? readRefusal = queue.AllowsFollowerReads && isUp && server is not null
-            ? RefusalOfFollowerRead(queue, server)
-            : writeRefusal;
-        return new BatchPlan(writeRefusal, readRefusal, Forwards: false);
+        Refusal? ofReads = MayReadStale(queue, server) ? null : Refusal.NoLeader;
+        return new BatchPlan(plan.WriteRefusal ?? Refusal.NoLeader, plan.ReadRefusal ?? ofReads, Forwards: false);
     }
 
     /// <summary>Whether the operator has waived linearizability for this read.</summary>
@@ -75,6 +68,23 @@ internal sealed class BatchRouter(GroupView group, RaftReplica<RaftWaiter> repli
             return Refusal.Moved.To(slot, HostPort.WithoutBrackets(other));
 
         return Refusal.Moved.To(slot, leader);
+    }
+
+    private BatchPlan PlanByRole(RequestQueue queue, RaftServer? server)
+    {
+        bool isUp = nodeStatus.State == NodeState.Up;
+        if (isUp && server is { Role: RaftRole.Leader })
+            return AcceptIfLoginIsValid(queue, forwards: false);
+        if (server is not null && MayForward(queue, server))
+            return AcceptIfLoginIsValid(queue, forwards: true);
+
+        // RefusalUnlessLeader returns null here only if this node leads and has come up just now.
+        bool prefersLoadingToMoved = isUp && WillForwardOnceCaughtUp(queue, server);
+        Refusal? writeRefusal = group.RefusalUnlessLeader(server, prefersLoadingToMoved) ?? queue.LoginRefusal;
+        Refusal? readRefusal = queue.AllowsFollowerReads && isUp && server is not null
+            ? RefusalOfFollowerRead(queue, server)
+            : writeRefusal;
+        return new BatchPlan(writeRefusal, readRefusal, Forwards: false);
     }
 
     private static BatchPlan AcceptIfLoginIsValid(RequestQueue queue, bool forwards) =>

@@ -333,3 +333,23 @@ groups:
           summary: "All members of {{ $labels.job }} could run a higher group version"
           action: "Once you no longer need a rollback, set raft.max-group-version to 0 on all nodes."
           runbook: "docs/upgrades.md#keep-a-rollback-possible"
+
+      - alert: RedisRaftPasswordIgnored
+        expr: raft_passwords_ignored > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not demand a password that its configuration has"
+          action: "redis-raft-server status HOST:PORT names the user. Run ACL SETUSER with resetpass and that password, or CONFIG REWRITE if you have revoked it."
+          runbook: "docs/troubleshooting.md#a-password-has-no-effect"
+
+      - alert: RedisRaftRestartLocksOut
+        expr: raft_login_outdated > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} could not log in to the other nodes after a restart"
+          action: "Run CONFIG SET raft.cluster-password PASSWORD and CONFIG REWRITE on all nodes."
+          runbook: "docs/troubleshooting.md#nodes-refuse-each-other"

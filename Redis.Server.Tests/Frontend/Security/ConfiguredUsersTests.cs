@@ -139,7 +139,7 @@ internal sealed class ConfiguredUsersTests
     {
         ServerOptions options = CommandLine.Parse(ModuleList.All, [], TextReader.Null);
         UserDirectory users = new(Table, options.Security);
-        options.Table.OnApply(_ => true, _ => ConfiguredUsers.Reconfigure(users, options.Security));
+        ConfiguredUsers.FollowRequirePass(users, options);
         Assert.That(options.Table.Set([("requirepass", "one")]), Is.Null);
         Assert.That(users.Authenticate("default"u8, "one"u8), Is.Not.Null);
         users.Replicated.Set("default", users.Default.Rights, wasLocal: true);

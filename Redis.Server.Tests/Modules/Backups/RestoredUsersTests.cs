@@ -20,6 +20,24 @@ internal sealed class RestoredUsersTests
 
     [Test]
     [Category("Long")]
+    public async Task ARestore_ThatOpensTheData_SaysSo()
+    {
+        using TemporaryDirectory backups = new();
+        using TestCluster cluster = await TestCluster.FormAsync(1);
+        TestNode node = cluster.Nodes[0];
+        using TestClient admin = await node.ConnectAsync();
+        await admin.AskAsync("ACL", "SETUSER", "default", "nopass");
+        await Tool.RunAsync(ExitCode.Success, "backup", node.Address, "--to", backups.Path);
+        await admin.AskAsync("ACL", "SETUSER", "default", ">secret");
+        await admin.AskAsync("CONFIG", "SET", "requirepass", "secret");
+
+        Assert.That(await Tool.RunAsync(
+                ExitCode.Success, "restore", node.Address, "--from", backups.Path, "--replace", "--password", "secret"),
+            Does.Match("WARNING: requirepass has no effect.*open to everybody.*ACL SETUSER default"));
+    }
+
+    [Test]
+    [Category("Long")]
     public async Task ARevokedPassword_IsReported_AlsoToAUserThatTheRestoreRemoves()
     {
         using TemporaryDirectory backups = new();

@@ -48,8 +48,8 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
                 throw new SimulationException("forming", reply);
         }
 
-        cluster.RunUntil(() =>
-            nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == GroupVersion.Newest));
+        int version = cluster.Settings.VersionLimit;
+        cluster.RunUntil(() => nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == version));
     }
 
     public void Start() => nodes.ToList().ForEach(node => node.Start());

@@ -40,6 +40,22 @@ internal sealed class AclRights
         return this;
     }
 
+    /// <summary>Whether the user may log in with the password that has this hash.</summary>
+    public bool Accepts(string hash) => IsEnabled && (NeedsNoPassword || Passwords.Contains(hash));
+
+    /// <summary>These rights with other passwords; unchanged if there are none.</summary>
+    public AclRights WithPasswords(IReadOnlyList<string> hashes)
+    {
+        if (hashes.Count == 0 || hashes.SequenceEqual(Passwords))
+            return this;
+
+        AclRights rights = Copy();
+        rights.NeedsNoPassword = false;
+        rights.Passwords.Clear();
+        rights.Passwords.AddRange(hashes);
+        return rights.Complete();
+    }
+
     public AclRights Copy() => new()
     {
         IsEnabled = IsEnabled,

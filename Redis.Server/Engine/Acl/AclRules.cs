@@ -23,6 +23,10 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
 
     public static bool IsValidName(ReadOnlySpan<byte> name) => !name.ContainsAny(Spaces);
 
+    /// <summary>Whether a rule sets, adds or removes passwords.</summary>
+    public static bool ChangesPasswords(string rule) =>
+        rule.ToLowerInvariant() is ['>' or '<' or '#' or '!', ..] or "nopass" or "resetpass" or "reset";
+
     /// <summary>For serialized rules in a log entry, which may name unimplemented commands at any version.</summary>
     public static AclRules ForSerialized(CommandTable table, int groupVersion) =>
         new(table, allChannelsByDefault: false, Math.Max(groupVersion, GroupVersion.Redis88Details));

@@ -24,6 +24,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     // line has a user's name and a selector's index.
     private const string NarrowedField = "raft-users-narrowed";
 
+    // The users that inherit their passwords, each followed by a space, because a name may be empty.
+    private const string InheritingField = "raft-users-inheriting";
+
     // The kinds of users in a snapshot.
     private const string PlainMarker = "+";
     private const string HidesLocalMarker = "=";
@@ -93,6 +96,19 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         return found;
     }
 
+    /// <summary>
+    /// Whether no command has changed a replicated user's passwords, so that those in a node's configuration apply.
+    /// </summary>
+    public bool InheritsPasswords(string name) => _users.GetValueOrDefault(name) is { InheritsPasswords: true };
+
+    /// <summary>Whether a login is invalid on all nodes, whatever they configure. Thread-safe.</summary>
+    public bool Rejects(string name, string passwordHash) => _users.GetValueOrDefault(name) switch
+    {
+        null => false,
+        { Rights: { IsEnabled: true } rights } user => !user.InheritsPasswords && !rights.Accepts(passwordHash),
+        _ => true,
+    };
+
     /// <summary>Whether the user exists, and the group knows of no local user of that name.</summary>
     public bool HidesNoLocalUser(string name) => _users.GetValueOrDefault(name) is { HidesLocal: false };
 
@@ -111,14 +127,14 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public IReadOnlyList<string> Names => [.. _users.Keys];
 
     /// <summary>Applies a user received from another shard group. Null rules mean that the user was deleted.</summary>
-    public void Adopt(string name, string? rules)
+    public void Adopt(string name, string? rules, bool inheritsPasswords = false)
     {
         // Nodes of either group may have a local user of this name in their configuration, so assume that there is a
         // local user to hide.
         if (rules is null)
             Delete(name, isLocal: true);
         else
-            Set(name, AclRules.ForSerialized(table, Version()).Parse(rules), wasLocal: true);
+            Set(name, AclRules.ForSerialized(table, Version()).Parse(rules), wasLocal: true, inheritsPasswords);
     }
 
     /// <summary>
@@ -133,10 +149,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <summary>
     /// Creates or replaces a replicated user. With <paramref name="wasLocal"/>, it hides a local one.
     /// </summary>
-    public void Set(string name, AclRights rights, bool wasLocal)
+    public void Set(string name, AclRights rights, bool wasLocal, bool inheritsPasswords = false)
     {
         bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);
-        _users = _users.SetItem(name, new ReplicatedUser(rights, hidesLocal));
+        _users = _users.SetItem(name, new ReplicatedUser(rights, hidesLocal, inheritsPasswords));
         PublishChange(name);
     }
 
@@ -254,6 +270,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
         if (text.Length > 0)
             extras.Add(UsersField, AclText.Bytes(text.ToString()));
+
+        string inheriting = string.Concat(_users.Keys.Where(InheritsPasswords).Select(name => $"{name} "));
+        if (inheriting.Length > 0)
+            extras.Add(InheritingField, AclText.Bytes(inheriting));
     }
 
     private void SaveNarrowed(RdbExtras extras)
@@ -271,6 +291,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         AclRules rules = AclRules.ForSerialized(table, groupVersion);
         HashSet<string> names = [.. _users.Keys];
+        HashSet<string> inheriting = groupVersion >= GroupVersion.CurrentPasswords
+            ? [.. AclText.Decode(extras.Find(InheritingField) ?? []).Split(' ').SkipLast(1)] : [];
         ImmutableSortedDictionary<string, ReplicatedUser>.Builder users = _users.Clear().ToBuilder();
         foreach (string line in LinesOf(extras, UsersField))
         {
@@ -278,7 +300,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             string marker = parts[1];
             AclRights? rights = marker == TombstoneMarker
                 ? null : MarkNarrowed(parts[0], rules.Parse(parts[2]), narrowed);
-            users[parts[0]] = new ReplicatedUser(rights, HidesLocal: marker != PlainMarker);
+            users[parts[0]] =
+                new ReplicatedUser(rights, HidesLocal: marker != PlainMarker, inheriting.Contains(parts[0]));
             names.Add(parts[0]);
         }
 
@@ -289,7 +312,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     /// <param name="Rights">Null for a tombstone.</param>
     /// <param name="HidesLocal">Whether some node's configuration might have a local user of the same name.</param>
-    private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal)
+    /// <param name="InheritsPasswords">Whether its passwords apply only on nodes that configure none.</param>
+    private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal, bool InheritsPasswords = false)
     {
         public bool IsTombstone => Rights is null;
     }

@@ -26,6 +26,9 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
     /// (<see cref="ReplicatedUsers.LocksOut"/>).
     /// </summary>
     public long AdmittedAt { get; init; }
+
+    /// <summary>The hash of the client's password if its node may have missed a revocation; otherwise empty.</summary>
+    public ReadOnlySpan<byte> UnconfirmedPassword { get; init; }
 }
 
 /// <summary>
@@ -35,8 +38,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 /// </summary>
 /// <remarks>
 /// <para>
-/// User, the general layout: kind, revision (8 bytes), <see cref="RequestUser.IsShared"/> (1), name length (4), name,
-/// inner payload.
+/// User, the general layout: kind, revision (8 bytes), flags (1), name length (4), name, inner payload. From
+/// <see cref="GroupVersion.CurrentPasswords"/> on, a flag can announce a password's hash (64) after the name.
 /// </para>
 /// <para>
 /// DefaultUser: the kind alone. It stands for the default user of a cluster whose users have never changed.
@@ -52,19 +55,32 @@ internal static class UserPayload
 {
     private const int NameAt = 1 + 8 + 1 + 4;
     private const int AnonymousSize = 1 + 8 + 8;
+    private const int SharedFlag = 1;
+    private const int PasswordFlag = 2;
 
     private static readonly byte[] DefaultUserHeader = [EntryPayload.DefaultUser];
 
-    public static byte[] Header(string user, long revision, bool isShared)
+    public static byte[] Header(string user, long revision, bool isShared, string unconfirmedPassword = "")
     {
-        if (user == AclUser.DefaultName && revision == 0)
+        bool hasPassword = unconfirmedPassword.Length > 0;
+        if (user == AclUser.DefaultName && revision == 0 && !hasPassword)
             return DefaultUserHeader;
 
-        byte[] name = AclText.Bytes(user);
-        byte[] header = new byte[NameAt + name.Length];
-        new ByteWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)(isShared ? 1 : 0)).Put(name.Length)
-            .Put(name);
+        byte[] text = AclText.Bytes(user + unconfirmedPassword);
+        byte[] header = new byte[NameAt + text.Length];
+        int flags = (isShared ? SharedFlag : 0) | (hasPassword ? PasswordFlag : 0);
+        new ByteWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)flags).Put(user.Length).Put(text);
         return header;
+    }
+
+    /// <summary>The same header for a request whose login has already passed its check.</summary>
+    public static byte[]? WithoutPassword(byte[]? header)
+    {
+        ReadOnlySpan<byte> bytes = header;
+        if (bytes.IsEmpty || !Take(ref bytes, out RequestUser user) || user.UnconfirmedPassword.IsEmpty)
+            return header;
+
+        return Header(AclText.Decode(user.Name), user.Revision, user.IsShared);
     }
 
     public static byte[] AnonymousHeader(long revision, long admittedAt)
@@ -106,10 +122,14 @@ internal static class UserPayload
 
         ByteReader reader = new(payload, 1);
         long revision = reader.Long();
-        bool isShared = reader.Byte() != 0;
+        int flags = reader.Byte();
         int length = reader.Int();
-        user = new RequestUser(revision, isShared, payload.Slice(NameAt, length));
-        payload = payload[(NameAt + length)..];
+        int passwordLength = (flags & PasswordFlag) != 0 ? AclPassword.HashLength : 0;
+        user = new RequestUser(revision, (flags & SharedFlag) != 0, payload.Slice(NameAt, length))
+        {
+            UnconfirmedPassword = payload.Slice(NameAt + length, passwordLength),
+        };
+        payload = payload[(NameAt + length + passwordLength)..];
         return true;
     }
 }

@@ -20,7 +20,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     /// </summary>
     public UserToCheck? Prepare(in RequestUser user, ref ICaller? caller)
     {
-        bool isLockedOut = _users.LocksOut(user.AdmittedAt);
+        bool isLockedOut = _users.LocksOut(user.AdmittedAt) || HasRevokedLogin(user);
         if (user.Revision == _users.Revision && !isLockedOut)
             return null;
 
@@ -66,6 +66,9 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         return refusal is null;
     }
 
+    private bool HasRevokedLogin(in RequestUser user) => !user.UnconfirmedPassword.IsEmpty
+        && _users.Rejects(AclText.Decode(user.Name), AclText.Decode(user.UnconfirmedPassword));
+
     private string? RefusalOf(CommandArgs args, bool isTransaction, UserToCheck user)
     {
         // RefusalCommand only replies with an error, so it needs no permission.
@@ -91,7 +94,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
 /// <param name="Name">The user name.</param>
 /// <param name="Rights">Null if the user was deleted.</param>
 /// <param name="IsLockedOut">
-/// Whether the request must be refused: its client gave no password, and was admitted by a node that had not yet
-/// learned that a password is required.
+/// Whether the request must be refused: its client was admitted by a node that had not yet learned that a password is
+/// required, or that the client's password was revoked.
 /// </param>
 internal readonly record struct UserToCheck(string Name, AclRights? Rights, bool IsLockedOut);

@@ -380,6 +380,12 @@ internal static class GroupVersion
     public const int ReleasedDeletedEntries = 10;
 
     /// <summary>
+    /// ACL SETUSER leaves a user's passwords to the configuration until it changes them, an entry can name a login that
+    /// is yet to be checked, and shard groups send each other all of a user's rules.
+    /// </summary>
+    public const int CurrentPasswords = 11;
+
+    /// <summary>
     /// Every node of a stream has a live entry, and a search finds each one (<see cref="Values.StreamValue.Repair"/>).
     /// </summary>
     public const int SoundStreams = 11;

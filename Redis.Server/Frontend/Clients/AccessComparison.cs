@@ -31,6 +31,7 @@ internal sealed class AccessComparison(
     private Dictionary<int, string> _lastDifferences = [];
     private Dictionary<int, string> _confirmedDifferences = [];
     private int[] _missedLastPoll = [];
+    private int[] _refusedLastPoll = [];
 
     // The peers that require a password, by node id, each with a digest of its users and passwords. Null if this node
     // requires a password too, or if no peer does.
@@ -39,10 +40,13 @@ internal sealed class AccessComparison(
     private bool AreDifferencesConfirmed => _lastDifferences.Count == _confirmedDifferences.Count;
 
     // Whether nothing calls for an early next poll.
-    private bool IsSettled => AreDifferencesConfirmed && _stricterPeers is null && _missedLastPoll.Length == 0;
+    private bool IsSettled => AreDifferencesConfirmed && _stricterPeers is null && _missedLastPoll.Length == 0
+        && _refusedLastPoll.Length == nodeStatus.RefusingMembers.Count;
 
     /// <summary>What this node requires of clients.</summary>
     public AuthConfigSummary LocalSummary => AuthConfigSummary.Compute(users, options.Raft, group.Self.ClusterId);
+
+    public string LocalPermissions => AuthConfigSummary.DigestOfPermissions(users, options.Raft);
 
     /// <summary>
     /// Returns the error for a client's reads and writes, or null if they are allowed. They are refused if the leader
@@ -57,7 +61,7 @@ internal sealed class AccessComparison(
         if (!isOpenHere)
             return null;
 
-        bool isUserSameOnAllNodes = !users.UsesFile && users.Replicated.TryFind(login.User.Name, out _);
+        bool isUserSameOnAllNodes = users.HasReplicatedPasswords(login.User.Name);
         return isUserSameOnAllNodes ? null : CheckPassword(login, leader);
     }
 
@@ -104,11 +108,14 @@ internal sealed class AccessComparison(
     {
         RespReply?[] replies = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
         UpdateSilentMembers(members, replies);
+        UpdateRefusingMembers(members, replies);
+        if (options.Configured is { } configured && !configured.PeerLogins.SequenceEqual(options.PeerLogins))
+            _ = configured.TryRead(); // the operator may have edited the file since
 
         AuthConfigSummary?[] summaries = Array.ConvertAll(replies, ParseSummary);
         AuthConfigSummary own = LocalSummary;
         UpdateStricterPeers(members, summaries, own);
-        ReportDifferences(FindDifferences(members, summaries, own));
+        ReportDifferences(FindDifferences(members, replies, own));
     }
 
     /// <summary>A member counts as silent once it has missed two polls in a row, although it is connected.</summary>
@@ -118,6 +125,18 @@ internal sealed class AccessComparison(
         nodeStatus.SilentMembers = [.. missed.Intersect(_missedLastPoll)];
         _missedLastPoll = missed;
     }
+
+    /// <summary>A link outlives its password, but each poll logs in anew, as the next link would.</summary>
+    private void UpdateRefusingMembers(IReadOnlyList<Raft.Core.Member> members, RespReply?[] replies)
+    {
+        int[] refused =
+            [.. members.Select(one => one.Id).Where((id, i) => RefusesPassword(replies[i]) && group.IsConnected(id))];
+        nodeStatus.RefusingMembers = [.. refused.Intersect(_refusedLastPoll)];
+        _refusedLastPoll = refused;
+    }
+
+    private static bool RefusesPassword(RespReply? reply) =>
+        reply is { IsError: true } && reply.Text.Split(' ')[0] is "WRONGPASS" or "NOAUTH";
 
     private static AuthConfigSummary? ParseSummary(RespReply? reply) =>
         reply is null ? null : AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]);
@@ -139,14 +158,21 @@ internal sealed class AccessComparison(
     }
 
     private Dictionary<int, string> FindDifferences(
-        IReadOnlyList<Raft.Core.Member> members, AuthConfigSummary?[] summaries, AuthConfigSummary own)
+        IReadOnlyList<Raft.Core.Member> members, RespReply?[] replies, AuthConfigSummary own)
     {
         Dictionary<int, string> found = [];
+        string permissions = LocalPermissions;
         for (int i = 0; i < members.Count; i++)
         {
             // Only the link proves that the node at this address is the member, and salts its digest alike.
-            if (summaries[i] is { } other && other != own && group.IsConnected(members[i].Id))
-                found[members[i].Id] = DifferenceOf(members[i], other, own);
+            Raft.Core.Member member = members[i];
+            if (ParseSummary(replies[i]) is not { } other || !group.IsConnected(member.Id))
+                continue;
+
+            if (other != own)
+                found[member.Id] = DifferenceOf(member, other, own);
+            else if (replies[i]!.Items is [_, _, var theirs] && theirs.Text != permissions)
+                found[member.Id] = $"Node {member.Id} at {member.Address} gives users other permissions than this node";
         }
 
         return found;
@@ -196,7 +222,10 @@ internal sealed class AccessComparison(
         Platform.CancelAfter(limit, options.Raft.ResponseTimeout);
         try
         {
-            return await client.CallAsync(member.Address, ["RAFT.ACCESS"], limit.Token).ConfigureAwait(false);
+            // Earlier releases refuse the argument.
+            string[] request = group.LinkTo(member.Id)?.Version >= GroupVersion.CurrentPasswords
+                ? ["RAFT.ACCESS", $"{GroupVersion.Newest}"] : ["RAFT.ACCESS"];
+            return await client.CallAsync(member.Address, request, limit.Token).ConfigureAwait(false);
         }
         catch (IOException)
         {

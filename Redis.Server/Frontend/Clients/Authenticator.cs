@@ -10,13 +10,15 @@ namespace Redis.Server.Frontend.Clients;
 /// Credentials are checked against the ACL users, and also against the options raft.cluster-user and
 /// raft.cluster-password, with which the other nodes (peers) log in. A "peer user" may run only the nodes' commands.
 /// </remarks>
-internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, UserDirectory users,
+internal sealed class Authenticator(IGroupView group, UserDirectory users, LoginVerifier verifier,
     NodeLogin peerCredentials, AccessComparison accessComparison, PeerRefusalLog refusalLog)
 {
     private const long NoAdmissionTime = 0;
 
     /// <summary>The log in which callers record failed logins and handshakes.</summary>
     public PeerRefusalLog RefusalLog => refusalLog;
+
+    public LoginVerifier Verifier => verifier;
 
     /// <summary>Whether the log may have a user or a password that this node has yet to apply.</summary>
     public bool MayLackUsers => !users.UsesFile && group.IsReplayingLog;
@@ -33,7 +35,10 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
         ClientSession session = client.Session;
         session.IsAuthenticated = true;
         session.AdmittedAt = NoAdmissionTime;
-        session.Login = new ClientLogin(user, AclPassword.Hash(password), users.Table); // also sets session.User
+        session.Login = new ClientLogin(user, AclPassword.Hash(password), users.Table) // also sets session.User
+        {
+            IsUnconfirmed = aclUser is not null && !users.UsesFile,
+        };
         session.PeerUser = peerUser;
         return true;
     }
@@ -46,7 +51,7 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     public void AdmitIfAnonymousAllowed(ClientSession session)
     {
         session.IsAuthenticated = users.AllowsAnonymous;
-        bool mayBeRevoked = session.IsAuthenticated && users.AreReplicated(nodeStatus);
+        bool mayBeRevoked = session.IsAuthenticated && !users.UsesFile; // also by a cluster that it joins later
         session.AdmittedAt = mayBeRevoked ? group.ReadTime() : NoAdmissionTime;
     }
 
@@ -63,7 +68,7 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
         AclUser? aclUser = users.Find(session.User.Name);
         string passwordHash = session.Login.Password;
         if (aclUser is { Rights.IsEnabled: true } && aclUser.Rights.Passwords.Contains(passwordHash))
-            session.Login = session.Login with { User = aclUser };
+            session.Login = session.Login with { User = aclUser, IsUnconfirmed = !users.UsesFile };
     }
 
     /// <summary>

@@ -24,8 +24,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     public void Subscribe()
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
-        users.Changed += (user, _) => applyLoop.Post(() => DisconnectSubscribersOf(user));
-        users.Changed += (user, _) => DisconnectRevokedLogins(user);
+        users.Changed += (user, _) => RevokeObserversOf(user);
+        users.Changed += (user, _) => applyLoop.Post(() => DisconnectObserversOf(user));
 
         // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
         applyLoop.ScriptAnswers.Overdue += what =>
@@ -59,34 +59,35 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     }
 
     /// <summary>
-    /// Called when an ACL user has changed. Disconnects the user's clients that are subscribed to a channel that is no
-    /// longer permitted, because the ACL is not checked for each message. A lagging node may also have admitted a
-    /// subscriber or monitor without a password although the cluster already required one. Such a client is
-    /// disconnected too.
+    /// The ACL is not checked for each message, so this runs within the change of the user: the very next entry may
+    /// publish one. Other unconfirmed logins are left to their barrier, because a later entry may make them valid.
     /// </summary>
-    private void DisconnectSubscribersOf(AclUser user)
+    private void RevokeObserversOf(AclUser user)
     {
-        foreach (ClientConnection client in clients.All.Where(
-            client => client.Session.User == user && client.ApplySide.ReceivesPushes))
+        foreach (ClientConnection client in ObserversOf(user))
         {
-            if (HasForbiddenSubscription(client, user) || users.Replicated.LocksOut(client.Session.AdmittedAt))
+            if (users.IsRevoked(client.Session.Login))
+                client.End(ConnectionState.Killed);
+            else if (HasForbiddenSubscription(client, user))
+                client.ApplySide.IsRevoked = true;
+        }
+    }
+
+    /// <summary>A lagging node may also have admitted a client without the password that was required.</summary>
+    private void DisconnectObserversOf(AclUser user)
+    {
+        foreach (ClientConnection client in ObserversOf(user))
+        {
+            if (client.ApplySide.IsRevoked || users.Replicated.LocksOut(client.Session.AdmittedAt))
                 client.End(ConnectionState.Killed);
         }
     }
 
-    /// <summary>A change that a restarted node replays is older than all of its clients' logins.</summary>
-    private void DisconnectRevokedLogins(AclUser user)
-    {
-        bool isFromLog = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
-        if (!isFromLog || !group.IsReplayingLog)
-            return;
+    private IEnumerable<ClientConnection> ObserversOf(AclUser user) =>
+        clients.All.Where(client => client.Session.User == user && IsObserver(client));
 
-        foreach (ClientConnection client in clients.InAnyOrder.Where(client => client.Session.User == user))
-        {
-            if (client.Session is { PeerUser: null, Login: { Password.Length: > 0, IsStillValid: false } })
-                client.End(ConnectionState.Killed);
-        }
-    }
+    private static bool IsObserver(ClientConnection client) => client.ApplySide.ReceivesPushes
+        || client.ApplySide.IsRevoked || client.IsReplica || client.Requests.Tracking is not null;
 
     private static bool HasForbiddenSubscription(ClientConnection client, AclUser user)
     {

@@ -44,6 +44,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public bool ReceivesPushes => Subscriptions.Total > 0 || IsMonitor;
 
+    /// <summary>Whether a change of its user ends the connection. It then gets no further message.</summary>
+    public bool IsRevoked { get; set; }
+
     /// <summary>The length of the request being executed, or 0.</summary>
     public int RequestBytes { get; private set; }
 
@@ -307,6 +310,11 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
         Affinity.Require(ThreadRole.Apply);
+        if (IsRevoked || connection.Session.User.IsDeleted)
+            return;
+        if (node.Users.Replicated.LocksOut(connection.Session.AdmittedAt))
+            return;
+
         node.ApplyLoop.Responder.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }

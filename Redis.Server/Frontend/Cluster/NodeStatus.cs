@@ -96,6 +96,9 @@ internal sealed class NodeStatus
     /// <summary>How other nodes' users or passwords differ from this node's; empty if they do not.</summary>
     public string AccessWarning { get; set; } = "";
 
+    /// <summary>The connected members that have refused this node's password in its last two polls.</summary>
+    public IReadOnlyList<int> RefusingMembers { get; set; } = [];
+
     /// <summary>The connected members that have missed this node's last two polls.</summary>
     public IReadOnlyList<int> SilentMembers { get; set; } = [];
 

@@ -43,6 +43,7 @@ internal sealed class AclFileCommands(ServerOptions options, UserDirectory users
         try
         {
             AclFile.Save(FilePath, users);
+            users.MarkSaved(users.All);
             reply.Ok();
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Commands;
 /// <summary>CONFIG. It concerns this node only, except for the options with <see cref="OptionFlags.Group"/>.</summary>
 internal sealed class ConfigCommands(ServerOptions options, CommandContext context, IGroupView group,
     INodeControl control, UserDirectory users, ClientRegistry clients, CommandMeter meter, NodeStatus nodeStatus,
-    TimeAboveLimit aboveLimit)
+    TimeAboveLimit aboveLimit, UserSnapshots userSnapshots)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
@@ -35,7 +35,10 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
             },
             new Local("rewrite", 2, Admin, AclCategories.None,
                 self => (client, _, reply) => self.Rewrite(client, reply, mayWait: true))
-            { InTransaction = self => (client, _, reply) => self.Rewrite(client, reply, mayWait: false) },
+            {
+                InTransaction = self => (client, _, reply) => self.Rewrite(client, reply, mayWait: false),
+                WaitsAtFollowers = true,
+            },
             new Local("resetstat", 2, Admin, AclCategories.None, self => self.ResetStatistics),
             HelpSubcommand.Create("CONFIG"),
         ]),
@@ -112,11 +115,19 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
 
     private LocalResult Rewrite(ClientConnection client, RespWriter reply, bool mayWait)
     {
-        string? refusal = ConfigRewrite.Write(options, ConfiguredUsers.Lines(users, options.Security));
+        string? refusal = ConfiguredUsers.Rewrite(users, options, mayBeStale: group.IsReplayingLog);
         if (refusal is not null)
             return reply.Fail(ByteText.Encode(refusal));
 
-        return Share(client, reply, [], mayWait); // no option has changed, but the saved values are replicated too
+        bool needsSnapshot = nodeStatus.State == NodeState.Up && !group.IsReplayingLog && userSnapshots.IsOutdated;
+        Task<string?>? snapshot = needsSnapshot ? userSnapshots.TakeAsync() : null;
+
+        // No option has changed, but the saved values are replicated too.
+        if (snapshot is null || !mayWait)
+            return Share(client, reply, [], mayWait);
+
+        bool isProposed = control.ShareOptions([], () => client.ReplyWhenDone(snapshot));
+        return isProposed ? LocalResult.Deferred : client.ReplyWhenDone(snapshot);
     }
 
     /// <summary>

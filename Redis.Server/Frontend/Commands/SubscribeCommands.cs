@@ -175,9 +175,10 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     /// </summary>
     private string? RecheckPermissions(ClientConnection client)
     {
-        // This node may have admitted the client without a password because it had not yet applied the entry that set
-        // the password.
-        if (users.Replicated.LocksOut(client.Session.AdmittedAt))
+        // This node may have admitted the client only because it had not yet applied a change of passwords.
+        ClientSession session = client.Session;
+        bool isLoggedOut = session.User.IsDeleted || !(session.IsAuthenticated || users.AllowsAnonymous);
+        if (isLoggedOut || users.Replicated.LocksOut(session.AdmittedAt) || users.IsRevoked(session.Login))
             return "NOAUTH Authentication required.";
 
         AclRights rights = client.Session.User.Rights;

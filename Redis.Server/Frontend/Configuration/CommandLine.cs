@@ -22,12 +22,13 @@ internal static class CommandLine
     }
 
     /// <summary>
-    /// Parses the arguments and collects invalid options instead of throwing, so that all can be reported.
+    /// Parses the arguments and collects invalid options instead of throwing, so that all can be reported. A
+    /// fileText takes the place of the configuration file's content.
     /// </summary>
     /// <exception cref="ConfigurationException">The arguments are malformed or a file cannot be read.</exception>
     public static ServerOptions Parse(
         IReadOnlyList<IOptionSource> modules, IReadOnlyList<string> arguments, TextReader standardInput,
-        ConfigurationErrors errors)
+        ConfigurationErrors errors, string? fileText = null)
     {
         ServerOptions options = new(modules);
         ConfigReader reader = new();
@@ -50,7 +51,8 @@ internal static class CommandLine
         else if (last > 0 && !arguments[0].StartsWith('-'))
         {
             options.ConfigFile = Path.GetFullPath(arguments[0]);
-            directives.AddRange(reader.ReadFile(options.ConfigFile));
+            directives.AddRange(
+                fileText is null ? reader.ReadFile(options.ConfigFile) : reader.ReadText(options.ConfigFile, fileText));
             first++;
         }
 
@@ -66,7 +68,7 @@ internal static class CommandLine
         DirectiveLoader.Load(options, directives, errors);
         // The configuration is parsed again on demand. Standard input can be read only once, so its text is kept.
         options.Configured = new ConfiguredValues(
-            options.Table, () => Parse(modules, arguments, new StringReader(input), new ConfigurationErrors()).Table);
+            options, (text, found) => Parse(modules, arguments, new StringReader(input), found, text));
         return options;
     }
 

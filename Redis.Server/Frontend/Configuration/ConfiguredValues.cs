@@ -7,19 +7,45 @@ namespace Redis.Server.Frontend.Configuration;
 /// value in the whole group. An edit takes effect for the group when this node restarts, and is pending until then. A
 /// rewrite must neither undo a pending edit, nor be mistaken for one.
 /// </summary>
-/// <param name="table">The options, just loaded.</param>
-/// <param name="reload">Reads the configuration as the next start would.</param>
-internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> reload)
+/// <param name="options">The options, just loaded.</param>
+/// <param name="reload">Reads the configuration as the next start would, optionally with another file text.</param>
+internal sealed class ConfiguredValues(ServerOptions options, Func<string?, ConfigurationErrors, ServerOptions> reload)
 {
     // The options that CONFIG SET has set at this node since the last rewrite.
     private readonly HashSet<Option> _setHere = [];
 
     // By name, the values that the file and the command line gave at startup or after the last rewrite. A configured
     // value that differs from these is a pending edit.
-    private OptionValues _known = ValuesOf(table);
+    private OptionValues _known = ValuesOf(options.Table);
 
     /// <summary>The values after the last CONFIG REWRITE, without pending edits; null before the first.</summary>
     public OptionValues? Rewritten { get; private set; }
+
+    /// <summary>The logins that the next start would try, as of the last reading. Thread-safe.</summary>
+    public IReadOnlyList<(string User, string Password)> PeerLogins { get; private set; } = options.PeerLogins;
+
+    /// <summary>The options of the next start; null if a file is gone. Thread-safe.</summary>
+    public ServerOptions? TryRead()
+    {
+        try
+        {
+            ServerOptions next = reload(null, new ConfigurationErrors());
+            PeerLogins = next.PeerLogins;
+            return next;
+        }
+        catch (ConfigurationException)
+        {
+            return null;
+        }
+    }
+
+    /// <exception cref="ConfigurationException">The next start would refuse a file with this text.</exception>
+    public void Check(string fileText)
+    {
+        ConfigurationErrors errors = new();
+        reload(fileText, errors);
+        errors.ThrowIfAny();
+    }
 
     /// <summary>Records a CONFIG SET at this node. The next rewrite saves it, even if that undoes an edit.</summary>
     public void OnSet(IEnumerable<Option> options) => _setHere.UnionWith(options);
@@ -29,7 +55,7 @@ internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> relo
     {
         if (TryReload() is not { } current)
             return [];
-        return [.. table.All.Where(option => !_setHere.Contains(option) && IsEdited(option.Name))];
+        return [.. options.Table.All.Where(option => !_setHere.Contains(option) && IsEdited(option.Name))];
 
         bool IsEdited(string name) => current.GetValueOrDefault(name) != _known.GetValueOrDefault(name);
     }
@@ -51,15 +77,5 @@ internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> relo
         .AddRange(table.All.Where(option => option.Has(OptionFlags.Group) && option.IsConfigured)
             .Select(option => KeyValuePair.Create(option.Name, option.FullText)));
 
-    private OptionValues? TryReload()
-    {
-        try
-        {
-            return ValuesOf(reload());
-        }
-        catch (ConfigurationException)
-        {
-            return null; // the file is gone, or one that it includes
-        }
-    }
+    private OptionValues? TryReload() => TryRead() is { } next ? ValuesOf(next.Table) : null;
 }

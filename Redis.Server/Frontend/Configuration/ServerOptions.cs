@@ -212,6 +212,12 @@ internal sealed class ServerOptions(OptionTable table)
         }
     }
 
+    /// <summary>All credentials that a member tries. No login counts as one with an empty password.</summary>
+    public IReadOnlyList<(string User, string Password)> PeerLogins =>
+        Raft is { ClusterUser: "default", ClusterPassword.Length: > 0 } && Security.RequirePass.Length > 0
+            ? [(Raft.ClusterUser, Raft.ClusterPassword), (Raft.ClusterUser, Security.RequirePass)]
+            : [PeerCredentials ?? (Raft.ClusterUser, "")];
+
     /// <summary>
     /// The credentials to try if a peer refuses <see cref="PeerCredentials"/>, or null. They let a rolling restart add
     /// or change raft.cluster-password. A node that has yet to join has none, so that its wrong password is noticed.

@@ -24,6 +24,8 @@ internal sealed class NodeFrontend : IDisposable
     private readonly ServerOptions _options;
     private readonly ILogger _logger;
     private readonly AccessComparison _access;
+    private readonly AccessWarnings _accessWarnings;
+    private readonly LoginVerifier _loginVerifier;
     private readonly TlsEndpoint _tls;
     private readonly NodeHealth _health;
     private readonly ClientMaintenance _maintenance;
@@ -51,14 +53,17 @@ internal sealed class NodeFrontend : IDisposable
         _options = options;
         _logger = loggers.CreateLogger<NodeFrontend>();
         _metrics = hooks.Metrics;
-        WarnOfMisconfiguration(_logger, options, users, nodeClient);
+        if (nodeClient.LacksTls)
+            _logger.LogWarning("This node cannot form a cluster with others: {Advice}", NodeClient.TlsAdvice);
 
         // Logins of clients and of other nodes
         _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
             loggers.CreateRaftLogger<AccessComparison>());
         _tls = tls;
         _health = node.Health;
-        Authenticator logins = new(group, nodeStatus, users, new NodeLogin(options.Raft, users), _access,
+        _accessWarnings = new AccessWarnings(node, _logger);
+        _loginVerifier = new LoginVerifier(readBarrier, nodeStatus, users, clients);
+        Authenticator logins = new(group, users, _loginVerifier, new NodeLogin(options.Raft, users), _access,
             new PeerRefusalLog(options, () => Platform.TickCount, _logger));
         PeerAuthenticator peerLogins = new(options, readBarrier, applyLoop, nodeStatus, users, logins, meter);
         PeerAcceptor peers = new(options, group, control, nodeStatus, membership, users, peerLogins, hooks, _logger);
@@ -110,7 +115,8 @@ internal sealed class NodeFrontend : IDisposable
         NodeClock clock = new(context, group);
         applyLoop.Observers.NodeClock = clock.Next;
         HealthCommand healthCommand = new(membership);
-        ConfigCommands config = new(options, context, group, control, users, clients, meter, nodeStatus, _aboveLimit);
+        ConfigCommands config = new(options, context, group, control, users, clients, meter, nodeStatus, _aboveLimit,
+            new UserSnapshots(users, applyLoop, control));
         LocalHandlers handlers = new(context.Table,
         [
             clientCommands, healthCommand, config, .. hooks.CommandFamilies,
@@ -176,6 +182,7 @@ internal sealed class NodeFrontend : IDisposable
     public void Start()
     {
         _access.Start();
+        _accessWarnings.OnTick();
         _tls.Start();
         _health.Start();
         _maintenance.Start();
@@ -186,6 +193,8 @@ internal sealed class NodeFrontend : IDisposable
     public void OnTick()
     {
         _slotIndexer.Tick();
+        _loginVerifier.OnTick();
+        _accessWarnings.OnTick();
         _relay.OnTick();
         _trackingLimit.OnTick();
         _keyEvictor.OnTick();
@@ -202,19 +211,5 @@ internal sealed class NodeFrontend : IDisposable
         _tls.Dispose();
         _health.Dispose();
         _maintenance.Dispose();
-    }
-
-    private static void WarnOfMisconfiguration(
-        ILogger logger, ServerOptions options, UserDirectory users, NodeClient nodeClient)
-    {
-        if (users is { UsesFile: true, AllowsAnonymous: true } && options.Security.RequirePass.Length > 0)
-        {
-            logger.LogWarning(
-                "requirepass has no effect beside aclfile {File}, where the default user has no password",
-                options.Security.AclFile);
-        }
-
-        if (nodeClient.LacksTls)
-            logger.LogWarning("This node cannot form a cluster with others: {Advice}", NodeClient.TlsAdvice);
     }
 }

@@ -326,6 +326,7 @@ internal sealed class ClientConnection
     {
         Affinity.Require(ThreadRole.Apply);
         Lifecycle.TryBecome(ConnectionState.Closing); // first, or a request could begin as the default user
+        ApplySide.IsRevoked = true;
         Session.Login = _node.Users.Anonymous;
         Session.IsAuthenticated = false;
         _ = KillAfterGraceAsync(Task.CompletedTask);

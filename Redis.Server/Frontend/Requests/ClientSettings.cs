@@ -73,6 +73,9 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// </summary>
     public Refusal? LoginRefusal { get; set; }
 
+    /// <summary>Whether the password may be revoked, and no header can have that checked (LoginGuard).</summary>
+    public bool IsLoginUnchecked { get; set; }
+
     // The next properties are changed on the apply thread only.
 
     /// <summary>The RESP version (HELLO).</summary>

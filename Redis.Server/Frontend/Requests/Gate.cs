@@ -56,6 +56,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     // Makes CLIENT UNBLOCK wait for the earlier requests of the client that it names.
     public UnblockBarrier UnblockBarrier { get; } = new(node.Options, Scripts.Of(node.Engine));
 
+    public LoginGuard LoginGuard => field ??= new(node, client, Barrier);
+
     private WaitRules Waits => new(node, client, pipeline, this);
 
     private BarrierRules BarrierRules => new(node, client, Barrier, this);
@@ -85,7 +87,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     /// <summary>Whether only permissions can keep a plain command from being staged as it is.</summary>
     private bool AllowsFastPath => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
-        && !MayRefuseDataCommands && !_classifier.ChangesPlainCommands;
+        && !MayRefuseDataCommands && !_classifier.ChangesPlainCommands && !LoginGuard.IsActive;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
     public bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
@@ -200,10 +202,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool TryAccept(Command command, CommandArgs args, StagedToken token, out bool needsReadIndex)
     {
         client.Session.LastCommand = command.FullName;
-
-        // A client that logged in with the nodes' credentials becomes the ACL user of that name, once that user has the
-        // same password.
-        node.Logins.UpgradePeerToAclUser(client.Session);
 
         AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
         needsReadIndex = BarrierRules.MustWait(command, args, access);

@@ -19,7 +19,7 @@ namespace Redis.Server.Frontend.Requests;
 /// <para>One barrier covers all requests that were received before it began.</para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
-/// able to log in during an outage.
+/// able to log in during an outage. <see cref="LoginGuard"/> keeps a revoked password from the data then.
 /// </para>
 /// </remarks>
 internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
@@ -29,6 +29,12 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     // they need no new barrier.
     private long _coveredBytes;
     private long _requestEnd;
+
+    // Like _coveredBytes, for the last barrier that has passed.
+    private long _passedBytes;
+
+    /// <summary>Whether the next barrier waits for a new leader, instead of failing with the old one.</summary>
+    public bool SurvivesElection { get; set; }
 
     /// <summary>Where the current request ends, in bytes from the start of the client's input.</summary>
     public long RequestEnd { get => _requestEnd; set => _requestEnd = value; }
@@ -44,6 +50,9 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// TRACKING) from other nodes, which may have one.
     /// </summary>
     public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
+
+    /// <summary>Whether a barrier has passed that began after the input had reached this position.</summary>
+    public bool HasPassedFor(long position) => position <= _passedBytes;
 
     /// <summary>Whether an accepted local command must be checked against the latest users.</summary>
     public bool NeedsCurrentUsers(LocalCommand command, CommandArgs args, ClientSession session)
@@ -66,12 +75,21 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     {
         _coveredBytes = received;
         Completion<bool> ended = new();
-        if (!readBarrier.TryBegin(hasPassed => ended.TrySetResult(hasPassed)))
+        if (SurvivesElection)
+            readBarrier.BeginAcrossElections(hasPassed => ended.TrySetResult(hasPassed));
+        else if (!readBarrier.TryBegin(hasPassed => ended.TrySetResult(hasPassed)))
             return true;
 
+        SurvivesElection = false;
         Task<bool> passed = ended.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time);
         await ((Task)passed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return passed is { IsCompletedSuccessfully: true, Result: true };
+        if (passed is not { IsCompletedSuccessfully: true, Result: true })
+            return false;
+
+        if (nodeStatus.State == NodeState.Up)
+            _passedBytes = received;
+
+        return true;
     }
 
     /// <summary>

@@ -119,6 +119,9 @@ internal sealed class RequestPipeline
         _batchHasWrite = false;
         _arrival.OnBatchStarting();
         bool needsInput = StageBatch();
+        if (Peer is null)
+            _gate.LoginGuard.OnBatchStaged(_batchHasWrite);
+
         if (_requests.StagedCount > 0)
             Submit();
 
@@ -151,7 +154,13 @@ internal sealed class RequestPipeline
                 bytes = AskingPayload.Wrap(bytes.Span);
         }
 
-        return _requests.Stage(kind, command, bytes, _client.NextDatabase);
+        ClientRequest request = _requests.Stage(kind, command, bytes, _client.NextDatabase);
+
+        // The nodes' own commands need no permission of the ACL user.
+        if (command is not null && _client.Session.PeerUser?.Rights.Selectors[0].Commands.Has(command) == true)
+            request.Header = null;
+
+        return request;
     }
 
     /// <summary>Stages a command that may block. No later request is staged until it is answered.</summary>
@@ -269,6 +278,7 @@ internal sealed class RequestPipeline
 
     private void RefreshUserAndRoute()
     {
+        _gate.LoginGuard.OnBatchStarting(_bytesParsed);
         SetUserHeader();
         LogOutIfAdmittedByMistake();
         _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
@@ -443,7 +453,7 @@ internal sealed class RequestPipeline
     private void SetUserHeader()
     {
         ClientSession session = _client.Session;
-        if (session.PeerUser is not null) // logged in with the nodes' credentials
+        if (session.User == session.PeerUser) // the nodes' credentials, which match no ACL user
         {
             _requests.UserHeader = null;
             return;
@@ -454,7 +464,7 @@ internal sealed class RequestPipeline
         // possible time, so that its requests are rejected as soon as a password is required.
         string user = session.User.Name;
         long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
-        _requests.UserHeader = _userHeaders.ForClient(user, admittedAt);
+        _requests.UserHeader = _userHeaders.ForClient(user, admittedAt, _gate.LoginGuard.PasswordForHeader);
     }
 
     /// <summary>

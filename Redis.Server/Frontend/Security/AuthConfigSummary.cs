@@ -32,10 +32,9 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
         StringBuilder text = new(clusterId);
         foreach (AclUser user in users.All)
         {
-            // Users created through the Raft log are equal on all nodes, so only locally configured users are hashed.
-            bool isReplicated = !users.UsesFile && users.Replicated.TryFind(user.Name, out _);
-            bool isClusterUser = user.Name == AclText.FromOption(raftOptions.ClusterUser) && user != users.Default;
-            if (!isReplicated && !isClusterUser)
+            // Passwords from the Raft log are equal on all nodes, so only configured ones are hashed.
+            bool isReplicated = users.HasReplicatedPasswords(user.Name);
+            if (!isReplicated && !IsOnlyForNodes(user, raftOptions))
             {
                 AclRights rights = user.Rights;
                 if (requirePass is not null && user == users.Default)
@@ -50,8 +49,28 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
             }
         }
 
-        return new AuthConfigSummary(!users.AllowsAnonymous || requirePass is not null,
-            Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text.ToString()))));
+        return new AuthConfigSummary(!users.AllowsAnonymous || requirePass is not null, Hash(text));
+    }
+
+    /// <summary>
+    /// The digest of the configured users' permissions, whatever the order of their rules. It depends on the command
+    /// table, so only nodes of one release can compare it.
+    /// </summary>
+    public static string DigestOfPermissions(UserDirectory users, RaftSection raftOptions)
+    {
+        StringBuilder text = new();
+        foreach (AclUser user in users.All)
+        {
+            if (!users.IsReplicated(user.Name) && !IsOnlyForNodes(user, raftOptions))
+                text.Append(user.Name).Append(Sorted(user.Rights.Selectors.Select(Describe)));
+        }
+
+        return Hash(text);
+
+        string Describe(AclSelector selector) => Sorted([.. AclText.Keys(selector).Split(' '),
+            .. AclText.Channels(selector).Split(' '), .. CommandRules.Canonicalize(selector.Commands, users.Table)]);
+
+        static string Sorted(IEnumerable<string> words) => $"({string.Join(' ', words.Order(StringComparer.Ordinal))})";
     }
 
     /// <summary>
@@ -59,5 +78,11 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
     /// not know this node.
     /// </summary>
     public static AuthConfigSummary? Parse(IReadOnlyList<string> words) =>
-        words is [Yes or No, var digest] ? new AuthConfigSummary(words[0] == Yes, digest) : null;
+        words is [Yes or No, var digest, ..] ? new AuthConfigSummary(words[0] == Yes, digest) : null;
+
+    private static bool IsOnlyForNodes(AclUser user, RaftSection raftOptions) =>
+        user.Name == AclText.FromOption(raftOptions.ClusterUser) && user.Name != UserDirectory.DefaultName;
+
+    private static string Hash(StringBuilder text) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text.ToString())));
 }

@@ -6,9 +6,28 @@ namespace Redis.Server.Frontend.Security;
 /// <param name="Commands">The command table that the user's permissions refer to.</param>
 internal sealed record ClientLogin(AclUser User, string Password, CommandTable Commands)
 {
-    public bool IsStillValid =>
-        User.Rights is { IsEnabled: true } rights && (rights.NeedsNoPassword || rights.Passwords.Contains(Password));
+    private volatile bool _isUnconfirmed;
+    private bool _awaitsBarrier;
 
-    /// <summary>Describes the login for the node to which the client's requests are forwarded.</summary>
-    public RemoteLogin Describe() => new(User.Name, Password, AclText.Permissions(User.Rights, Commands));
+    /// <summary>Whether the users that accepted the password may have been stale. Thread-safe.</summary>
+    public bool IsUnconfirmed { get => _isUnconfirmed; set => _isUnconfirmed = value; }
+
+    public bool IsStillValid => User.Rights.Accepts(Password);
+
+    /// <summary>False if a barrier that will decide this login has already begun. Thread-safe.</summary>
+    public bool TryAwaitBarrier() => !Interlocked.Exchange(ref _awaitsBarrier, true);
+
+    public void OnBarrierFailed() => Volatile.Write(ref _awaitsBarrier, false);
+
+    /// <summary>
+    /// Describes the login for the node to which the client's requests are forwarded. A client stays logged in when its
+    /// password changes, so such a login is described by a present password.
+    /// </summary>
+    public RemoteLogin Describe()
+    {
+        AclRights rights = User.Rights;
+        bool hasOutlivedPassword = !IsUnconfirmed && Password.Length > 0 && !rights.Accepts(Password);
+        string password = hasOutlivedPassword ? rights.Passwords.LastOrDefault(Password) : Password;
+        return new RemoteLogin(User.Name, password, AclText.Permissions(rights, Commands));
+    }
 }

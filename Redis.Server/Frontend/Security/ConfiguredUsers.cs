@@ -33,6 +33,7 @@ internal static class ConfiguredUsers
             refusals.Try(() => Add(users, seen, directive));
 
         refusals.ThrowIfAny();
+        users.MarkSaved(users.All);
 
         if (users.UsesFile)
         {
@@ -49,25 +50,27 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// Applies a changed requirepass to this node's default user, and returns null. If the default user is replicated,
-    /// returns an error instead, because only ACL SETUSER may change that user.
+    /// Makes CONFIG SET requirepass change the default user. That cannot be rolled back, because it replaces passwords
+    /// that requirepass has not set. So it happens only after the whole command has succeeded.
     /// </summary>
-    public static string? Reconfigure(UserDirectory users, SecuritySection section)
+    public static void FollowRequirePass(UserDirectory users, ServerOptions options)
     {
-        if (!users.UsesFile && users.Replicated.TryFind(UserDirectory.DefaultName, out _))
+        Option requirePass = options.Table.Find("requirepass")!;
+        options.Table.OnApply(option => option == requirePass, _ => WouldIgnoreRequirePass(users)
+            ? "ACL SETUSER has made the default user replicated: change its password with ACL SETUSER default" : null);
+        options.Table.Changed += option =>
         {
-            return "ACL SETUSER has made the default user replicated: change its password with ACL SETUSER default";
-        }
-
-        users.SetDefaultPassword(section.RequirePass);
-        return null;
+            if (option == requirePass)
+                users.SetDefaultPassword(options.Security.RequirePass);
+        };
     }
 
     /// <summary>
     /// The user directives for CONFIG REWRITE: the node's local users with their current rights, including replicated
     /// changes. Null if an aclfile is used.
     /// </summary>
-    public static IReadOnlyList<string>? Lines(UserDirectory users, SecuritySection section)
+    public static IReadOnlyList<string>? Lines(
+        UserDirectory users, SecuritySection section, IReadOnlySet<string>? omitted = null)
     {
         if (users.UsesFile)
             return null;
@@ -78,12 +81,81 @@ internal static class ConfiguredUsers
         string impliedRules = AclText.Rules(requirePassOnly.Default.Rights);
         return
         [
-            // Find returns null for a user that ACL DELUSER has deleted, and OfType drops it.
-            .. users.LocalUsers.Select(own => users.Find(own.Name)).OfType<AclUser>()
+            .. Rewritable(users, omitted)
                 .Where(user => user.Name != UserDirectory.DefaultName || AclText.Rules(user.Rights) != impliedRules)
                 .Select(user => ByteText.Decode(AclText.Bytes(AclText.Line(user.Name, user.Rights)))),
         ];
     }
+
+    /// <summary>Rewrites the configuration file. Returns null on success, otherwise the error reply.</summary>
+    /// <param name="users">The users of this node.</param>
+    /// <param name="options">Its options.</param>
+    /// <param name="mayBeStale">Whether the file's users may be newer than the node's, and so must stay.</param>
+    /// <param name="writesDefaults">Whether options with their default value are written too.</param>
+    public static string? Rewrite(
+        UserDirectory users, ServerOptions options, bool mayBeStale, bool writesDefaults = false)
+    {
+        if (mayBeStale || users.UsesFile || options.ConfigFile is null)
+            return ConfigRewrite.Write(options, userLines: null, writesDefaults);
+
+        // A user may be defined only once, so those of included files and of the command line are left out.
+        ServerOptions next = options.Configured?.TryRead() ?? options;
+        List<Directive> elsewhere = next.Security.Users.FindAll(line => line.Source != options.ConfigFile);
+        foreach (Directive line in elsewhere)
+        {
+            if (HasLocalChange(users, line, options.Security.Users))
+            {
+                return $"ERR Rewriting config file: the user '{line.Words[1]}' has changed, but is defined in "
+                    + $"{line.Source}: change it there";
+            }
+        }
+
+        HashSet<string> omitted = [.. elsewhere.Select(NameOf)];
+        if (ConfigRewrite.Write(options, Lines(users, options.Security, omitted), writesDefaults) is { } refusal)
+            return refusal;
+
+        users.MarkSaved(Rewritable(users, omitted));
+        foreach (Directive line in elsewhere)
+        {
+            if (TryParse(users.Rules, line) is { } rights)
+                users.MarkSaved([new AclUser(NameOf(line), rights)]);
+        }
+
+        return null;
+    }
+
+    private static bool WouldIgnoreRequirePass(UserDirectory users)
+    {
+        if (users.UsesFile || !users.Replicated.TryFind(UserDirectory.DefaultName, out AclRights? stored))
+            return false;
+        if (users.RequirePassHash is not { } hash)
+            return stored is not { NeedsNoPassword: true };
+
+        return users.HasReplicatedPasswords(UserDirectory.DefaultName) && stored?.Passwords.Contains(hash) != true;
+    }
+
+    // Find returns null for a user that ACL DELUSER has deleted, and OfType drops it.
+    private static IEnumerable<AclUser> Rewritable(UserDirectory users, IReadOnlySet<string>? omitted) =>
+        users.LocalUsers.Where(own => omitted?.Contains(own.Name) != true)
+            .Select(own => users.Find(own.Name)).OfType<AclUser>();
+
+    /// <summary>Whether a command has changed the user outside the log, so that a restart would undo it.</summary>
+    private static bool HasLocalChange(UserDirectory users, Directive line, List<Directive> atStartup)
+    {
+        string name = NameOf(line);
+        List<Directive> loaded = atStartup.FindAll(one => NameOf(one) == name);
+        if (loaded.Count == 0 || users.HasReplicatedPasswords(name))
+            return false;
+
+        return users.FindLocal(name) is not { } local || !loaded.Append(line).Any(
+            one => TryParse(users.Rules, one) is { } rights && AclText.Rules(rights) == AclText.Rules(local));
+    }
+
+    private static string NameOf(Directive user) => AclText.FromOption(user.Words[1]);
+
+    private static AclRights? TryParse(AclRules rules, Directive user) =>
+        rules.Apply(rules.NewUser(), [.. user.Words.Skip(2).Select(AclText.FromOption)], out AclRights rights) is null
+            ? rights : null;
 
     private static void Add(UserDirectory users, HashSet<string> seen, Directive directive)
     {

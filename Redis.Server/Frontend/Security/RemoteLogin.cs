@@ -27,7 +27,7 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
             return NoPassword(User);
 
         AclRights rights = account.Rights;
-        if (!rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password)))
+        if (!rights.Accepts(Password))
             return OtherPassword(User);
         if (rights.IsUnrestricted || HasSamePermissions(rights, users))
             return null;

@@ -10,7 +10,8 @@ namespace Redis.Server.Frontend.Security;
 /// </summary>
 /// <remarks>
 /// The log cannot change a node's configuration. So deleting a local user through the log leaves a tombstone: a
-/// replicated record without rights, which hides the local user.
+/// replicated record without rights, which hides the local user. A replicated user keeps the local passwords until a
+/// command changes them.
 /// </remarks>
 internal sealed class UserDirectory
 {
@@ -27,6 +28,9 @@ internal sealed class UserDirectory
     // Until this node is a member of a group it has no log, so ACL SETUSER creates local users. These are called
     // provisional: they are in _local, but do not come from the configuration.
     private readonly HashSet<string> _provisional = new(StringComparer.Ordinal);
+
+    // The users as this node's files describe them.
+    private readonly SortedDictionary<string, AclRights> _saved = new(StringComparer.Ordinal);
 
     public UserDirectory(CommandTable table, SecuritySection options)
     {
@@ -91,6 +95,71 @@ internal sealed class UserDirectory
         }
     }
 
+    /// <summary>The users whose rights in this node's files may differ from the effective ones.</summary>
+    public IReadOnlyList<(AclUser User, AclRights Saved)> Overridden
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return
+                [
+                    .. from pair in _saved
+                       where _effective.TryGetValue(pair.Key, out AclUser? user) && user.Rights != pair.Value
+                       select (_effective[pair.Key], pair.Value),
+                ];
+            }
+        }
+    }
+
+    /// <summary>The hash of requirepass; null if it is not set.</summary>
+    public string? RequirePassHash =>
+        _options.RequirePass is { Length: > 0 } password ? AclPassword.Hash(ByteText.Encode(password)) : null;
+
+    /// <summary>Records that the files have the effective rights of these users.</summary>
+    public void MarkSaved(IEnumerable<AclUser> users)
+    {
+        lock (_lock)
+        {
+            foreach (AclUser user in users)
+                _saved[user.Name] = user.Rights;
+        }
+    }
+
+    /// <summary>Whether the log defines or deletes the user.</summary>
+    public bool IsReplicated(string name) => !UsesFile && Replicated.TryFind(name, out _);
+
+    /// <summary>Whether the log overrides the user's configured passwords.</summary>
+    public bool HasReplicatedPasswords(string name) => IsReplicated(name) && !Replicated.InheritsPasswords(name);
+
+    /// <summary>Whether the log, as far as it is applied, invalidates an unconfirmed login.</summary>
+    public bool IsRevoked(ClientLogin login)
+    {
+        string name = login.User.Name;
+        if (!login.IsUnconfirmed || !IsReplicated(name))
+            return false;
+
+        return ConfiguredPasswordsOf(name).Count > 0 ? Replicated.Rejects(name, login.Password) : !login.IsStillValid;
+    }
+
+    /// <summary>
+    /// The hashes that a replicated user inherits. requirepass counts even beside "user default nopass", because CONFIG
+    /// REWRITE writes that line for a default user that has no password yet.
+    /// </summary>
+    public IReadOnlyList<string> ConfiguredPasswordsOf(string name)
+    {
+        if (FindLocal(name) is { Passwords.Count: > 0 } local)
+            return local.Passwords;
+
+        return name == DefaultName && RequirePassHash is { } hash ? [hash] : [];
+    }
+
+    /// <summary>Whether another node can open a link with these credentials of an ACL user.</summary>
+    public bool AllowsPeerLogin(AclRights rights, string password) =>
+        rights.Accepts(AclPassword.Hash(ByteText.Encode(password)))
+        && Table.Find("raft.peer"u8) is { } peer
+        && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
+
     /// <summary>Whether changes to users go through the log, as they do on a member without an aclfile.</summary>
     public bool AreReplicated(NodeStatus status) => !UsesFile && status.State != NodeState.Uninitialized;
 
@@ -144,6 +213,7 @@ internal sealed class UserDirectory
         {
             existed = name != DefaultName && _local.Remove(name);
             _provisional.Remove(name);
+            _saved.Remove(name);
         }
 
         Refresh(name);
@@ -158,6 +228,8 @@ internal sealed class UserDirectory
 
         foreach ((string name, AclRights rights) in users)
             SetLocal(name, rights);
+
+        MarkSaved(All);
     }
 
     /// <summary>Makes requirepass the default user's only password. An empty password means nopass.</summary>
@@ -171,6 +243,7 @@ internal sealed class UserDirectory
 
         _ = Rules.Apply(before, rules, out AclRights rights);
         SetLocal(DefaultName, rights);
+        MarkSaved([Default]);
     }
 
     /// <summary>Updates the effective user after a local or replicated change, then raises its event.</summary>
@@ -223,9 +296,9 @@ internal sealed class UserDirectory
     /// <summary>The replicated rights, or else the local ones; null if there is no user. Requires the lock.</summary>
     private AclRights? EffectiveRightsOf(string name)
     {
-        if (!UsesFile && Replicated.TryFind(name, out AclRights? replicated))
-            return replicated; // null for a tombstone
+        if (UsesFile || !Replicated.TryFind(name, out AclRights? replicated))
+            return _local.GetValueOrDefault(name);
 
-        return _local.GetValueOrDefault(name);
+        return Replicated.InheritsPasswords(name) ? replicated?.WithPasswords(ConfiguredPasswordsOf(name)) : replicated;
     }
 }

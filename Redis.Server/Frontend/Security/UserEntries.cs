@@ -104,17 +104,29 @@ internal sealed class UserEntries(UserDirectory users)
         string password = options.PeerCredentials?.Password ?? "";
         AclRights? before = users.Find(peerUser)?.Rights;
         bool deletes = args.Is(1, "deluser"u8);
-        if (before is null || !AllowsPeerLogin(before, password) || (deletes && peerUser == UserDirectory.DefaultName))
+        bool deletesDefault = deletes && peerUser == UserDirectory.DefaultName;
+        if (before is null || !users.AllowsPeerLogin(before, password) || deletesDefault)
             return null; // the nodes already cannot log in, or the command fails anyway
 
         bool locksOut = deletes
             ? DeletesUser(args, peerUser)
             : AclText.Decode(args[ClientNameAt]) == peerUser
-                && !AllowsPeerLogin(RightsAfterSetUser(before, args), password);
+                && !users.AllowsPeerLogin(RightsAfterSetUser(before, args), password);
         if (!locksOut)
             return null;
 
         return $"ERR the nodes of this cluster log in as '{peerUser}' and would be locked out: see raft.cluster-user and raft.cluster-password";
+    }
+
+    /// <summary>The error for ACL SETUSER with a rule that other shard groups would not get; otherwise null.</summary>
+    public static string? CheckSharedRules(CommandArgs args, int groupVersion)
+    {
+        if (groupVersion >= GroupVersion.CurrentPasswords)
+            return null;
+
+        string? rule = AclText.Decode(args, ClientRulesAt).SelectMany(text => text.Split(' ', '(', ')'))
+            .FirstOrDefault(word => word is ['+' or '-', ..] && RuleVersions.Of(word) > GroupVersion.Redis88Details);
+        return rule is null ? null : $"ERR the rule '{rule}' reaches other shard groups only from group version 11 on";
     }
 
     private static bool DeletesUser(CommandArgs delUser, string name)
@@ -128,12 +140,6 @@ internal sealed class UserEntries(UserDirectory users)
         return false;
     }
 
-    private bool AllowsPeerLogin(AclRights rights, string password) =>
-        rights.IsEnabled
-        && (rights.NeedsNoPassword || AclPassword.Matches(rights, ByteText.Encode(password)))
-        && users.Table.Find("raft.peer"u8) is { } peer
-        && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
-
     /// <summary>The rights after ACL SETUSER, or the current rights if it would fail.</summary>
     private AclRights RightsAfterSetUser(AclRights before, CommandArgs args)
     {
@@ -145,6 +151,9 @@ internal sealed class UserEntries(UserDirectory users)
     {
         string name = AclText.Decode(args[ClientNameAt]);
         AclRights? localRights = users.FindLocal(name);
+        if (users.Replicated.InheritsPasswords(name))
+            localRights = localRights?.WithPasswords(users.ConfiguredPasswordsOf(name));
+
         string localRules = localRights is null ? "" : AclText.Rules(localRights, groupVersion);
         List<byte[]> words =
         [
@@ -188,16 +197,25 @@ internal sealed class UserEntries(UserDirectory users)
         AclRules rules = new(users.Table, args.Is(AllChannelsAt, Yes), context.Version);
         bool isLocalAtProposer = args.Is(IsLocalAt, Yes);
 
+        string[] changes = AclText.Decode(args, RulesAt);
+        bool changesPasswords = Array.Exists(changes, AclRules.ChangesPasswords);
+
         // The rules apply to the replicated user, or else to the proposer's local one. Null stands for a new user.
-        if (!users.Replicated.TryFind(name, out AclRights? before))
-            before = isLocalAtProposer ? rules.Parse(AclText.Decode(args[LocalRulesAt])) : null;
+        bool isReplicated = users.Replicated.TryFind(name, out AclRights? before);
+        bool inherits = isReplicated
+            ? users.Replicated.InheritsPasswords(name) : context.Version >= GroupVersion.CurrentPasswords;
+        if (isLocalAtProposer && (!isReplicated || (inherits && changesPasswords)))
+        {
+            // The first change of inherited passwords begins with those that the proposer demands.
+            AclRights local = rules.Parse(AclText.Decode(args[LocalRulesAt]));
+            before = before?.WithPasswords(local.Passwords) ?? local;
+        }
 
         if (!AclRules.IsValidName(args[NameAt]))
         {
             context.Reply.Error(AclRules.InvalidName);
         }
-        else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, RulesAt), out AclRights after)
-            is { } error)
+        else if (rules.Apply(before ?? rules.NewUser(), changes, out AclRights after) is { } error)
         {
             // The error may quote a hash. The client's node restores the typed rule, unless the reply is stored for a
             // retry (RAFT.ONCE), and so must be identical on all nodes.
@@ -205,7 +223,7 @@ internal sealed class UserEntries(UserDirectory users)
         }
         else
         {
-            users.Replicated.Set(name, after, isLocalAtProposer);
+            users.Replicated.Set(name, after, isLocalAtProposer, inherits && !changesPasswords);
             context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             context.Reply.Ok();
         }

@@ -68,6 +68,9 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         if (UserChanges.Describe(usersBefore, _targets[0].ListUsers()) is { } changes)
             Output(changes);
 
+        foreach (string warning in _targets[0].ListAccessWarnings())
+            Output($"WARNING: {warning}");
+
         if (_plan?.Unfinished is [_, ..] moves)
             CompleteMigrations(moves);
     }

@@ -61,24 +61,14 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     public string End() => Execute(["RAFT.RESTORE", "END", _restoreId]);
 
     /// <summary>The lines of ACL LIST; null if this login may not read them, or the group does not reply.</summary>
-    public string[]? ListUsers()
+    public string[]? ListUsers() => TryCall("ACL", "LIST")?.Items.Select(line => line.Text).ToArray();
+
+    /// <summary>The leader's warnings about passwords; none if this login may not read them.</summary>
+    public IEnumerable<string> ListAccessWarnings()
     {
-        // Retry only briefly: the restore may have invalidated this tool's login, and no retry would then succeed.
-        TimeSpan usual = _leader.RetryTimeout;
-        _leader.RetryTimeout = ListTimeout;
-        try
-        {
-            return _leader.Call("ACL", "LIST") is { IsError: false } reply
-                ? [.. reply.Items.Select(line => line.Text)] : null;
-        }
-        catch (IOException)
-        {
-            return null;
-        }
-        finally
-        {
-            _leader.RetryTimeout = usual;
-        }
+        RaftInfo info = new(TryCall("INFO", "raft")?.Text ?? "");
+        string[] warnings = [info.Field("raft_password_warning"), info.Field("raft_access_warning")];
+        return warnings.Where(text => text.Length > 0);
     }
 
     /// <summary>Cancels the restore, if the group can be reached.</summary>
@@ -99,6 +89,25 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     {
         _leader.Dispose();
         _request.Dispose();
+    }
+
+    private RespReply? TryCall(params string[] words)
+    {
+        // Retry only briefly: the restore may have invalidated this tool's login, and no retry would then succeed.
+        TimeSpan usual = _leader.RetryTimeout;
+        _leader.RetryTimeout = ListTimeout;
+        try
+        {
+            return _leader.Call(words) is { IsError: false } reply ? reply : null;
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+        finally
+        {
+            _leader.RetryTimeout = usual;
+        }
     }
 
     private string Execute(IReadOnlyList<string> words) => ThrowIfError(_leader.Call(words));

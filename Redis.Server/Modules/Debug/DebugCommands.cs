@@ -186,7 +186,7 @@ internal sealed class DebugCommands
     {
         ServerOptions options = _node.Options;
         string? refusal =
-            ConfigRewrite.Write(options, ConfiguredUsers.Lines(_node.Users, options.Security), writesDefaults: true);
+            ConfiguredUsers.Rewrite(_node.Users, options, _node.Group.IsReplayingLog, writesDefaults: true);
         if (refusal is not null)
         {
             reply.Error(refusal);

@@ -21,9 +21,15 @@ internal static class ConfigRewrite
         {
             string old = File.Exists(path) ? TextFile.ReadFile(path) : "";
             HashSet<Option> edits = options.Configured?.FindEdits() ?? [];
-            AtomicFile.Write(path, ByteText.Encode(Rewrite(old, options.Table, userLines, writesDefaults, edits)));
+            string text = Rewrite(old, options.Table, userLines, writesDefaults, edits);
+            options.Configured?.Check(text);
+            AtomicFile.Write(path, ByteText.Encode(text));
             options.Configured?.OnRewritten(edits);
             return null;
+        }
+        catch (ConfigurationException e)
+        {
+            return $"ERR Rewriting config file: the node would not start with it: {e.Message}";
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -519,6 +519,34 @@ internal static class Conditions
         AlertAfter = "1h",
     });
 
+    public static HealthCondition PasswordIgnored { get; } = Add(new()
+    {
+        Name = "RedisRaftPasswordIgnored",
+        Severity = Warning,
+        Meaning = "A node's configuration has a password that the node does not demand",
+        Summary = terms => $"{terms.Node} does not demand a password that its configuration has",
+        Action = "redis-raft-server status HOST:PORT names the user. Run ACL SETUSER with resetpass and that password, "
+            + "or CONFIG REWRITE if you have revoked it.",
+        Runbook = "troubleshooting.md#a-password-has-no-effect",
+        Field = "raft_password_warning",
+        Measure = node => [AccessWarnings.IgnoredPasswords(node)],
+        Gauge = new("raft.passwords.ignored", "Users with a configured password that this node does not demand"),
+        IsLoggedElsewhere = true,
+    });
+
+    public static HealthCondition RestartLocksOut { get; } = Add(new()
+    {
+        Name = "RedisRaftRestartLocksOut",
+        Severity = Warning,
+        Meaning = "After a restart, a node could not log in to the others",
+        Summary = terms => $"{terms.Node} could not log in to the other nodes after a restart",
+        Action = "Run CONFIG SET raft.cluster-password PASSWORD and CONFIG REWRITE on all nodes.",
+        Runbook = "troubleshooting.md#nodes-refuse-each-other",
+        Field = "raft_access_warning",
+        Measure = node => [Reading.Count(AccessWarnings.Lockout(node))],
+        Gauge = new("raft.login.outdated", "1 while this node could not log in to the others after a restart"),
+    });
+
     private static HealthCondition Add(HealthCondition row)
     {
         Rows.Add(row);

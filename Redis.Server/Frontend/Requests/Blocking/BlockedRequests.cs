@@ -374,8 +374,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         // If this node gets a snapshot instead of the entry, it takes a pop's reply from that snapshot. HeaderOfPop
         // tells the other nodes in which RESP version to write that reply.
-        byte[]? header = request.ReplyHoldsRemovedData
-            ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
+        byte[]? user = UserPayload.WithoutPassword(queue.UserHeader);
+        byte[]? header = request.ReplyHoldsRemovedData ? queue.HeaderOfPop(user, _context.Version) : user;
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetProposed(request.Number);

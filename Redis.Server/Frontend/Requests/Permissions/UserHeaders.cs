@@ -20,7 +20,7 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
     UserDirectory users)
 {
-    private (string? User, long Revision, long AdmittedAt) _key;
+    private (string? User, long Revision, long AdmittedAt, string? Password) _key;
     private byte[]? _header;
 
     /// <summary>
@@ -32,7 +32,8 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
     /// When the connection was accepted without a password, by the leader's clock. It is long.MaxValue if the client is
     /// not logged in, and 0 if there is no time to check.
     /// </param>
-    public byte[]? ForClient(string user, long admittedAt = 0)
+    /// <param name="password">The hash of an unconfirmed login's password (<see cref="LoginGuard"/>), or empty.</param>
+    public byte[]? ForClient(string user, long admittedAt = 0, string password = "")
     {
         if (group.AppliedVersion < GroupVersion.OrderedRights || !users.AreReplicated(nodeStatus))
             return null;
@@ -45,11 +46,11 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
             admittedAt = 0;
 
         long revision = users.Replicated.Revision;
-        if (_key != (user, revision, admittedAt))
+        if (_key != (user, revision, admittedAt, password))
         {
-            _key = (user, revision, admittedAt);
+            _key = (user, revision, admittedAt, password);
             _header = admittedAt > 0 ? UserPayload.AnonymousHeader(revision, admittedAt)
-                : UserPayload.Header(user, revision, users.Replicated.TryFind(user, out _));
+                : UserPayload.Header(user, revision, users.Replicated.TryFind(user, out _), password);
         }
 
         return _header;

@@ -28,7 +28,14 @@ internal sealed class SharedItemValues(CommandContext context, ShardState state)
         _ => false,
     };
 
-    public void StoreUser(string name, byte[] rules) => Users.Adopt(name, AclText.Decode(rules));
+    public void StoreUser(string name, byte[] rules)
+    {
+        string text = AclText.Decode(rules);
+        if (context.Version >= GroupVersion.CurrentPasswords && SharedUser.Unwrap(text) is { } user)
+            Users.Adopt(name, user.Rules, user.InheritsPasswords);
+        else
+            Users.Adopt(name, text);
+    }
 
     /// <summary>Caches a script, and exempts it from eviction. Returns an error, or an empty string.</summary>
     public string StoreScript(string sha1, byte[] text)
@@ -67,6 +74,11 @@ internal sealed class SharedItemValues(CommandContext context, ShardState state)
 
         // Gossip is the protocol of release 0.2.0. Without it, the other groups' versions are unknown.
         int version = state.Coordination.IsGossiping ? GroupVersion.Oldest : GroupVersion.Redis88Details;
-        return AclText.Bytes(AclText.Rules(rights, version));
+        string portable = AclText.Rules(rights, version);
+        if (context.Version < GroupVersion.CurrentPasswords)
+            return AclText.Bytes(portable);
+
+        SharedUser whole = new(AclText.Rules(rights, GroupVersion.CurrentPasswords), Users.InheritsPasswords(user));
+        return AclText.Bytes(whole.Wrap(portable));
     }
 }

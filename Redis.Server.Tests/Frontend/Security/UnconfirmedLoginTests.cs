@@ -1,0 +1,129 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Security;
+
+/// <summary>Logins that have passed no barrier, with and without the header that names their password.</summary>
+[TestFixture(GroupVersion.CurrentPasswords - 1)]
+[TestFixture(GroupVersion.CurrentPasswords)]
+internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
+{
+    private SimulatedClient _admin = null!;
+
+    [SetUp]
+    public void Start()
+    {
+        const string Options = "--requirepass old --user app on >old ~* &* +@all --raft.follower-reads stale";
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = Options }) { VersionLimit = version };
+        Cluster.Form();
+        _admin = Cluster[1].Connect();
+        Administer("AUTH old", "SET k private");
+    }
+
+    [Test]
+    [LongInGate(DefaultCases = 2)]
+    public void TheNodesRevokedPassword_ReachesNoData_AtANodeThatLags(
+        [Values("SET k changed", "READONLY;GET k", "GET k", "MONITOR", "SUBSCRIBE c", "ACL SETUSER x")] string requests)
+    {
+        Cluster.Converge();
+        Cluster[3].WithholdEntries();
+        RevokeTheNodesPassword();
+        SimulatedClient client = Cluster[3].Connect();
+        List<string> received = [];
+        client.Received = reply => received.Add(SimulatedClient.Format(reply));
+        client.Send(["AUTH default old", .. requests.Split(';')]);
+        Cluster.RunFor(100);
+        _admin.Call("PUBLISH c private");
+        Cluster[3].WithholdEntries(false);
+        Cluster.RunUntil(() => client.IsClosed);
+
+        Assert.That(received, Does.Contain("OK").And.None.Contains("private"));
+        Assert.That(_admin.Pipeline("GET k", "ACL GETUSER x"), Is.EqualTo(["private", "nil"]));
+    }
+
+    [Test]
+    public void AClient_StaysLoggedIn_WhenItRevokesItsOwnPassword([Values(1, 2)] int node) => Assert.That(
+        Cluster[node].Connect().Pipeline("AUTH default old", "CONFIG SET raft.cluster-password new",
+            "ACL SETUSER default >new", "ACL SETUSER default <old", "SET k v"),
+        Is.All.EqualTo("OK"));
+
+    [Test]
+    public void ABlockedClient_OutlivesItsPassword_AlsoIfItsCommandIsProposedAgain()
+    {
+        SimulatedClient worker = Cluster[3].Connect();
+        worker.Send("AUTH default old", "BLPOP jobs 0");
+        Cluster.RunFor(100);
+        RevokeTheNodesPassword();
+        Cluster[2].Configure("raft.cluster-password", "new");
+        Cluster[3].Configure("raft.cluster-password", "new");
+        Cluster.Network.Reset(3, 1);
+        Cluster.RunFor(3000);
+        _admin.Call("RPUSH jobs one");
+
+        Assert.That((worker.Read(), worker.Read()), Is.EqualTo(("OK", "[jobs, one]")));
+    }
+
+    [Test]
+    public void WithoutALeader_AnOperatorLogsIn_AndWeakerReadsWork()
+    {
+        Cluster.Converge();
+        Cluster.Network.Partition(3);
+        Cluster.RunUntil(() => !Cluster[3].KnowsLeader);
+        TimeSpan began = Cluster.Now;
+
+        Assert.That(Cluster[3].Connect().Pipeline("AUTH app old", "CONFIG GET port", "READONLY", "GET k"),
+            Is.EqualTo(["OK", "[port, 6379]", "OK", "private"]));
+        Assert.That(Cluster.Now - began, Is.LessThan(TimeSpan.FromMilliseconds(100)));
+    }
+
+    [Test]
+    public void AWriteThatOutlastsTheOutage_IsNotApplied()
+    {
+        Cluster.Network.Partition(3);
+        Administer("ACL SETUSER app resetpass >new");
+        Cluster.RunFor(13_000);
+        SimulatedClient client = Cluster[3].Connect();
+        client.Send("AUTH app old", "MULTI", "SET k changed", "EXEC");
+        Cluster.RunFor(100);
+        Cluster.Network.Heal();
+        Cluster.RunFor(5000);
+
+        Assert.That((client.IsClosed, _admin.Call("GET k")), Is.EqualTo((true, "private")));
+    }
+
+    [Test]
+    public void AValidClient_IsServedAcrossAnElection()
+    {
+        Cluster.Network.Partition(1);
+
+        Assert.That(Cluster[3].Connect().Pipeline("AUTH old", "SET k v"), Is.All.EqualTo("OK"));
+    }
+
+    [Test]
+    public void TheNodesPassword_CostsNoRoundTrip_OnceTheHeaderNamesIt()
+    {
+        TimeSpan roundTrip = TimeSpan.FromMilliseconds(40);
+        foreach (SimulatedNode from in Cluster.Nodes)
+        {
+            foreach (SimulatedNode to in Cluster.Nodes.Except([from]))
+                Cluster.Network.Delay(from.Id, to.Id, roundTrip / 2);
+        }
+
+        Cluster.RunFor(3000);
+        double allowed = version < GroupVersion.CurrentPasswords ? 2.5 : 1.5;
+        foreach ((int node, string request) in new[] { (1, "GET k"), (1, "SET k v"), (2, "GET k"), (2, "SET k v") })
+        {
+            Cluster.RunFor(300);
+            TimeSpan began = Cluster.Now;
+            string[] requests = ["AUTH old", "INFO server", "SELECT 1", request];
+            Assert.That(Array.ConvertAll(requests, Cluster[node].Connect().Call), Has.None.StartsWith("-"));
+            Assert.That((Cluster.Now - began) / roundTrip, Is.LessThan(allowed), $"{request} at n{node}");
+        }
+    }
+
+    private void RevokeTheNodesPassword() =>
+        Administer("ACL SETUSER default >new", "CONFIG SET raft.cluster-password new", "ACL SETUSER default <old");
+
+    private void Administer(params string[] requests) => Assert.That(_admin.Pipeline(requests), Is.All.EqualTo("OK"));
+}

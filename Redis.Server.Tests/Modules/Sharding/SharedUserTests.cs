@@ -1,0 +1,60 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Modules.Sharding;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Modules.Sharding;
+
+/// <summary>A user means the same in all groups.</summary>
+internal sealed class SharedUserTests
+{
+    [Test]
+    public void ALaterReleasesRule_AndInheritedPasswords_ReachAllGroups()
+    {
+        using SimulatedShards shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });
+        foreach ((string rules, string reply, bool inherits) in new[]
+        {
+            ("+@all -sentinel|failover", "no permissions", true), (">pw", "no permissions", false),
+            ("+@all", "OK", false),
+        })
+        {
+            Assert.That(shards[1].Call($"ACL SETUSER app {rules}"), Is.EqualTo("OK"));
+            foreach (SimulatedShard group in shards.Groups)
+            {
+                Assert.That(group.Call("ACL DRYRUN app SENTINEL FAILOVER m"), Does.Contain(reply));
+                Assert.That(ReplicatedUsers.Of(group.Leader!.Server.Context).InheritsPasswords("app"),
+                    Is.EqualTo(inherits));
+            }
+        }
+    }
+
+    [Test]
+    public void SuchARule_IsRefused_WhileItWouldNotReachThem()
+    {
+        using SimulatedShards shards =
+            SimulatedShards.Start(new ClusterSettings { Nodes = 1, VersionLimit = 10 });
+
+        Assert.That(shards[0].Call("ACL SETUSER app (+@all -sentinel|failover)"), Does.Contain("group version 11"));
+        Assert.That(shards[0].Call("ACL SETUSER app +@all -sentinel|master"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AnEarlierGroup_ReadsThePortableRules()
+    {
+        const string Portable = "on sanitize-payload ~a resetchannels +@all";
+        string text = new SharedUser($"{Portable} -sentinel|failover", InheritsPasswords: true).Wrap(Portable);
+
+        Assert.That(AclText.Rules(AclRules.ForSerialized(Workload.Table, GroupVersion.OldestPeer).Parse(text)),
+            Is.EqualTo(Portable));
+    }
+
+    [Test]
+    public void AClient_OutlivesItsPassword_InAllGroups()
+    {
+        using SimulatedShards shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });
+
+        Assert.That(shards[0].Nodes[0].Connect().Pipeline("ACL SETUSER app on >old ~* +@all", "AUTH app old",
+            "ACL SETUSER app resetpass >new", "SET a 1", "SET b 1", "SET c 1"), Is.All.EqualTo("OK"));
+    }
+}

@@ -1,0 +1,61 @@
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Requests;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Clients;
+
+/// <summary>
+/// Checks an unconfirmed login again once this node has caught up, and closes its connection if the password was
+/// revoked. No request waits for this, and an idle connection is checked too. Thread-safe.
+/// </summary>
+internal sealed class LoginVerifier(
+    IReadBarrier readBarrier, NodeStatus nodeStatus, UserDirectory users, ClientRegistry clients)
+{
+    private bool _isDue;
+
+    /// <summary>Begins the barrier that decides the client's login, if one is needed.</summary>
+    public void Verify(ClientConnection client)
+    {
+        ClientLogin login = client.Session.Login;
+        if (!login.IsUnconfirmed)
+            return;
+
+        if (nodeStatus.State != NodeState.Up)
+            VerifyAtNextTick();
+        else if (login.TryAwaitBarrier())
+            BeginBarrier(client, login);
+    }
+
+    public void VerifyAtNextTick() => Volatile.Write(ref _isDue, true);
+
+    /// <summary>Requires that a barrier has passed which began after the login was sent.</summary>
+    public void Decide(ClientConnection client, ClientLogin login)
+    {
+        if (!users.IsRevoked(login))
+            login.IsUnconfirmed = false;
+        else if (ReferenceEquals(client.Session.Login, login))
+            client.End(ConnectionState.Killed);
+    }
+
+    public void OnTick()
+    {
+        if (nodeStatus.State != NodeState.Up || !Interlocked.Exchange(ref _isDue, false))
+            return;
+
+        foreach (ClientConnection client in clients.InAnyOrder)
+            Verify(client);
+    }
+
+    private void BeginBarrier(ClientConnection client, ClientLogin login) =>
+        readBarrier.BeginAcrossElections(hasPassed =>
+        {
+            if (hasPassed && nodeStatus.State == NodeState.Up)
+            {
+                Decide(client, login);
+                return;
+            }
+
+            login.OnBarrierFailed();
+            VerifyAtNextTick();
+        });
+}

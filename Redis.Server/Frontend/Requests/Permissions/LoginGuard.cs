@@ -1,0 +1,114 @@
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Security;
+
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Keeps one connection's revoked password from reaching data while its login is unconfirmed. That is a login that has
+/// passed no barrier, because the node had no leader, or because it has the nodes' credentials. Network thread only.
+/// </summary>
+/// <remarks>
+/// <code>
+/// request                       protection                                      if no barrier can pass
+/// a read or a write             its header names the password, and it is        like any other request
+///                               checked at its position in the log
+/// the same, before version 11   waits for a barrier                             refused
+/// a weaker read                 waits for a barrier                             served
+/// MONITOR, SYNC and the like    waits for a barrier                             served
+/// a subscription                is checked at its position in the log           like any other subscription
+/// </code>
+/// </remarks>
+internal sealed class LoginGuard(PipelineContext node, ClientConnection client, RequestBarrier barrier)
+{
+    // The login as long as it is unconfirmed, and where its request ends in the client's input.
+    private ClientLogin? _login;
+    private long _loginEnd;
+
+    // A restarted leader accepts requests before it has applied its log. They have no header until it knows its
+    // group version.
+    private bool _lacksHeaders;
+
+    /// <summary>Whether any request of this batch may have to wait.</summary>
+    public bool IsActive => _login is not null || _lacksHeaders;
+
+    /// <summary>The hash that the headers of this batch must have; empty for none.</summary>
+    public string PasswordForHeader { get; private set; } = "";
+
+    private bool IsUnchecked => _login is { IsUnconfirmed: true } && PasswordForHeader.Length == 0;
+
+    private bool MayReadStale => node.Group.IsFollower
+        ? client.Requests.AllowsFollowerReads && node.Options.Raft.FollowerReads == FollowerReads.Stale
+        : node.Options.Raft.QuorumReads == QuorumReads.No;
+
+    /// <summary>A login ends its batch, so it is first seen here.</summary>
+    public void OnBatchStarting(long bytesParsed)
+    {
+        node.Logins.UpgradePeerToAclUser(client.Session);
+        ClientLogin login = client.Session.Login;
+        if (login.IsUnconfirmed)
+            DecideIfCaughtUp(login, bytesParsed);
+
+        int version = node.Group.AppliedVersion;
+        _login = login.IsUnconfirmed ? login : null;
+        _lacksHeaders = version < GroupVersion.OrderedRights && node.Logins.MayLackUsers;
+        PasswordForHeader = _login is not null && version >= GroupVersion.CurrentPasswords ? login.Password : "";
+    }
+
+    /// <summary>
+    /// Has the login verified. That barrier precedes a write, so that a client which changes its own password stays
+    /// logged in. Otherwise it is deferred, because the client's first read would wait for its round trip.
+    /// </summary>
+    public void OnBatchStaged(bool hasWrite)
+    {
+        client.Requests.IsLoginUnchecked = IsUnchecked;
+        if (_login is null)
+            return;
+
+        bool mayDelayRead = node.Control.HasPeers && node.Group.State.Leader != 0;
+        if (hasWrite || !mayDelayRead)
+            node.Logins.Verifier.Verify(client);
+        else
+            node.Logins.Verifier.VerifyAtNextTick();
+    }
+
+    /// <summary>Whether an allowed request waits for the connection's barrier.</summary>
+    public bool MustWait(Command command, CommandArgs args)
+    {
+        if (!IsActive || !barrier.IsDue)
+            return false;
+        if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))
+            return false;
+
+        if (command is LocalCommand { Role: not (LocalRole.SetUser or LocalRole.DeleteUser or LocalRole.Unblock) } own)
+            return _login is not null && ReachesData(own, args);
+        if (_lacksHeaders && !node.Group.IsFollower)
+            return true;
+        if (_login is not null && MayReadStale && !command.EntersLog)
+            return true;
+
+        barrier.SurvivesElection = IsUnchecked && node.Group.ForwardsRequests;
+        return IsUnchecked;
+    }
+
+    /// <summary>Other local commands stay prompt, because nodes and operators repair the cluster with them.</summary>
+    private static bool ReachesData(LocalCommand command, CommandArgs args)
+    {
+        bool showsData = command.Role == LocalRole.Observe
+            || (command.WaitsAtFollowers && command.NeedsAllWrites(args));
+        return command.IsWrite || (showsData && command.Has(CommandFlags.Admin));
+    }
+
+    private void DecideIfCaughtUp(ClientLogin login, long bytesParsed)
+    {
+        if (!ReferenceEquals(login, _login))
+        {
+            _loginEnd = bytesParsed;
+            if (barrier.HasPassedFor(_loginEnd))
+                login.IsUnconfirmed = false;
+        }
+        else if (barrier.HasPassedFor(_loginEnd))
+        {
+            node.Logins.Verifier.Decide(client, login);
+        }
+    }
+}
