@@ -16,6 +16,7 @@ checks_of_part() {
             check "The soak of the library's nodes" library_harness nodes "$first_seed" 300
             check "The soak of the server" server_harness simulate 150 "$first_seed"
             check "The soak of snapshots" server_harness generate-logs 180 "$first_seed"
+            check "The soak of users" server_harness simulate-access 60 "$first_seed"
             check "The soak of several groups" server_harness simulate-groups 30 "$first_seed" ;;
         planted-*)
             ensure_built

@@ -23,6 +23,8 @@ internal static class Program
             case ["generate-logs", string seconds, string seed]:
                 return GeneratedLogProperties.Soak(
                     Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
+            case ["simulate-access", string seconds, string seed]:
+                return AccessRun.Soak(Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
             case ["print", string seed]:
                 Console.WriteLine(ScheduleOf(seed));
                 return 0;
@@ -43,7 +45,7 @@ internal static class Program
                 Console.Error.WriteLine(
                     "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | print SEED | shrink SEED|FILE | replay SEED|FILE"
                     + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE | build-release COMMIT"
-                    + " | generate-logs SECONDS FIRST-SEED");
+                    + " | generate-logs SECONDS FIRST-SEED | simulate-access SECONDS FIRST-SEED");
                 return 2;
         }
     }

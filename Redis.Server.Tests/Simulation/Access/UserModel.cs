@@ -1,0 +1,55 @@
+using System.Collections.Immutable;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>A user of the <see cref="UserModel"/>.</summary>
+/// <param name="Passwords">None stands for nopass.</param>
+/// <param name="Grants">The rules of <see cref="UserModel.Grants"/> that it has.</param>
+/// <param name="IsOn">Whether it may log in.</param>
+internal sealed record ModelUser(ImmutableList<string> Passwords, ImmutableList<string> Grants, bool IsOn = true)
+{
+    public string PasswordRules => Passwords.IsEmpty ? "nopass" : $"resetpass >{string.Join(" >", Passwords)}";
+
+    public string PermissionRules =>
+        $"resetkeys resetchannels -@all +raft.peer +multi +exec +eval +subscribe {string.Join(' ', Grants)}";
+
+    public string Rules => $"{(IsOn ? "on" : "off")} {PasswordRules} {PermissionRules}";
+
+    public bool Accepts(string password) => IsOn && (Passwords.IsEmpty || Passwords.Contains(password));
+}
+
+/// <summary>
+/// Every version of the users. One change runs at a time, so a request may see any version from the one that was
+/// acknowledged when it was sent to the newest one. The model shares no code with the server's ACL.
+/// </summary>
+internal sealed class UserModel
+{
+    public static readonly ImmutableList<string> Grants = ["+scard", "+sadd", "~a", "~b", "&a", "&b"];
+
+    /// <summary>The users in every node's configuration.</summary>
+    public static readonly ImmutableSortedDictionary<string, ModelUser> Configured =
+        ImmutableSortedDictionary.Create<string, ModelUser>(StringComparer.Ordinal)
+            .Add("default", new([], Grants)).Add("ann", new(["p0"], Grants));
+
+    private readonly List<ImmutableSortedDictionary<string, ModelUser>> _versions = [Configured];
+
+    public int Acknowledged { get; private set; }
+
+    public int Newest => _versions.Count - 1;
+
+    public ImmutableSortedDictionary<string, ModelUser> Users => _versions[^1];
+
+    /// <summary>Adds a version, which is acknowledged when <paramref name="change"/> returns.</summary>
+    public void Change(ImmutableSortedDictionary<string, ModelUser> users, Action change)
+    {
+        _versions.Add(users);
+        change();
+        Acknowledged = Newest;
+    }
+
+    /// <summary>A user in a range of versions; null where it does not exist.</summary>
+    public IEnumerable<ModelUser?> History(string name, int first, int? last = null) =>
+        _versions[first..((last ?? Newest) + 1)].Select(users => users.GetValueOrDefault(name));
+
+    public bool WasEverDeleted(string name) => History(name, 0).SkipWhile(user => user is null).Contains(null);
+}
