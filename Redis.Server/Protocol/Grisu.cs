@@ -127,7 +127,7 @@ internal static class Grisu
     }
 
     /// <summary>10^Power, rounded to Significand * 2^Exponent with 64 significant bits.</summary>
-    private readonly record struct Scale(int Power, ulong Significand, int Exponent)
+    internal readonly record struct Scale(int Power, ulong Significand, int Exponent)
     {
         public static Scale Of(int power)
         {

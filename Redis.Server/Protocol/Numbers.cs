@@ -150,7 +150,7 @@ internal static class Numbers
     /// </summary>
     public static bool TryParseDouble(ReadOnlySpan<byte> text, out double value)
     {
-        if (TryParseShortDecimal(text, out value))
+        if (TryParseShortDecimal(text, out value) || PlainDecimal.TryParse(text, out value))
             return true;
         if (text.IsEmpty)
             return false;
@@ -223,6 +223,8 @@ internal static class Numbers
     /// <summary>printf's %.17g, "inf" and "-inf": how Redis 7.0 writes a double. Returns the length.</summary>
     public static int FormatDouble17Digits(double value, Span<byte> destination)
     {
+        if (PlainDecimal.TryFormat17Digits(value, destination, out int length))
+            return length;
         if (double.IsInfinity(value))
         {
             ReadOnlySpan<byte> name = value > 0 ? "inf"u8 : "-inf"u8;
