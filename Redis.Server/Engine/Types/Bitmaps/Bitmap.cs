@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Numerics;
-using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 
 namespace Redis.Server.Engine.Types;
@@ -30,34 +29,11 @@ internal static class Bitmap
     {
         int start = (int)(first >> 3);
         int end = (int)(last >> 3);
-        long count = Count(bytes[start..(end + 1)]);
+        long count = PopulationCount.Of(bytes[start..(end + 1)]);
         // Whole bytes were counted. Subtract the bits before the range and those after it.
         count -= BitOperations.PopCount((uint)(bytes[start] & ~(0xFF >> (int)(first & 7))));
         count -= BitOperations.PopCount((uint)(bytes[end] & (0x7F >> (int)(last & 7))));
         return count;
-    }
-
-    public static long Count(ReadOnlySpan<byte> bytes)
-    {
-        // Four independent sums hide the three-cycle latency of popcount.
-        ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(bytes);
-        long a = 0, b = 0, c = 0, d = 0;
-        int i = 0;
-        for (; i + 4 <= words.Length; i += 4)
-        {
-            a += BitOperations.PopCount(words[i]);
-            b += BitOperations.PopCount(words[i + 1]);
-            c += BitOperations.PopCount(words[i + 2]);
-            d += BitOperations.PopCount(words[i + 3]);
-        }
-
-        for (; i < words.Length; i++)
-            a += BitOperations.PopCount(words[i]);
-
-        foreach (byte rest in bytes[(words.Length * sizeof(ulong))..])
-            a += BitOperations.PopCount(rest);
-
-        return a + b + c + d;
     }
 
     /// <summary>

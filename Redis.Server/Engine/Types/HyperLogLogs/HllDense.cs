@@ -1,3 +1,6 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics;
+
 namespace Redis.Server.Engine.Types;
 
 /// <summary>
@@ -8,6 +11,11 @@ internal static class HllDense
     public const int BitsPerRegister = 6;
 
     private const int Mask = (1 << BitsPerRegister) - 1;
+
+    // A vector holds 16 registers of one byte each. Packed, they fill only 12 of the 16 bytes that are loaded or
+    // stored, so the last registers are always left to the scalar loop.
+    private const int VectorBytes = 16;
+    private const int PackedBytes = 12;
 
     public static byte Get(ReadOnlySpan<byte> registers, int index)
     {
@@ -55,6 +63,13 @@ internal static class HllDense
     /// <summary>Sets each <paramref name="maxima"/>[i] to the greater of itself and register i.</summary>
     public static void MergeInto(ReadOnlySpan<byte> registers, Span<byte> maxima)
     {
+        while (Vector128.IsHardwareAccelerated && registers.Length >= VectorBytes)
+        {
+            Vector128.Max(Unpack(Vector128.Create(registers)), Vector128.Create<byte>(maxima)).CopyTo(maxima);
+            registers = registers[PackedBytes..];
+            maxima = maxima[VectorBytes..];
+        }
+
         for (; registers.Length >= 3; registers = registers[3..], maxima = maxima[4..])
         {
             int bits = registers[0] | (registers[1] << 8) | (registers[2] << 16);
@@ -63,5 +78,41 @@ internal static class HllDense
             maxima[2] = Math.Max(maxima[2], (byte)((bits >> 12) & Mask));
             maxima[3] = Math.Max(maxima[3], (byte)(bits >> 18));
         }
+    }
+
+    /// <summary>Sets each register i to <paramref name="values"/>[i], which must be below 64.</summary>
+    public static void SetAll(Span<byte> registers, ReadOnlySpan<byte> values)
+    {
+        while (Vector128.IsHardwareAccelerated && registers.Length >= VectorBytes)
+        {
+            Pack(Vector128.Create(values)).CopyTo(registers);
+            registers = registers[PackedBytes..];
+            values = values[VectorBytes..];
+        }
+
+        for (int i = 0; i < values.Length; i++)
+            Set(registers, i, values[i]);
+    }
+
+    /// <summary>Gives each 24 bits a lane of 32, then each 12 bits a half of it, and each 6 bits a byte.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector128<byte> Unpack(Vector128<byte> packed)
+    {
+        Vector128<uint> lanes = Vector128.Shuffle(
+            packed, Vector128.Create((byte)0, 1, 2, 0, 3, 4, 5, 0, 6, 7, 8, 0, 9, 10, 11, 0)).AsUInt32();
+        lanes = (lanes & Vector128.Create(0x0000_0FFFu)) | ((lanes << 4) & Vector128.Create(0x0FFF_0000u));
+        lanes = (lanes & Vector128.Create(0x003F_003Fu)) | ((lanes << 2) & Vector128.Create(0x3F00_3F00u));
+        return lanes.AsByte();
+    }
+
+    /// <summary>Reverses <see cref="Unpack"/>. The last four bytes of the result have no meaning.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector128<byte> Pack(Vector128<byte> values)
+    {
+        Vector128<uint> lanes = values.AsUInt32();
+        lanes = (lanes & Vector128.Create(0x003F_003Fu)) | ((lanes & Vector128.Create(0x3F00_3F00u)) >> 2);
+        lanes = (lanes & Vector128.Create(0x0000_0FFFu)) | ((lanes & Vector128.Create(0x0FFF_0000u)) >> 4);
+        return Vector128.Shuffle(
+            lanes.AsByte(), Vector128.Create((byte)0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 0, 0, 0, 0));
     }
 }

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Redis.Server.Engine.Types;
 
 /// <summary>
@@ -93,18 +95,33 @@ internal static class HllSparse
     /// </summary>
     private static bool TryFind(ReadOnlySpan<byte> runs, int index, out Run found, out int previous)
     {
-        previous = 0;
-        foreach (Run run in new Runs(runs))
+        // This loop is most of a PFADD's time, so it reads only the lengths.
+        int before = 0;
+        for (int position = 0, first = 0; position < runs.Length;)
         {
-            if (index <= run.Last)
+            byte opcode = runs[position];
+            int next = position + 1;
+            int lastOffset = opcode >= ValuesOpcode ? opcode & LengthMask : opcode;
+            if (lastOffset >= LongZerosOpcode)
             {
-                found = run;
-                return run.Position + run.Size <= runs.Length;
+                if (next == runs.Length)
+                    break;
+                lastOffset = ((opcode & ~LongZerosOpcode) << 8) | runs[next++];
             }
 
-            previous = run.Position;
+            if (index <= first + lastOffset)
+            {
+                found = new Run(position, next - position, first, lastOffset + 1, ValueOf(opcode));
+                previous = before;
+                return true;
+            }
+
+            first += lastOffset + 1;
+            before = position;
+            position = next;
         }
 
+        previous = 0;
         found = default;
         return false;
     }
@@ -124,6 +141,9 @@ internal static class HllSparse
 
         return size;
     }
+
+    private static byte ValueOf(byte opcode) =>
+        (byte)(opcode >= ValuesOpcode ? ((opcode & ~ValuesOpcode) >> 2) + 1 : 0);
 
     private static int WriteRun(Span<byte> destination, byte value, int length)
         => value == 0 ? WriteZeros(destination, length) : WriteValues(destination, value, length);
@@ -174,6 +194,7 @@ internal static class HllSparse
 
         public readonly Runs GetEnumerator() => this;
 
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         public bool MoveNext()
         {
             if (_position >= _bytes.Length || _first > HyperLogLog.Registers)
@@ -185,13 +206,11 @@ internal static class HllSparse
             return true;
         }
 
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         private readonly Run Decode(byte opcode)
         {
             if (opcode >= ValuesOpcode) // 1vvvvvxx
-            {
-                byte value = (byte)(((opcode & ~ValuesOpcode) >> 2) + 1);
-                return new Run(_position, Size: 1, _first, Length: (opcode & LengthMask) + 1, value);
-            }
+                return new Run(_position, Size: 1, _first, Length: (opcode & LengthMask) + 1, ValueOf(opcode));
 
             if (opcode >= LongZerosOpcode) // 01xxxxxx xxxxxxxx
             {

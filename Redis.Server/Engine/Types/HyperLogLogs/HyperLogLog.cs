@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.Intrinsics;
 
 namespace Redis.Server.Engine.Types;
 
@@ -93,16 +94,20 @@ internal static class HyperLogLog
             return true;
         }
 
+        int covered = 0;
         foreach (HllSparse.Run run in new HllSparse.Runs(registers))
         {
-            if (run.First + run.Length > Registers)
+            covered += run.Length;
+            if (covered > Registers)
                 return false;
+            if (run.Value == 0)
+                continue;
 
             foreach (ref byte maximum in maxima.Slice(run.First, run.Length))
                 maximum = Math.Max(maximum, run.Value);
         }
 
-        return HllSparse.IsComplete(registers);
+        return covered == Registers;
     }
 
     /// <summary>Estimates the cardinality. Returns false if the sparse registers are corrupt.</summary>
@@ -130,8 +135,20 @@ internal static class HyperLogLog
     {
         Span<int> histogram = stackalloc int[64];
         histogram.Clear();
-        foreach (byte register in maxima)
-            histogram[register]++;
+        if (Vector256.IsHardwareAccelerated)
+        {
+            // Registers rarely exceed 25, and that many passes with wide vectors take less time than one without.
+            for (int value = 0, left = maxima.Length; left > 0; value++)
+            {
+                histogram[value] = maxima.Count((byte)value);
+                left -= histogram[value];
+            }
+        }
+        else
+        {
+            foreach (byte register in maxima)
+                histogram[register]++;
+        }
 
         return Estimate(histogram);
     }

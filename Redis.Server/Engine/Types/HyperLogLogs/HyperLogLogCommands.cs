@@ -140,12 +140,7 @@ internal static class HyperLogLogCommands
             return;
         }
 
-        for (int i = 0; i < maxima.Length; i++)
-        {
-            if (maxima[i] != 0)
-                editor.Raise(i, maxima[i]);
-        }
-
+        editor.RaiseAll(maxima);
         HyperLogLog.Invalidate(editor.Value);
         StoreEdits(context, args[1], keyIndex, editor);
         context.Keyspace.SignalModified(args[1], EventClass.String, "pfadd"u8);

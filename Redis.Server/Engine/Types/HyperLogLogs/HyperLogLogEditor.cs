@@ -42,6 +42,22 @@ internal ref struct HyperLogLogEditor
         return change;
     }
 
+    /// <summary>Raises each register i to <paramref name="maxima"/>[i], which must not be lower than it.</summary>
+    public void RaiseAll(scoped ReadOnlySpan<byte> maxima)
+    {
+        // The sparse bytes depend on the order of the changes, so they are made one by one, as in Redis.
+        for (int register = 0; HyperLogLog.IsSparse(_value); register++)
+        {
+            int zeros = maxima[register..].IndexOfAnyExcept((byte)0);
+            if (zeros < 0)
+                return;
+            register += zeros;
+            Raise(register, maxima[register]);
+        }
+
+        HllDense.SetAll(_value[HyperLogLog.HeaderLength..], maxima);
+    }
+
     /// <summary>Converts to the dense encoding. Returns false if the sparse registers are corrupt.</summary>
     public bool TryMakeDense()
     {
