@@ -87,7 +87,8 @@ internal static class GeoArguments
     {
         // Large enough for any double in fixed-point notation.
         Span<byte> text = stackalloc byte[400];
-        distance.TryFormat(text, out int length, "F4", CultureInfo.InvariantCulture);
+        if (!PlainDecimal.TryFormat4Decimals(distance, text, out int length))
+            distance.TryFormat(text, out length, "F4", CultureInfo.InvariantCulture);
         reply.BulkString(text[..length]);
     }
 

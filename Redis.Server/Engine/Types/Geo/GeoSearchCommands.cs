@@ -77,20 +77,20 @@ internal static class GeoSearchCommands
             return;
         }
 
-        List<GeoMatch> matches = source == null ? [] : Search(context, source, query);
+        GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(context.Version) };
+        List<GeoMatch> matches = source == null ? [] : Search(context, source, query, shape);
         int count = (int)Math.Min(matches.Count, query.HasCount ? query.Count : int.MaxValue);
         if (query.Order != GeoOrder.Unsorted)
-            Sort(matches, query.Order, count, context.Version);
+            Sort(matches, shape, query.Order, count, context.Version);
         ReadOnlySpan<GeoMatch> wanted = CollectionsMarshal.AsSpan(matches)[..count];
         if (!query.IsStored)
-            Reply(context, query, wanted);
+            Reply(context, query, shape, wanted);
         else
-            Store(context, args[query.StoreKeyIndex], query, wanted, kind);
+            Store(context, args[query.StoreKeyIndex], query, shape, wanted, kind);
     }
 
-    private static List<GeoMatch> Search(CommandContext context, SortedSetValue source, GeoQuery query)
+    private static List<GeoMatch> Search(CommandContext context, SortedSetValue source, GeoQuery query, GeoShape shape)
     {
-        GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(context.Version) };
         List<GeoMatch> matches = [];
         GeoHash last = default;
 
@@ -125,11 +125,10 @@ internal static class GeoSearchCommands
         {
             context.Request.Work += workPerMember;
             double score = cursor.Score;
-            GeoPoint point = GeoHash.PointOf(score);
-            if (shape.Contains(point, out double distance))
+            if (shape.Contains(GeoHash.PointOf(score), out double chord))
             {
                 context.Budget.ChargeTemporary(bytesPerMatch + (long)cursor.Member.Text.Length);
-                matches.Add(new GeoMatch(cursor.Member.ToArray(), score, point, distance));
+                matches.Add(new GeoMatch(cursor.Member.ToArray(), score, chord, DiscoveryOrder: matches.Count));
             }
 
             if (left > 1)
@@ -142,18 +141,23 @@ internal static class GeoSearchCommands
     /// result short, Redis uses an unstable partial sort. This method reproduces that sort in order to select the same
     /// members as Redis, provided that all nodes of the Raft group support it.
     /// </summary>
-    private static void Sort(List<GeoMatch> matches, GeoOrder order, int wanted, int groupVersion)
+    private static void Sort(List<GeoMatch> matches, GeoShape shape, GeoOrder order, int wanted, int groupVersion)
     {
         int sign = order == GeoOrder.NearestFirst ? 1 : -1;
         Span<GeoMatch> unsorted = CollectionsMarshal.AsSpan(matches);
-        for (int i = 0; i < unsorted.Length; i++)
-            unsorted[i] = unsorted[i] with { DiscoveryOrder = i };
         if (wanted < matches.Count && groupVersion >= GroupVersion.RedisTieOrder)
             new PartialSort<GeoMatch>(unsorted, Compare, CompareStable).Run(0, wanted - 1);
         else
             matches.Sort(CompareStable);
 
-        int Compare(GeoMatch a, GeoMatch b) => sign * a.Distance.CompareTo(b.Distance);
+        int Compare(GeoMatch a, GeoMatch b)
+        {
+            if (GeoRuler.IsClearlyShorter(a.Chord, b.Chord))
+                return -sign;
+            if (GeoRuler.IsClearlyShorter(b.Chord, a.Chord))
+                return sign;
+            return a.Score == b.Score ? 0 : sign * shape.DistanceTo(a.Score).CompareTo(shape.DistanceTo(b.Score));
+        }
 
         int CompareStable(GeoMatch a, GeoMatch b)
         {
@@ -162,7 +166,7 @@ internal static class GeoSearchCommands
         }
     }
 
-    private static void Reply(CommandContext context, GeoQuery query, ReadOnlySpan<GeoMatch> matches)
+    private static void Reply(CommandContext context, GeoQuery query, GeoShape shape, ReadOnlySpan<GeoMatch> matches)
     {
         RespWriter reply = context.Reply;
         int extras = (query.WithDistance ? 1 : 0) + (query.WithHash ? 1 : 0) + (query.WithPoint ? 1 : 0);
@@ -173,16 +177,21 @@ internal static class GeoSearchCommands
                 reply.ArrayHeader(extras + 1);
             reply.BulkString(match.Member);
             if (query.WithDistance)
-                GeoArguments.ReplyDistance(reply, match.Distance / query.Unit);
+            {
+                if (!GeoRuler.TryEstimateForReply(match.Chord, query.Unit, out double distance))
+                    distance = shape.DistanceTo(match.Score) / query.Unit;
+                GeoArguments.ReplyDistance(reply, distance);
+            }
+
             if (query.WithHash)
                 reply.Integer((long)match.Score);
             if (query.WithPoint)
-                GeoArguments.ReplyPoint(context, match.Point);
+                GeoArguments.ReplyPoint(context, GeoHash.PointOf(match.Score));
         }
     }
 
     private static void Store(
-        CommandContext context, ReadOnlySpan<byte> key, GeoQuery query, ReadOnlySpan<GeoMatch> matches,
+        CommandContext context, ReadOnlySpan<byte> key, GeoQuery query, GeoShape shape, ReadOnlySpan<GeoMatch> matches,
         GeoQueryKind kind)
     {
         if (matches.Length > 0)
@@ -195,7 +204,7 @@ internal static class GeoSearchCommands
             foreach (ref readonly GeoMatch match in matches)
             {
                 context.Budget.ChargeResult(set, match.Member.Length);
-                set.Set(match.Member, query.StoresDistance ? match.Distance / query.Unit : match.Score,
+                set.Set(match.Member, query.StoresDistance ? shape.DistanceTo(match.Score) / query.Unit : match.Score,
                     context.Options);
             }
 
@@ -212,6 +221,5 @@ internal static class GeoSearchCommands
         context.Reply.Integer(matches.Length);
     }
 
-    private readonly record struct GeoMatch(byte[] Member, double Score, GeoPoint Point, double Distance,
-        int DiscoveryOrder = 0);
+    private readonly record struct GeoMatch(byte[] Member, double Score, double Chord, int DiscoveryOrder);
 }

@@ -7,7 +7,7 @@ namespace Redis.Server.Engine.Types;
 /// </summary>
 internal readonly record struct GeoShape
 {
-    private const double EarthRadius = 6372797.560856;
+    public const double EarthRadius = 6372797.560856;
 
     // Half of the world's circumference in the Mercator projection.
     private const double MercatorMax = 20037726.37;
@@ -18,12 +18,17 @@ internal readonly record struct GeoShape
     private readonly double _halfWidth;
     private readonly double _halfHeight;
 
+    private readonly GeoRuler _ruler;
+    private readonly double _halfWidthChord;
+
     private GeoShape(GeoPoint centre, bool isCircle, double halfWidth, double halfHeight)
     {
         Centre = centre;
         _isCircle = isCircle;
         _halfWidth = halfWidth;
         _halfHeight = halfHeight;
+        _ruler = new GeoRuler(centre);
+        _halfWidthChord = GeoRuler.ChordOf(halfWidth);
     }
 
     public GeoPoint Centre { get; }
@@ -65,17 +70,24 @@ internal readonly record struct GeoShape
             math.Asin(Math.Sqrt((u * u) + (math.Cos(Radians(a.Latitude)) * math.Cos(Radians(b.Latitude)) * v * v)));
     }
 
-    /// <summary>Whether a point lies in the shape, and if so its distance from the centre.</summary>
-    public bool Contains(GeoPoint point, out double distance)
+    /// <summary>Metres from the centre to the point that has this score.</summary>
+    public double DistanceTo(double score) => Distance(Centre, GeoHash.PointOf(score), Trigonometry);
+
+    /// <summary>Whether a point lies in the shape, and if so its chord (see <see cref="GeoRuler"/>).</summary>
+    public bool Contains(GeoPoint point, out double chord)
     {
-        distance = 0;
+        chord = 0;
         if (!_isCircle && IsOutsideRectangle(point))
             return false;
 
-        distance = Distance(Centre, point, Trigonometry);
+        chord = _ruler.ChordTo(point);
         if (Polygon is not null)
             return Polygon.Contains(point);
-        return !_isCircle || distance <= BoundingRadius;
+        if (!_isCircle || GeoRuler.IsClearlyShorter(chord, _halfWidthChord))
+            return true;
+        if (GeoRuler.IsClearlyShorter(_halfWidthChord, chord))
+            return false;
+        return Distance(Centre, point, Trigonometry) <= _halfWidth;
     }
 
     /// <summary>
@@ -117,7 +129,13 @@ internal readonly record struct GeoShape
     private bool IsOutsideRectangle(GeoPoint point)
     {
         double northward = EarthRadius * Math.Abs(Radians(Centre.Latitude) - Radians(point.Latitude));
-        return northward > _halfHeight
+        if (northward > _halfHeight)
+            return true;
+
+        double chord = _ruler.ChordToMeridian(point);
+        if (GeoRuler.IsClearlyShorter(chord, _halfWidthChord))
+            return false;
+        return GeoRuler.IsClearlyShorter(_halfWidthChord, chord)
             || Distance(point, new GeoPoint(Centre.Longitude, point.Latitude), Trigonometry) > _halfWidth;
     }
 
@@ -164,7 +182,7 @@ internal readonly record struct GeoShape
             Centre.Latitude + north);
     }
 
-    private static double Radians(double degrees) => degrees * (Math.PI / 180);
+    public static double Radians(double degrees) => degrees * (Math.PI / 180);
 
     private static double Degrees(double radians) => radians / (Math.PI / 180);
 
