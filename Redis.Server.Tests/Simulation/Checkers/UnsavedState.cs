@@ -28,7 +28,7 @@ internal static class UnsavedState
             "ChunkedEntries _pages _pageCount _pageBits _chunkCount _chunkSlots _nominalCapacity",
             "HashTable _buckets _newBuckets _migratedBuckets", "HashExpiryHeap _slots",
             "KeyTable _records _slots", "ExpiryHeap _chunks _capacity", "RedisValue _data _bits",
-            "ElementBlocks _blocks _indexCount _current _lastEvacuated _firstEmptied _firstVacant _vacantCount",
+            "ElementBlocks _blocks _indexCount _current _lastEvacuated _firstEmptied _firstVacant _vacantCount _hashes",
             "ElementBlocks FreedBytes", "ScoreTree _root members", "ExpiryTable _times",
             "HashValue _pack _table _imitatedTable", "ListPack _array _start _capacity",
             "IntSet _array _start _capacity", "QuickList _head _tail _isInRecord", "QuickListNode Previous Next",

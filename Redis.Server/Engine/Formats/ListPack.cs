@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Engine.Formats;
 
@@ -181,14 +182,17 @@ internal struct ListPack
         ReadOnlySpan<byte> bytes = Storage;
         int position = from;
         int leftToSkip = 0;
+        int wantedLength = element.IsInteger ? -1 : element.Text.Length;
         while (bytes[position] != ListPackCodec.End)
         {
             bool isShort = ListPackCodec.IsShortText(bytes[position], out int length);
             int size = isShort ? 1 + length : ListPackCodec.SizeAt(bytes[position..]);
             if (leftToSkip == 0)
             {
-                bool mayMatch = !isShort || length == element.Text.Length;
-                if (mayMatch && this[position].Equals(element))
+                bool isMatch = isShort
+                    ? length == wantedLength && HasSameBytes(bytes.Slice(position + 1, length), element.Text)
+                    : ListPackCodec.Read(bytes[position..]).Equals(element);
+                if (isMatch)
                     return position;
                 leftToSkip = skip;
             }
@@ -408,6 +412,11 @@ internal struct ListPack
     /// 8-byte alignment.
     /// </summary>
     private static int CapacityFor(int size) => (int)Math.Min(((long)size + size / 8 + 7) & ~7L, Array.MaxLength);
+
+    /// <summary>Compares texts of equal length. Names often share a prefix, so the last byte usually decides.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static bool HasSameBytes(ReadOnlySpan<byte> text, ReadOnlySpan<byte> other) =>
+        text.IsEmpty || (text[^1] == other[^1] && text.SequenceEqual(other));
 
     private static bool IsOneByteInteger(byte first) => first < ListPackCodec.Text6;
 

@@ -58,6 +58,8 @@ internal sealed class ElementBlocks
     private int _firstVacant = None;
     private int _vacantCount;
 
+    private LongKeyHashes _hashes;
+
     private struct Block
     {
         public byte[]? Bytes;
@@ -100,13 +102,19 @@ internal sealed class ElementBlocks
 
     public static int SizeOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> text) => checked(SizeOf(key) + SizeOf(text));
 
+    /// <summary>The hash that a key was added with, or <see cref="LongKeyHashes.Unknown"/>.</summary>
+    public uint KeptHashAt(long address) => KeyAt(address).Length >= LongKeyHashes.MinKeyBytes
+        ? _hashes.Get(BlockIndexOf(address), OffsetOf(address)) : LongKeyHashes.Unknown;
+
     /// <summary>Appends an element and returns its address.</summary>
-    public long Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> text = default)
+    public long Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> text = default, uint hash = LongKeyHashes.Unknown)
     {
         int size = SizeOf(key, text);
         int index = size > MaxSharedBytes ? AddBlock(size) : SharedBlockFor(size);
         ref Block block = ref _blocks[index];
         long address = AddressOf(index, block.Length);
+        if (key.Length >= LongKeyHashes.MinKeyBytes && size <= MaxSharedBytes)
+            _hashes.Set(index, block.Bytes!.Length, block.Length, hash);
         Append(ref block, key);
         Append(ref block, text);
         LiveBytes += size;
@@ -135,6 +143,7 @@ internal sealed class ElementBlocks
             _firstEmptied = block.Next;
             FreedBytes -= block.FreedBytes;
             _vacantCount++;
+            _hashes.Release(index);
             block = new Block { Next = _firstVacant };
             _firstVacant = index;
         }

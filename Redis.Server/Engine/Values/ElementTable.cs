@@ -62,6 +62,16 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     /// <summary>Returns the key's index, or -1. Indexes change when an entry is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => _frozen?.IndexOf(key) ?? IndexOf(key, HashOf(key));
 
+    /// <summary>Returns the index of the entry that points to an element, or -1 if the element was freed.</summary>
+    public int IndexAt(long address)
+    {
+        uint hash = Blocks.KeptHashAt(address);
+        int link = Bucket(hash == LongKeyHashes.Unknown ? HashOf(Blocks.KeyAt(address)) : hash);
+        while (link != 0 && At(link - 1).Item.Address != address)
+            link = At(link - 1).Next;
+        return link - 1;
+    }
+
     public bool Contains(ReadOnlySpan<byte> key) => IndexOf(key) >= 0;
 
     /// <summary>Returns the key's index. An absent key is added with <paramref name="text"/>.</summary>
@@ -70,8 +80,12 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         uint hash = HashOf(key);
         int index = IndexOf(key, hash);
         existed = index >= 0;
-        return existed ? index : Add(new Element<TValue> { Address = Blocks.Add(key, text) }, hash);
+        return existed ? index : Add(new Element<TValue> { Address = Blocks.Add(key, text, hash) }, hash);
     }
+
+    /// <summary>Adds a key that is known to be absent, without hashing it again.</summary>
+    public void AddNew(ReadOnlySpan<byte> key, uint hash, TValue value) =>
+        Add(new Element<TValue> { Address = Blocks.Add(key, hash: hash), Value = value }, hash);
 
     public long AddressAt(int index) => ElementAt(index).Address;
 
@@ -93,7 +107,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         if (stored.Length == text.Length && _views == null)
             text.CopyTo(stored);
         else
-            Reappend(ref element, text);
+            Reappend(ref element, text, At(index).Hash);
     }
 
     public override void RemoveAt(int index)
@@ -124,6 +138,15 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         }
     }
 
+    /// <summary>Adds the keys and values to a new table, in their order.</summary>
+    public ElementTable<TValue> CloneWithoutTexts()
+    {
+        ElementTable<TValue> clone = new();
+        for (int index = 0; index < Count; index++)
+            clone.AddNew(KeyAt(index), _frozen == null ? At(index).Hash : HashOf(KeyAt(index)), ValueAt(index));
+        return clone;
+    }
+
     /// <summary>Returns a view of the present entries. It must be used on this table's thread.</summary>
     /// <param name="isSearchable">Whether the view can find keys. Otherwise it is readable by index only.</param>
     public ElementTable<TValue> Freeze(bool isSearchable = false)
@@ -147,12 +170,11 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         (long start, long end) = Blocks.BeginEvacuation();
         for (long at = start; at < end; at += Blocks.SizeAt(at))
         {
-            // An element is live only if the entry of its key still points to it.
-            int index = IndexOf(Blocks.KeyAt(at));
-            if (index < 0 || AddressAt(index) != at)
+            int index = IndexAt(at);
+            if (index < 0)
                 continue;
             ref Element<TValue> element = ref ElementForWrite(index);
-            Reappend(ref element, Blocks.TextAt(at));
+            Reappend(ref element, Blocks.TextAt(at), At(index).Hash);
             onMoved?.Invoke(element.Value, element.Address);
         }
     }
@@ -181,14 +203,15 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
             _views = null;
     }
 
-    private void Reappend(ref Element<TValue> element, ReadOnlySpan<byte> text)
+    private void Reappend(ref Element<TValue> element, ReadOnlySpan<byte> text, uint hash)
     {
         long former = element.Address;
-        element.Address = Blocks.Add(Blocks.KeyAt(former), text);
+        element.Address = Blocks.Add(Blocks.KeyAt(former), text, hash);
         Blocks.Free(former);
     }
 
-    private int IndexOf(ReadOnlySpan<byte> key, uint hash)
+    /// <summary>Finds a key whose hash is known. A view cannot do that.</summary>
+    public int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);
         while (link != 0)

@@ -140,34 +140,32 @@ internal static class SetAlgebra
         reply.EndDeferred(headerOffset, '~', count); // '~' marks a set in RESP3
     }
 
-    // A result begins as an intset, and changes its encoding as members are added.
     private static SetValue Intersect(CommandContext context, SetValue?[] sets)
     {
-        SetValue result = SetValue.CreateIntegers();
+        SetBuilder builder = new(context.Options, stackalloc int[SetBuilder.Slots]);
         for (IntersectionCursor cursor = new(context, sets); cursor.MoveNext();)
-            Add(context, result, cursor.Member);
-        return result;
+            Add(context, ref builder, cursor.Member);
+        return builder.Result;
     }
 
     private static SetValue Union(CommandContext context, SetValue?[] sets)
     {
-        SetValue result = SetValue.CreateIntegers();
+        SetBuilder builder = new(context.Options, stackalloc int[SetBuilder.Slots]);
         foreach (SetValue? set in sets)
         {
             if (set is null)
                 continue;
             for (int index = 0; index < set.Count; index++)
-                Add(context, result, set[index]);
+                Add(context, ref builder, set[index]);
         }
-        return result;
+        return builder.Result;
     }
 
     private static SetValue Subtract(CommandContext context, SetValue?[] sets)
     {
-        SetValue result = SetValue.CreateIntegers();
         // The difference is empty if the first set is missing, or is also one of the subtracted sets.
         if (sets[0] is not { } first || Array.IndexOf(sets, first, startIndex: 1) > 0)
-            return result;
+            return SetValue.CreateIntegers();
         long totalMembers = 0;
         int existingSets = 0;
         foreach (SetValue? set in sets)
@@ -178,28 +176,28 @@ internal static class SetAlgebra
         // As in Redis, choose the cheaper algorithm: look up each member in every other set, or copy the first set and
         // remove the others' members.
         if ((long)first.Count * existingSets / 2 <= totalMembers)
-            SubtractByLookup(context, sets, first, result);
-        else
-            SubtractByRemoval(context, sets, first, result);
-        return result;
+            return SubtractByLookup(context, sets, first);
+        return SubtractByRemoval(context, sets, first);
     }
 
-    private static void SubtractByLookup(CommandContext context, SetValue?[] sets, SetValue first, SetValue result)
+    private static SetValue SubtractByLookup(CommandContext context, SetValue?[] sets, SetValue first)
     {
         // Try the largest sets first, because they are the most likely to contain a member.
         Array.Sort(sets, 1, sets.Length - 1,
             Comparer<SetValue?>.Create((a, b) => (b?.Count ?? 0).CompareTo(a?.Count ?? 0)));
+        SetBuilder builder = new(context.Options, stackalloc int[SetBuilder.Slots]);
         for (int index = 0; index < first.Count; index++)
         {
-            if (!IsInAnyOther(context, sets, first[index]))
-                Add(context, result, first[index]);
+            PackedElement member = first[index];
+            if (!IsInAnyOther(context, sets, member))
+                Add(context, ref builder, member);
         }
+        return builder.Result;
     }
 
-    private static void SubtractByRemoval(CommandContext context, SetValue?[] sets, SetValue first, SetValue result)
+    private static SetValue SubtractByRemoval(CommandContext context, SetValue?[] sets, SetValue first)
     {
-        for (int index = 0; index < first.Count; index++)
-            Add(context, result, first[index]);
+        SetValue result = Union(context, [first]);
         for (int other = 1; other < sets.Length && result.Count > 0; other++)
         {
             if (sets[other] is not { } subtracted)
@@ -210,13 +208,14 @@ internal static class SetAlgebra
                 result.Remove(subtracted[index]);
             }
         }
+        return result;
     }
 
-    private static void Add(CommandContext context, SetValue result, PackedElement member)
+    private static void Add(CommandContext context, ref SetBuilder builder, scoped PackedElement member)
     {
-        context.Budget.ChargeResult(result, member.Text.Length);
+        context.Budget.ChargeResult(builder.Result, member.Text.Length);
         context.Request.Work += WorkCost.Of(WorkCost.SetElement, member.Text);
-        result.Add(member, context.Options);
+        builder.Add(member);
     }
 
     /// <summary>Whether any set other than the first contains the member.</summary>

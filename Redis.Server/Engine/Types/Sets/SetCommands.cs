@@ -66,6 +66,12 @@ internal static class SetCommands
     {
         int count = set?.Count ?? 0;
         reply.SetHeader(count);
+        if (set?.Packed is { } pack)
+        {
+            reply.BulkStrings(pack);
+            return;
+        }
+
         for (int index = 0; index < count; index++)
             reply.BulkString(set![index]);
     }

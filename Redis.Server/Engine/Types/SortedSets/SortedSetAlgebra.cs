@@ -136,7 +136,8 @@ internal static class SortedSetAlgebra
                 double weighted = source.ApplyWeight(cursor.Score);
                 ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
                 context.Request.Work += WorkCost.Of(WorkCost.Lookup, member);
-                int index = scores.IndexOf(member);
+                uint hash = ElementTable<double>.HashOf(member);
+                int index = scores.IndexOf(member, hash);
                 if (index >= 0)
                 {
                     scores.SetValue(index, Combine(scores.ValueAt(index), weighted, query.Aggregate));
@@ -144,20 +145,24 @@ internal static class SortedSetAlgebra
                 }
 
                 context.Budget.ChargeTemporary(CountedSize.OrderedEntry + (long)member.Length);
-                scores.SetValue(scores.GetOrAddIndex(member, out _), weighted);
+                scores.AddNew(member, hash, weighted);
             }
         }
-        SortedSetTable result = new();
         for (int index = 0; index < scores.Count; index++)
-            Add(result, scores.KeyAt(index), scores.ValueAt(index), context);
-        return result;
+            ChargeMember(context, scores.KeyAt(index));
+        return SortedSetTable.FromScores(scores);
     }
 
     private static void Add(SortedSetTable result, ReadOnlySpan<byte> member, double score, CommandContext context)
     {
+        ChargeMember(context, member);
+        result.Set(member, score);
+    }
+
+    private static void ChargeMember(CommandContext context, ReadOnlySpan<byte> member)
+    {
         context.Request.Work += WorkCost.Of(WorkCost.SortedElement, member);
         context.Budget.Charge(CountedSize.OrderedEntry + (long)member.Length);
-        result.Set(member, score);
     }
 
     private static SortedSetTable Subtract(SortedSetAlgebraQuery query, CommandContext context)

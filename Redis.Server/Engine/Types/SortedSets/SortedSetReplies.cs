@@ -32,7 +32,7 @@ internal static class SortedSetReplies
         SortedSetCursor cursor = set!.Seek(isReverse ? range.Last : range.First);
         for (int left = range.Count; left > 0; left--)
         {
-            Entry(reply, cursor.Member, cursor.Score, hasScores);
+            Entry(reply, cursor.Member, hasScores ? cursor.Score : 0, hasScores); // a listpack parses each score
             if (isReverse)
                 cursor.MovePrevious();
             else

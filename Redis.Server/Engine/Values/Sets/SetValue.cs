@@ -67,6 +67,9 @@ internal sealed class SetValue : RedisObject
     /// <summary>The intset, for writing RDB; null for any other encoding.</summary>
     public IntSet? Integers => IsIntSet ? _integers : null;
 
+    /// <summary>The listpack; null for any other encoding.</summary>
+    public ListPack? Packed => IsListPack ? _listPack.Pack : null;
+
     private bool IsIntSet => _table == null && !IsListPack;
 
     // The allocated and the used bytes of the listpack or intset, while there is no table.
@@ -156,6 +159,19 @@ internal sealed class SetValue : RedisObject
         return Add(member.AsText(scratch), options);
     }
 
+    /// <summary>Adds a member that the listpack lacks. If it does not fit, the set becomes a hash table.</summary>
+    public void AppendToListPack(ReadOnlySpan<byte> member, DataOptions options)
+    {
+        if (_listPack.Count < options.SetMaxListpackEntries && member.Length <= options.SetMaxListpackValue)
+        {
+            _listPack.Append(member);
+            return;
+        }
+
+        ConvertToTable();
+        AddToTable(member);
+    }
+
     /// <summary>Removes a member. Returns false if it does not exist.</summary>
     public bool Remove(ReadOnlySpan<byte> member)
     {
@@ -229,11 +245,7 @@ internal sealed class SetValue : RedisObject
     {
         if (_table == null)
             return IsListPack ? FromMembers(_listPack.Pack.Clone()) : FromIntegers(_integers.Clone());
-        SetValue clone = new() { _table = new ElementTable<byte>() };
-        for (int index = 0; index < _table.Count; index++)
-            clone._table.GetOrAddIndex(_table.KeyAt(index), out _);
-        clone._memberBytes = _memberBytes;
-        return clone;
+        return new SetValue { _table = _table.CloneWithoutTexts(), _memberBytes = _memberBytes };
     }
 
     /// <summary>Returns a copy for a snapshot. A hash table is shared copy-on-write.</summary>
@@ -296,13 +308,7 @@ internal sealed class SetValue : RedisObject
     {
         if (_listPack.Contains(member))
             return false;
-        if (_listPack.Count >= options.SetMaxListpackEntries || member.Length > options.SetMaxListpackValue)
-        {
-            ConvertToTable();
-            return AddToTable(member);
-        }
-
-        _listPack.Append(member);
+        AppendToListPack(member, options);
         return true;
     }
 

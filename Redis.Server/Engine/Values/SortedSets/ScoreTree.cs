@@ -32,8 +32,16 @@ internal sealed class ScoreTree(ElementBlocks members)
     /// <summary>Points an entry to a new copy of its member. The former copy must still be readable.</summary>
     public void Relocate(double score, long address)
     {
-        int rank = CountBelow(new EntryBound(score, members.KeyAt(address)));
-        Seek(rank).Entry = new ScoredAddress(score, address);
+        EntryBound position = new(score, members.KeyAt(address));
+        ScoreTreeNode node = _root;
+        while (node is ScoreTreeBranch branch)
+            node = branch.ChildAround(position);
+
+        // The entry follows the last one below it, perhaps in the next leaf.
+        ScoreTreeLeaf leaf = (ScoreTreeLeaf)node;
+        ScoreTreeCursor cursor = new(leaf, leaf.CountBelow(position) - 1);
+        cursor.MoveNext();
+        cursor.Entry = new ScoredAddress(score, address);
     }
 
     /// <summary>Removes an entry. Returns false if it does not exist.</summary>

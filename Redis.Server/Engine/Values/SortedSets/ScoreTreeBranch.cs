@@ -40,6 +40,8 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
     /// </summary>
     public ScoreTreeNode ChildAt(ref int rank) => _children[IndexOf(ref rank)];
 
+    public ScoreTreeNode ChildAround(in EntryBound position) => _children[IndexBelow(position)];
+
     /// <summary>Adds an entry. Returns the new right sibling if this node had to be split, otherwise null.</summary>
     public override ScoreTreeNode? Insert(ScoredAddress entry, in EntryBound position)
     {

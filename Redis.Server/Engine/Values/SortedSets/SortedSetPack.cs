@@ -86,9 +86,11 @@ internal struct SortedSetPack
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (count = 0; position != ListPack.None; count++)
         {
-            if (!bound.IsAbove(ScoreAt(position), _pack[position].AsText(scratch)))
+            int scorePosition = _pack.Next(position);
+            double score = ReadScore(_pack[scorePosition]);
+            if (!bound.IsAbove(score, bound.NeedsMember(score) ? _pack[position].AsText(scratch) : default))
                 break;
-            position = Next(position);
+            position = _pack.Next(scorePosition);
         }
         return position;
     }

@@ -53,6 +53,18 @@ internal sealed class SortedSetTable
     /// </summary>
     public SortedSetTable Freeze() => new(_scores.Freeze());
 
+    /// <summary>Takes over a table, with the result of calling <see cref="Set"/> for each entry in turn.</summary>
+    public static SortedSetTable FromScores(ElementTable<double> scores)
+    {
+        SortedSetTable table = new(scores);
+        for (int index = 0; index < scores.Count; index++)
+        {
+            table._memberBytes += HeapSize.Array(scores.KeyAt(index).Length);
+            table._order.Add(scores.ValueAt(index), scores.AddressAt(index));
+        }
+        return table;
+    }
+
     public bool TryGetScore(ReadOnlySpan<byte> member, out double score)
     {
         int index = _scores.IndexOf(member);
@@ -97,7 +109,7 @@ internal sealed class SortedSetTable
         ScoreTreeCursor cursor = _order.Seek(range.First);
         for (int left = range.Count; left > 0; left--)
         {
-            RemoveFromTable(_scores.IndexOf(cursor.Member));
+            RemoveFromTable(_scores.IndexAt(cursor.Entry.Address));
             cursor.MoveNext();
         }
         _order.RemoveRange(range.First, range.Count);

@@ -118,10 +118,12 @@ internal sealed class SortedSetValue : RedisObject
     {
         if (range.Count == 0)
             return;
-        if (_table != null)
-            _table.RemoveRange(range);
-        else
+        if (_table == null)
             _pack.RemoveRange(range);
+        else if (range.Count == _table.Count)
+            _table = new SortedSetTable();
+        else
+            _table.RemoveRange(range);
     }
 
     /// <summary>Returns a member's rank, or -1 if it does not exist.</summary>
@@ -178,11 +180,7 @@ internal sealed class SortedSetValue : RedisObject
         if (_table == null)
             return FromPack(_pack.Pack.Clone());
         // Preserve the table's index order, because random members are chosen by index.
-        SortedSetValue clone = new(new SortedSetTable());
-        ElementTable<double> members = _table.Members;
-        for (int index = 0; index < members.Count; index++)
-            clone._table!.Set(members.KeyAt(index), members.ValueAt(index));
-        return clone;
+        return new SortedSetValue(SortedSetTable.FromScores(_table.Members.CloneWithoutTexts()));
     }
 
     public override RedisObject Freeze() =>
