@@ -43,6 +43,8 @@ internal sealed record Workload(string Name, Load Load, double Goal = 1)
 
     private const string Job = """{"name":"mail","attempts":3,"delay":0,"to":"user@example.com","priority":2.5}""";
 
+    private static readonly string[] Days = ["monday", "tuesday", "wednesday"];
+
     public static IReadOnlyList<Workload> All { get; } =
     [
         Of("lock script", 60_000, "EVAL", LockScript, "1", $"lock:{Key}", "owner") with { Goal = 1.2 },
@@ -54,6 +56,10 @@ internal sealed record Workload(string Name, Load Load, double Goal = 1)
         Of("XADD", 150_000, "XADD", "x", "MAXLEN", "~", "10000", "*", "field", Key),
         Of("HGETALL of 20 fields", 100_000, "HGETALL", "session"),
         Of("ZRANGE of 50 with scores", 40_000, "ZRANGE", "board", "100", "149", "WITHSCORES"),
+        Of("PFMERGE of three keys", 20_000, ["PFMERGE", "visitors", .. Days]) with { Goal = 2 },
+        Of("PFCOUNT of three keys", 20_000, ["PFCOUNT", .. Days]) with { Goal = 2 },
+        Of("GEOSEARCH for the nearest 5", 10_000,
+            "GEOSEARCH", "places", "FROMLONLAT", "13.5", "52.5", "BYRADIUS", "9", "km", "COUNT", "5") with { Goal = 2 },
         new("SET, 16 pipelined", new Load("SET", 50, 16, 500_000), 0.9),
         new("GET, 16 pipelined", new Load("GET", 50, 16, 1_000_000), 0.9),
         new("SET, 50 clients", new Load("SET", 50, 1, 100_000), 1.3),
@@ -82,6 +88,15 @@ internal sealed record Workload(string Name, Load Load, double Goal = 1)
             case "ZRANGE":
                 call(["ZADD", Load.Words[1], .. Enumerable.Range(0, 1000)
                     .SelectMany(i => (string[])[(i * 1.37).ToString(CultureInfo.InvariantCulture), $"player{i}"])]);
+                break;
+            case "PFMERGE" or "PFCOUNT":
+                foreach (string day in Days)
+                    call(["PFADD", day, .. Enumerable.Range(0, 50_000).Select(i => $"{day}{i}")]);
+
+                break;
+            case "GEOSEARCH":
+                call(["GEOADD", Load.Words[1], .. Enumerable.Range(0, 10_000)
+                    .SelectMany(i => (string[])[$"13.{i / 100:D2}", $"52.{i % 100:D2}", $"place{i}"])]);
                 break;
             case "GET":
                 string value = new('x', Load.ValueBytes);
