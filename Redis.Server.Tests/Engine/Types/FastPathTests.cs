@@ -215,6 +215,26 @@ internal sealed class FastPathTests
             || fast.Table!.Members.IndexOf(plain.Table!.Members.KeyAt(i)) != i;
     }
 
+    [Test]
+    public void RemovingARange_ReusesArrays_UnlessASnapshotReadsThem([Values] bool isFrozen)
+    {
+        byte[][] members = [.. Enumerable.Range(0, 2000).Select(i => Encoding.ASCII.GetBytes($"{i,1000}"))];
+        SortedSetTable table = new();
+        foreach ((int i, byte[] member) in members.Index())
+            table.Set(member, score: i % 2);
+        ElementTable<double>? view = isFrozen ? table.Freeze().Members : null;
+
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        table.RemoveRange(new RankRange(0, 1000));
+        long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+
+        Assert.That(Enumerable.Range(0, 1000).All(i => table.Order.Seek(i).Member.SequenceEqual(members[(2 * i) + 1])));
+        if (view is null)
+            Assert.That(allocated, Is.LessThan(500_000));
+        else
+            Assert.That(Enumerable.Range(0, 2000).All(i => view.KeyAt(i).SequenceEqual(members[i])));
+    }
+
     /// <summary>Two points at any distance. Many are at the edges of the map, or opposite each other.</summary>
     private static (GeoPoint, GeoPoint) Points(Random random)
     {

@@ -28,6 +28,7 @@ internal readonly struct ElementAddress(long address)
 /// Elements are only appended, and a freed range is never reused. A span, or a copy from <see cref="Freeze"/>, thus
 /// stays readable. The owner reclaims memory by "evacuating" a block: it adds the live elements again, and frees the
 /// old copies. A block whose elements are all freed is "emptied". Releasing it leaves its index "vacant", for reuse.
+/// Only an array that the owner hands back as <see cref="Recycled"/> is overwritten.
 /// </remarks>
 internal sealed class ElementBlocks
 {
@@ -79,6 +80,9 @@ internal sealed class ElementBlocks
     /// than one vacant index for each KB of elements.
     /// </summary>
     public bool IsSparse => _vacantCount > 2 + (_indexCount / 2) && _vacantCount > LiveBytes / 1024;
+
+    /// <summary>A released array that nothing reads any more. The next block of its size takes it.</summary>
+    public byte[]? Recycled { get; set; }
 
     // The capacity that is added at a time. It follows the size of the collection, so that little stays unused.
     private int GrowthBytes => (int)Math.Clamp(LiveBytes / 16, MinGrowthBytes, MaxBlockBytes);
@@ -167,6 +171,8 @@ internal sealed class ElementBlocks
         long start = AddressOf(_lastEvacuated, offset: 0);
         return (start, start + block.Length);
     }
+
+    public byte[] ArrayAt(long address) => _blocks[BlockIndexOf(address)].Bytes!;
 
     /// <summary>Gives back the capacity that was reserved when the collection was larger.</summary>
     public void TrimExcess()
@@ -274,7 +280,9 @@ internal sealed class ElementBlocks
 
         if (index == _blocks.Length)
             Array.Resize(ref _blocks, index + (index / 2) + 2);
-        _blocks[index] = new Block { Bytes = GC.AllocateUninitializedArray<byte>(capacity) };
+        byte[] bytes = Recycled?.Length == capacity ? Recycled : GC.AllocateUninitializedArray<byte>(capacity);
+        Recycled = null;
+        _blocks[index] = new Block { Bytes = bytes };
         return index;
     }
 }

@@ -128,14 +128,22 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     /// proportional to that change, plus one block.
     /// </summary>
     /// <param name="onMoved">Receives the value and the new address of each element that has moved.</param>
-    public void Compact(Action<TValue, long>? onMoved = null)
+    /// <param name="recyclesArrays">
+    /// Whether emptied arrays may be overwritten, which spares the garbage collector but invalidates all spans.
+    /// </param>
+    public void Compact(Action<TValue, long>? onMoved = null, bool recyclesArrays = false)
     {
         Blocks.ReleaseEmptied();
         while (Blocks.FreedBytes > MaxFreedBytes)
         {
-            EvacuateBlock(onMoved);
+            (long start, long end) = Blocks.BeginEvacuation();
+            EvacuateBlock(start, end, onMoved);
+            if (recyclesArrays && _views == null) // frozen views share the arrays
+                Blocks.Recycled = Blocks.ArrayAt(start);
             Blocks.ReleaseEmptied();
         }
+
+        Blocks.Recycled = null;
     }
 
     /// <summary>Adds the keys and values to a new table, in their order.</summary>
@@ -165,9 +173,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     public void MarkRead(int count) => _frozen?.MarkRead(count);
 
     /// <summary>Moves the live elements out of a block with many freed bytes, so that it can be released.</summary>
-    private void EvacuateBlock(Action<TValue, long>? onMoved)
+    private void EvacuateBlock(long start, long end, Action<TValue, long>? onMoved)
     {
-        (long start, long end) = Blocks.BeginEvacuation();
         for (long at = start; at < end; at += Blocks.SizeAt(at))
         {
             int index = IndexAt(at);

@@ -113,7 +113,7 @@ internal sealed class SortedSetTable
             cursor.MoveNext();
         }
         _order.RemoveRange(range.First, range.Count);
-        _scores.Compact(_relocate);
+        _scores.Compact(_relocate, recyclesArrays: true);
     }
 
     private void RemoveFromTable(int index)
