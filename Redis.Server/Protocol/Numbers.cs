@@ -18,6 +18,8 @@ internal static class Numbers
     /// <summary>Setting this bit turns an ASCII letter into lower case.</summary>
     public const int CaseBit = 0x20;
 
+    private const int MaxShortDecimalLength = 15;
+
     /// <summary>10^0 to 10^18, each of which is also exact as a double.</summary>
     public static ReadOnlySpan<long> PowersOfTen =>
     [
@@ -124,7 +126,7 @@ internal static class Numbers
         bool negative = text.StartsWith((byte)'-');
         if (negative)
             text = text[1..];
-        if (text.Length is 0 or > 15)
+        if (text.Length is 0 or > MaxShortDecimalLength)
             return false;
         long sum = 0;
         int decimals = 0;
@@ -148,10 +150,14 @@ internal static class Numbers
     /// Parses the whole text as Redis's getDoubleFromObject does with strtod: decimal, hexadecimal, "inf" or
     /// "infinity", with an optional sign. NaN, leading space, overflow and underflow to zero are rejected.
     /// </summary>
-    public static bool TryParseDouble(ReadOnlySpan<byte> text, out double value)
+    public static bool TryParseDouble(ReadOnlySpan<byte> text, out double value) =>
+        (text.Length <= MaxShortDecimalLength && TryParseShortDecimal(text, out value))
+        || PlainDecimal.TryParse(text, out value)
+        || TryParseAnyDouble(text, out value);
+
+    private static bool TryParseAnyDouble(ReadOnlySpan<byte> text, out double value)
     {
-        if (TryParseShortDecimal(text, out value) || PlainDecimal.TryParse(text, out value))
-            return true;
+        value = 0;
         if (text.IsEmpty)
             return false;
         ReadOnlySpan<byte> digits = text[0] is (byte)'-' or (byte)'+' ? text[1..] : text;

@@ -15,7 +15,7 @@ internal sealed class FastPathTests
     public void DenseRegisters_AreMergedAndStored_AsOneByOne(int seed)
     {
         Random random = new(seed);
-        foreach (int count in (int[])[0, 4, 16, 20, 24, 32, 36, 40, HyperLogLog.Registers])
+        foreach (int count in (int[])[0, 4, 16, 20, 24, 32, 36, 40, 56, 72, HyperLogLog.Registers])
         {
             byte[] packed = Bytes(random, count * 3 / 4, below: 256);
             byte[] maxima = Bytes(random, count, below: 64);
@@ -233,6 +233,24 @@ internal sealed class FastPathTests
             Assert.That(allocated, Is.LessThan(500_000));
         else
             Assert.That(Enumerable.Range(0, 2000).All(i => view.KeyAt(i).SequenceEqual(members[i])));
+    }
+
+    [FsCheck.NUnit.Property(MaxTest = 30)]
+    public void ASortWithALimit_ReturnsItsPartOfTheFullSort(int seed)
+    {
+        Random random = new(seed);
+        using LocalExecutor node = new();
+        int length = Pick(random, 6, 7, 8, 40, 41, 300), start = random.Next(length), count = random.Next(length + 1);
+        bool isAlphabetic = random.Next(2) == 0;
+
+        // The elements differ, but many have equal weights: a comparison of texts ends at a NUL.
+        node.Run(["RPUSH", "l", .. Enumerable.Range(0, length)
+            .Select(i => isAlphabetic ? $"{random.Next(9)}\0{i}" : $"{random.Next(9)}".PadLeft(i % 4, '0'))]);
+        string[] sort = ["SORT", "l", isAlphabetic ? "ALPHA" : "ASC", Pick(random, "ASC", "DESC")];
+        string[] all = [.. node.Run(sort).Elements.Select(one => one.AsString)];
+        Assert.That(all, Has.Length.EqualTo(length));
+        Assert.That(node.Run([.. sort, "LIMIT", $"{start}", $"{count}"]).Elements.Select(one => one.AsString),
+            Is.EqualTo(all.Skip(start).Take(count)));
     }
 
     /// <summary>Two points at any distance. Many are at the edges of the map, or opposite each other.</summary>

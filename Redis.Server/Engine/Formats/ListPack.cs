@@ -185,11 +185,9 @@ internal struct ListPack
         int wantedLength = element.IsInteger ? -1 : element.Text.Length;
         while (bytes[position] != ListPackCodec.End)
         {
-            bool isShort = ListPackCodec.IsShortText(bytes[position], out int length);
-            int size = isShort ? 1 + length : ListPackCodec.SizeAt(bytes[position..]);
             if (leftToSkip == 0)
             {
-                bool isMatch = isShort
+                bool isMatch = ListPackCodec.IsShortText(bytes[position], out int length)
                     ? length == wantedLength && HasSameBytes(bytes.Slice(position + 1, length), element.Text)
                     : ListPackCodec.Read(bytes[position..]).Equals(element);
                 if (isMatch)
@@ -200,7 +198,7 @@ internal struct ListPack
             {
                 leftToSkip--;
             }
-            position += size + ListPackCodec.BackLengthSize(size);
+            position = ListPackCodec.Skip(bytes, position);
         }
         return None;
     }
@@ -334,14 +332,7 @@ internal struct ListPack
         return _start + _capacity;
     }
 
-    private readonly int EntrySize(int position)
-    {
-        ReadOnlySpan<byte> entry = Storage[position..];
-        if (IsOneByteInteger(entry[0]))
-            return 2; // with its back length
-        int size = ListPackCodec.SizeAt(entry);
-        return size + ListPackCodec.BackLengthSize(size);
-    }
+    private readonly int EntrySize(int position) => ListPackCodec.Skip(Storage, position) - position;
 
     private readonly int Before(int position)
     {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Engine.Formats;
 
@@ -109,6 +110,18 @@ internal static class ListPackCodec
             Integer64 => 9,
             _ => 0,
         };
+    }
+
+    /// <summary>Returns the position after an entry and its back length.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static int Skip(ReadOnlySpan<byte> bytes, int position)
+    {
+        if (IsShortText(bytes[position], out int length))
+            return position + length + 2;
+        if (bytes[position] < Text6)
+            return position + 2;
+        int size = SizeAt(bytes[position..]);
+        return position + size + BackLengthSize(size);
     }
 
     /// <summary>Recognizes the usual entry: a string with one encoding byte and one byte of back length.</summary>

@@ -214,6 +214,11 @@ internal static class SortCommands
             new PartialSort<SortItem>(items, (a, b) => direction * compare(a, b), CompareStable)
                 .Run(start, start + count - 1);
         }
+        else if (isLimited)
+        {
+            // This order has no ties, so the range gets the same items as from a full sort.
+            new PartialSort<SortItem>(items, CompareStable, CompareStable).Run(start, start + count - 1);
+        }
         else
         {
             Array.Sort(items, CompareStable);

@@ -63,6 +63,14 @@ internal static class HllDense
     /// <summary>Sets each <paramref name="maxima"/>[i] to the greater of itself and register i.</summary>
     public static void MergeInto(ReadOnlySpan<byte> registers, Span<byte> maxima)
     {
+        while (Vector256.IsHardwareAccelerated && registers.Length >= PackedBytes + VectorBytes)
+        {
+            Vector256<byte> values = Unpack(Vector128.Create(registers), Vector128.Create(registers[PackedBytes..]));
+            Vector256.Max(values, Vector256.Create<byte>(maxima)).CopyTo(maxima);
+            registers = registers[(2 * PackedBytes)..];
+            maxima = maxima[(2 * VectorBytes)..];
+        }
+
         while (Vector128.IsHardwareAccelerated && registers.Length >= VectorBytes)
         {
             Vector128.Max(Unpack(Vector128.Create(registers)), Vector128.Create<byte>(maxima)).CopyTo(maxima);
@@ -94,18 +102,31 @@ internal static class HllDense
             Set(registers, i, values[i]);
     }
 
-    /// <summary>Gives each 24 bits a lane of 32, then each 12 bits a half of it, and each 6 bits a byte.</summary>
+    /// <summary>Gives each four registers, which are 24 bits, a lane of 32.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector128<uint> ToLanes(Vector128<byte> packed) =>
+        Vector128.Shuffle(packed, Vector128.Create((byte)0, 1, 2, 0, 3, 4, 5, 0, 6, 7, 8, 0, 9, 10, 11, 0)).AsUInt32();
+
+    /// <summary>Gives each 12 bits a half of their lane, and then each 6 bits a byte.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector128<byte> Unpack(Vector128<byte> packed)
     {
-        Vector128<uint> lanes = Vector128.Shuffle(
-            packed, Vector128.Create((byte)0, 1, 2, 0, 3, 4, 5, 0, 6, 7, 8, 0, 9, 10, 11, 0)).AsUInt32();
+        Vector128<uint> lanes = ToLanes(packed);
         lanes = (lanes & Vector128.Create(0x0000_0FFFu)) | ((lanes << 4) & Vector128.Create(0x0FFF_0000u));
         lanes = (lanes & Vector128.Create(0x003F_003Fu)) | ((lanes << 2) & Vector128.Create(0x3F00_3F00u));
         return lanes.AsByte();
     }
 
-    /// <summary>Reverses <see cref="Unpack"/>. The last four bytes of the result have no meaning.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector256<byte> Unpack(Vector128<byte> first, Vector128<byte> second)
+    {
+        Vector256<uint> lanes = Vector256.Create(ToLanes(first), ToLanes(second));
+        lanes = (lanes & Vector256.Create(0x0000_0FFFu)) | ((lanes << 4) & Vector256.Create(0x0FFF_0000u));
+        lanes = (lanes & Vector256.Create(0x003F_003Fu)) | ((lanes << 2) & Vector256.Create(0x3F00_3F00u));
+        return lanes.AsByte();
+    }
+
+    /// <summary>Reverses Unpack. The last four bytes of the result have no meaning.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector128<byte> Pack(Vector128<byte> values)
     {

@@ -25,7 +25,7 @@ internal struct SortedSetPack
     public readonly int Find(ReadOnlySpan<byte> member) =>
         _pack.Find(PackedElement.FromText(member), _pack.First, skip: 1);
 
-    public readonly double ScoreAt(int position) => ReadScore(_pack[_pack.Next(position)]);
+    public readonly double ScoreAt(int position) => ReadScore(_pack.Bytes[_pack.Next(position)..]);
 
     /// <summary>Adds a member that is not there yet.</summary>
     public void Add(double score, ReadOnlySpan<byte> member)
@@ -84,25 +84,29 @@ internal struct SortedSetPack
         where TBound : IScoreBound, allows ref struct
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        ReadOnlySpan<byte> bytes = _pack.Bytes;
         for (count = 0; position != ListPack.None; count++)
         {
-            int scorePosition = _pack.Next(position);
-            double score = ReadScore(_pack[scorePosition]);
+            int scorePosition = ListPackCodec.Skip(bytes, position);
+            double score = ReadScore(bytes[scorePosition..]);
             if (!bound.IsAbove(score, bound.NeedsMember(score) ? _pack[position].AsText(scratch) : default))
                 break;
-            position = _pack.Next(scorePosition);
+            int next = ListPackCodec.Skip(bytes, scorePosition);
+            position = bytes[next] == ListPackCodec.End ? ListPack.None : next;
         }
         return position;
     }
 
-    private static double ReadScore(PackedElement score)
+    private static double ReadScore(ReadOnlySpan<byte> entry)
     {
-        if (score.IsInteger)
-            return score.Integer;
-        if (Numbers.TryParseDouble(score.Text, out double value))
-            return value;
-        return 0;
+        if (ListPackCodec.IsShortText(entry[0], out int length))
+            return ParseScore(entry.Slice(1, length));
+        PackedElement score = ListPackCodec.Read(entry);
+        return score.IsInteger ? score.Integer : ParseScore(score.Text);
     }
+
+    private static double ParseScore(ReadOnlySpan<byte> text) =>
+        Numbers.TryParseDouble(text, out double value) ? value : 0;
 
     /// <summary>Whether a score is kept as an integer.</summary>
     public static bool IsStoredAsInteger(double score)
