@@ -26,7 +26,7 @@ internal sealed class Channels
 
     /// <summary>All topics that have subscribers.</summary>
     public IEnumerable<Topic> Topics =>
-        Enum.GetValues<SubscriptionKind>().SelectMany(NamesOf, static (kind, name) => new Topic(kind, name));
+        Enum.GetValues<SubscriptionKind>().SelectMany(kind => NamesOf(kind).Select(name => new Topic(kind, name)));
 
     /// <summary>The bytes that <see cref="Topics"/> take in the log entry that reports their subscribers.</summary>
     public long ReportBytes { get; private set; }
@@ -37,8 +37,8 @@ internal sealed class Channels
     /// <summary>The number of channels, patterns or shard channels that have subscribers.</summary>
     public int Count(SubscriptionKind kind) => _tables[(int)kind].Count;
 
-    public IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
-        Enumerable.Range(0, Count(kind)).Select(_tables[(int)kind].KeyArrayAt);
+    public IEnumerable<byte[]> NamesOf(SubscriptionKind kind, byte[]? pattern = null) =>
+        Glob.KeysOf(_tables[(int)kind], pattern);
 
     public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name)
     {

@@ -69,8 +69,8 @@ internal sealed class SubscriberCounts : ISnapshotPart
     }
 
     /// <summary>The names that have subscribers, in an order that differs between nodes.</summary>
-    public IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
-        Enumerable.Range(0, _totals[(int)kind].Count).Select(_totals[(int)kind].KeyArrayAt);
+    public IEnumerable<byte[]> NamesOf(SubscriptionKind kind, byte[]? pattern = null) =>
+        Glob.KeysOf(_totals[(int)kind], pattern);
 
     /// <summary>Applies a <see cref="SubscribersPayload"/>, unless it is out of order.</summary>
     public void Apply(ReadOnlySpan<byte> payload)

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Values;
+
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
@@ -6,6 +8,17 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 internal static class Glob
 {
+    /// <summary>The keys that match, in the table's order. Without a pattern, all do.</summary>
+    public static IEnumerable<byte[]> KeysOf<TValue>(Dict<TValue> table, byte[]? pattern)
+    {
+        for (int index = 0; index < table.Count; index++)
+        {
+            byte[] key = table.KeyArrayAt(index);
+            if (pattern is null || Matches(pattern, key))
+                yield return key;
+        }
+    }
+
     /// <summary>Whether the whole <paramref name="text"/> matches.</summary>
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, bool ignoreCase = false)
     {

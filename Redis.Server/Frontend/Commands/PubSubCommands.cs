@@ -26,8 +26,8 @@ internal sealed class PubSubCommands(CommandContext context, Channels channels, 
     ];
 
     /// <summary>The names with subscribers at this node, followed by those that only other nodes have.</summary>
-    private IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
-        channels.NamesOf(kind).Concat(SubscriberCounts.Of(context).NamesOf(kind).Where(
+    private IEnumerable<byte[]> NamesOf(SubscriptionKind kind, byte[]? pattern = null) =>
+        channels.NamesOf(kind, pattern).Concat(SubscriberCounts.Of(context).NamesOf(kind, pattern).Where(
             name => channels.SubscribersOf(kind, name) == 0 && CountElsewhere(kind, name) > 0));
 
     private int CountElsewhere(SubscriptionKind kind, ReadOnlySpan<byte> name) =>
@@ -49,13 +49,10 @@ internal sealed class PubSubCommands(CommandContext context, Channels channels, 
 
         int place = reply.BeginDeferred();
         int found = 0;
-        foreach (byte[] name in NamesOf(kind))
+        foreach (byte[] name in NamesOf(kind, pattern: args.Count == 3 ? args[2].ToArray() : null))
         {
-            if (args.Count == 2 || Glob.Matches(args[2], name))
-            {
-                reply.BulkString(name);
-                found++;
-            }
+            reply.BulkString(name);
+            found++;
         }
 
         reply.EndDeferred(place, '*', found);
