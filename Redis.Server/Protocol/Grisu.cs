@@ -99,18 +99,30 @@ internal static class Grisu
         // Otherwise append digits of the fraction until the result lies within the interval.
         // The products overflow, but their fractions and their differences stay exact.
         ulong fractionMask = unit - 1;
+
+        // If four more digits are not enough, then fewer are not either. The first condition rules out an overflow.
+        const ulong Four = 10_000;
+        while (interval.Width < unit / Four && ((interval.High * Four) & fractionMask) >= interval.Width * Four)
+        {
+            digits = (digits * Four) + Math.BigMul(interval.High << (64 - point), Four, out _);
+            interval = new Interval(interval.Low * Four, interval.Centre * Four, interval.High * Four);
+            exponent -= 4;
+        }
+
         do
         {
             digits = (digits * 10) + (((interval.High & fractionMask) * 10) >> point);
             interval = new Interval(interval.Low * 10, interval.Centre * 10, interval.High * 10);
             exponent--;
         }
-        while ((interval.High & fractionMask) >= interval.High - interval.Low);
+        while ((interval.High & fractionMask) >= interval.Width);
         return (digits - interval.StepsToCentre(interval.High & fractionMask, unit), exponent);
     }
 
     private readonly record struct Interval(ulong Low, ulong Centre, ulong High)
     {
+        public ulong Width => High - Low;
+
         /// <summary>
         /// How many units a candidate that lies <paramref name="gap"/> below the upper end must descend to be nearest
         /// to the centre, without leaving the interval.

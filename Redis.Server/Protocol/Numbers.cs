@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Buffers.Text;
 using System.Globalization;
 using System.Runtime.CompilerServices;
@@ -103,6 +104,9 @@ internal static class Numbers
     private static ulong WriteLastDigits(ulong value, Span<byte> destination)
     {
         int at = destination.Length;
+        for (; at >= 8; at -= 8, value /= 100_000_000)
+            BinaryPrimitives.WriteUInt64LittleEndian(destination[(at - 8)..], EightDigits((uint)(value % 100_000_000)));
+
         for (; at >= 2; at -= 2, value /= 100)
         {
             (uint tens, uint ones) = Math.DivRem((uint)(value % 100), 10);
@@ -114,6 +118,18 @@ internal static class Numbers
             return value;
         destination[0] = (byte)('0' + (value % 10));
         return value / 10;
+    }
+
+    /// <summary>Splits a number into two, four and eight parts side by side, the first in the lowest byte.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong EightDigits(uint value)
+    {
+        // For parts this small, the multiplications and shifts divide exactly by 100 and by 10.
+        ulong fours = (value / 10_000) | ((ulong)(value % 10_000) << 32);
+        ulong hundreds = ((fours * 5243) >> 19) & 0x0000_007F_0000_007F;
+        ulong twos = hundreds | ((fours - (hundreds * 100)) << 16);
+        ulong tens = ((twos * 103) >> 10) & 0x000F_000F_000F_000F;
+        return tens | ((twos - (tens * 10)) << 8) | ('0' * 0x0101_0101_0101_0101UL);
     }
 
     /// <summary>

@@ -29,7 +29,7 @@ internal ref struct SortedSetCursor
     public void MoveNext()
     {
         if (_isPacked)
-            _position = _pack.Pack.Next(_pack.Pack.Next(_position));
+            _position = _pack.Next(_position);
         else
             _entry.MoveNext();
     }

@@ -25,7 +25,11 @@ internal struct SortedSetPack
     public readonly int Find(ReadOnlySpan<byte> member) =>
         _pack.Find(PackedElement.FromText(member), _pack.First, skip: 1);
 
-    public readonly double ScoreAt(int position) => ReadScore(_pack.Bytes[_pack.Next(position)..]);
+    public readonly double ScoreAt(int position)
+    {
+        ReadOnlySpan<byte> bytes = _pack.Bytes;
+        return ReadScore(bytes[ListPackCodec.Skip(bytes, position)..]);
+    }
 
     /// <summary>Adds a member that is not there yet.</summary>
     public void Add(double score, ReadOnlySpan<byte> member)
@@ -74,7 +78,13 @@ internal struct SortedSetPack
         return count == 0 ? RankRange.Empty : new RankRange(first, count);
     }
 
-    private readonly int Next(int position) => _pack.Next(_pack.Next(position));
+    /// <summary>Position of the following entry, or <see cref="ListPack.None"/>.</summary>
+    public readonly int Next(int position)
+    {
+        ReadOnlySpan<byte> bytes = _pack.Bytes;
+        int next = ListPackCodec.Skip(bytes, ListPackCodec.Skip(bytes, position));
+        return bytes[next] == ListPackCodec.End ? ListPack.None : next;
+    }
 
     /// <summary>
     /// Starts at <paramref name="position"/>, and skips and counts the entries below <paramref name="bound"/>. Returns
