@@ -55,6 +55,23 @@ public sealed class HostMistakeTests
     }
 
     [Test]
+    public void ABurstAfterIdleTime_IsNoMistake_UntilItsReportIsOverdue([Values] bool errs)
+    {
+        RaftServer server = Founder();
+        server.Options = new RaftOptions { MaxUnappliedBytes = 1 };
+        server.EntriesApplied(server.Cursors.Committed);
+        server.Periodic(TimeSpan.FromMinutes(1));
+        for (int i = 0; i < 2; i++)
+        {
+            server.Propose(new byte[1], out EntryId id);
+            server.LogSynced(id);
+        }
+
+        server.Periodic(TimeSpan.FromSeconds(errs ? 2 : 1));
+        AssertWarns(server, errs, "EntriesApplied");
+    }
+
+    [Test]
     public void MissingSnapshotInstalled_IsNamed([Values] bool errs)
     {
         LoneServer host = new(2, 0);

@@ -85,79 +85,87 @@ internal sealed class HostMonitor(RaftState state)
 
     public void OnDelivering(ReadOnlySpan<LogEntry> entries)
     {
+        // The wait for the next report begins now, and not before an idle time.
+        if (_appliedAt is not null && state.Applied == state.Delivered)
+            _appliedAt = state.Now;
+
         long position = _sample.Id.Index - state.Delivered - 1;
         if (position >= 0 && position < entries.Length && entries[(int)position].Id == _sample.Id)
             _hasChangedPayload |= ChecksumOf(entries[(int)position]) != _sample.Checksum;
     }
 
-    public IEnumerable<string> Warnings(bool awaitsApplied) =>
-        InputWarnings(awaitsApplied).Concat(StartWarnings()).Concat(DataWarnings());
+    public void AddWarnings(List<string> warnings, bool awaitsApplied)
+    {
+        AddInputWarnings(warnings, awaitsApplied);
+        AddStartWarnings(warnings);
+        AddDataWarnings(warnings);
+    }
 
-    private IEnumerable<string> InputWarnings(bool awaitsApplied)
+    private void AddInputWarnings(List<string> warnings, bool awaitsApplied)
     {
         if (awaitsApplied && (_appliedAt is null || state.Now - _appliedAt >= Timeout))
         {
-            yield return "No more entries are delivered, because MaxUnappliedBytes is reached. The host must report "
-                + "its progress with EntriesApplied, even if it applies each entry within Apply.";
+            warnings.Add("No more entries are delivered, because MaxUnappliedBytes is reached. The host must report "
+                + "its progress with EntriesApplied, even if it applies each entry within Apply.");
         }
 
         if (state.Installing is not null && _installWait >= Timeout)
         {
-            yield return "A received snapshot has waited for two election timeouts. After InstallSnapshot, the host "
-                + "must load it and call SnapshotInstalled, or call SnapshotRejected.";
+            warnings.Add("A received snapshot has waited for two election timeouts. After InstallSnapshot, the host "
+                + "must load it and call SnapshotInstalled, or call SnapshotRejected.");
         }
 
         if (state.Now == TimeSpan.Zero && _batches >= MaxBatchesWithoutTick)
         {
-            yield return "No time passes. The host must call Periodic several times per heartbeat interval, or pass "
-                + "SimpleRaftServer.Step the reading of a clock.";
+            warnings.Add("No time passes. The host must call Periodic several times per heartbeat interval, or pass "
+                + "SimpleRaftServer.Step the reading of a clock.");
         }
 
         if (_risingTicks >= MaxRisingTicks && _lastElapsed > state.Options.HeartbeatInterval)
-            yield return $"The elapsed time grows from call to call. {HostDuties.ElapsedTime}";
+            warnings.Add($"The elapsed time grows from call to call. {HostDuties.ElapsedTime}");
 
         if (state.Now - _wrongSenderAt < 5 * Timeout)
         {
-            yield return "A message came from this server's own id, or from none. The host must pass the sender's id "
-                + "to Receive as 'from', and give each node its own id.";
+            warnings.Add("A message came from this server's own id, or from none. The host must pass the sender's id "
+                + "to Receive as 'from', and give each node its own id.");
         }
     }
 
-    private IEnumerable<string> StartWarnings()
+    private void AddStartWarnings(List<string> warnings)
     {
         if (state.Log.Last == EntryId.None && state.Leader == 0 && state.Now >= Timeout)
         {
-            yield return "The log is empty, and no leader is known. If this node was a member before, the host must "
+            warnings.Add("The log is empty, and no leader is known. If this node was a member before, the host must "
                 + "start it with its stored log. Otherwise call AddMember at the leader, or, only to found a new "
-                + "cluster, Bootstrap on one node.";
+                + "cluster, Bootstrap on one node.");
         }
 
         if (state.Snapshot is { Id.Last.Index: > 0, Configuration.Members.Count: 0 })
         {
-            yield return "The snapshot has no members. The host must store ConfigurationAt with each snapshot, and "
-                + "pass it back as RaftSnapshot.Configuration.";
+            warnings.Add("The snapshot has no members. The host must store ConfigurationAt with each snapshot, and "
+                + "pass it back as RaftSnapshot.Configuration.");
         }
 
         if (ConflictingSnapshot is { } last && last == state.Snapshot?.Id.Last)
         {
-            yield return "The log was dropped at the start, because it contradicts the snapshot. That is right only "
-                + $"after a crash during InstallSnapshot. {HostDuties.SnapshotEntry}";
+            warnings.Add("The log was dropped at the start, because it contradicts the snapshot. That is right only "
+                + $"after a crash during InstallSnapshot. {HostDuties.SnapshotEntry}");
         }
     }
 
-    private IEnumerable<string> DataWarnings()
+    private void AddDataWarnings(List<string> warnings)
     {
         if (_hasChangedPayload)
         {
-            yield return "A payload has changed in the log, so the nodes' states may differ. The host must not reuse "
-                + "the buffer of a payload that it has passed to Propose or Receive.";
+            warnings.Add("A payload has changed in the log, so the nodes' states may differ. The host must not reuse "
+                + "the buffer of a payload that it has passed to Propose or Receive.");
         }
 
         if (_untypedIndex <= state.Delivered)
-            yield return "One of Raft's own entries arrived as a command. The host must send and store LogEntry.Type.";
+            warnings.Add("An entry of Raft's own arrived as a command. The host must send and store LogEntry.Type.");
 
         if (_hasForeignLeader)
-            yield return $"The leader of another cluster was heard, so the states may differ. {HostDuties.OneHistory}";
+            warnings.Add($"The leader of another cluster was heard, so the states may differ. {HostDuties.OneHistory}");
     }
 
     private static uint ChecksumOf(in LogEntry entry) =>

@@ -9,6 +9,8 @@ internal static class StatusReport
         foreach (Peer peer in state.Leadership?.Peers ?? [])
             peers.Add(Create(state, peer));
 
+        List<string> warnings = [.. Warnings(state, peers)];
+        state.Monitor.AddWarnings(warnings, awaitsApplied);
         bool follows = state.Role == RaftRole.Follower && state.Leader != 0;
         return new RaftStatus(
             state.NodeId,
@@ -29,7 +31,7 @@ internal static class StatusReport
         {
             HasForgotten = state.LostEntry != EntryId.None,
             Forgotten = state.LastLostEntry,
-            Warnings = Warnings(state, peers).Concat(state.Monitor.Warnings(awaitsApplied)).ToArray(),
+            Warnings = warnings.ToArray(),
         };
     }
 
