@@ -21,6 +21,7 @@ public sealed class SimpleRaftServer
     private readonly HeldOutputs _outputs;
     private readonly HostState _state;
     private readonly MemberChanges _changes;
+    private readonly TimeSpan _requestTimeout;
 
     private LogEntry[] _receivedEntries = [];
     private (string? Reason, TimeSpan Until) _refusal;
@@ -51,6 +52,7 @@ public sealed class SimpleRaftServer
             throw new ArgumentException("Lease reads need a RaftServer.", nameof(options));
 
         _host = host;
+        _requestTimeout = 10 * options.ElectionTimeout;
         _stored = new StoredState(nodeId, stored, random);
         _messages = new MessageBatch(_stored);
         _outputs = new HeldOutputs(_messages, _stored);
@@ -71,7 +73,9 @@ public sealed class SimpleRaftServer
     /// <summary>Without snapshots, commands are rejected from here on, because a restart takes at most 2 GiB.</summary>
     internal long MaxStoredBytes { get; init; } = 1536 << 20;
 
-    private TimeSpan Deadline => _server.State.Now + (10 * _server.Options.ElectionTimeout);
+    private bool IsStorageFull => _stored.Length >= MaxStoredBytes;
+
+    private TimeSpan Deadline => _server.State.Now + _requestTimeout;
 
     /// <summary>
     /// Ends a batch of inputs. It persists their changes with at most one call, and only then sends, applies and
@@ -137,14 +141,17 @@ public sealed class SimpleRaftServer
         return true;
     }
 
-    /// <summary>Proposes a command at the leader. It is rejected if it is too large, or the log is full.</summary>
+    /// <summary>
+    /// Proposes a command at the leader. It is rejected if it is too large, or the log is full. Its outcome is unknown
+    /// if the leader is deposed, or commits nothing for ten election timeouts.
+    /// </summary>
     /// <param name="command">The bytes for <see cref="ISimpleRaftHost.Apply"/>.</param>
     /// <param name="onOutcome">On success, it runs right after this command is applied, and before the next.</param>
     public void Propose(ReadOnlySpan<byte> command, Action<RequestOutcome> onOutcome)
     {
         BeginRequest(onOutcome);
         EntryId id = default;
-        bool isFull = _stored.Length >= MaxStoredBytes && _host is not ISimpleRaftSnapshotHost;
+        bool isFull = IsStorageFull && _host is not ISimpleRaftSnapshotHost;
         ProposeResult result = isFull ? ProposeResult.NoRoom : _server.Propose(_stored.Payloads.Copy(command), out id);
         if (result == ProposeResult.Accepted)
         {
@@ -224,8 +231,9 @@ public sealed class SimpleRaftServer
     {
         long firstChanged = _server.State.Synced + 1;
         _outputs.ExpireReads(_server.State.Now);
+        _outputs.ExpireProposals(_server.State.Now, Deadline);
         _changes.Advance();
-        bool hasNewSnapshot = _state.TryInstallSnapshot() || _state.TryTakeSnapshot();
+        bool hasNewSnapshot = _state.TryInstallSnapshot() || _state.TryTakeSnapshot(IsStorageFull);
         _server.Replicate();
 
         // Raft may count the entries as durable already, because all its outputs are held until they are. A commit can

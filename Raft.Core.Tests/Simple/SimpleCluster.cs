@@ -26,6 +26,9 @@ internal sealed class SimpleCluster
     /// <summary>The percentage of messages that is lost, and also of those that arrive again or late.</summary>
     public int FaultRate { get; set; }
 
+    /// <summary>Longer messages are lost, while heartbeats still arrive.</summary>
+    public int MaxMessageBytes { get; set; } = int.MaxValue;
+
     public ListHost Leader =>
         Hosts.MaxBy(host => host.Raft.Leader == host.Raft.NodeId ? host.Raft.Status().Term : 0)!;
 
@@ -78,6 +81,7 @@ internal sealed class SimpleCluster
             host.Start();
         }
 
+        host.Sent.RemoveAll(message => message.Bytes.Length > MaxMessageBytes);
         _inFlight.AddRange(host.Sent.Where(message => !CutLinks.Contains((host.Raft.NodeId, message.To))));
         host.Sent.Clear();
         History.AddRange(host.State.Skip(History.Count));

@@ -147,6 +147,11 @@ public sealed class SimpleServerTests
         }
 
         Assert.That(cluster[2].Raft.Receive(WithChecksum([.. message[..4], 2, .. message[5..]])), Is.False);
+        foreach (byte sender in new byte[] { 0, 2 })
+            Assert.That(cluster[2].Raft.Receive(WithChecksum([.. message[..13], sender, .. message[14..]])), Is.False);
+
+        byte[] withoutCluster = WithChecksum([.. message[..5], .. new byte[8], .. message[13..]]);
+        Assert.That(new ListHost(2, new Random(9)).Start().Raft.Receive(withoutCluster), Is.False);
         Assert.That(cluster[3].Raft.Receive(message), Is.False);
         Assert.That(cluster[3].Raft.Status().Warnings.Single(), Does.Contain("to node 2"));
         ListHost otherFounder = new ListHost(2, new Random(9)).Found().Start();
@@ -175,6 +180,89 @@ public sealed class SimpleServerTests
         List<RequestOutcome> write = cluster[1].Propose("a");
         cluster.Run(30);
         Assert.That(write.Single(), Is.EqualTo(Unknown));
+    }
+
+    [Test]
+    public void AProposal_Ends_WhenOnlyHeartbeatsArrive()
+    {
+        SimpleCluster cluster = new(hasSnapshots: false) { MaxMessageBytes = 1000 };
+        cluster.Run(300);
+        List<RequestOutcome> write = cluster[1].Propose(new string('a', 1000));
+        cluster.Run(190);
+        Assert.That(write, Is.Empty);
+        cluster.Run(20);
+        Assert.That(write.Single(), Is.EqualTo(Unknown));
+
+        cluster.MaxMessageBytes = int.MaxValue;
+        List<List<RequestOutcome>> later = [];
+        for (int i = 0; i < 250; i++)
+        {
+            later.Add(cluster[1].Propose("b"));
+            cluster.Run(1);
+        }
+
+        cluster.Run(10);
+        Assert.That(later.Select(outcomes => outcomes.Single()), Is.All.EqualTo(Succeeded));
+        Assert.That(write, Has.Count.EqualTo(1));
+    }
+
+    [Test]
+    public void TheLog_IsBounded_WhileASnapshotNeverArrives()
+    {
+        SnapshotListHost leader = new(1, new Random(1));
+        ListHost joiner = new SnapshotListHost(2, new Random(2)).Start();
+        leader.Found(new string('a', 1000), "b");
+        leader.Raft = new(1, leader, [.. leader.Stored], new Random(3), new() { KeptBytes = 0 })
+        {
+            MaxStoredBytes = 5000,
+        };
+        leader.Raft.AddMember(2, _ => { });
+        for (int i = 0; i < 200; i++)
+        {
+            leader.Propose("c");
+            StepAndDeliverShortMessages(leader, joiner);
+            StepAndDeliverShortMessages(joiner, leader);
+        }
+
+        Assert.That(leader.Raft.Status().Peers.Single().State, Is.EqualTo(PeerState.Snapshot));
+        Assert.That(leader.State, Has.Count.GreaterThan(200));
+        Assert.That(leader.Stored, Has.Count.LessThan(5100));
+
+        static void StepAndDeliverShortMessages(ListHost from, ListHost to)
+        {
+            from.Step();
+            from.Sent.FindAll(sent => sent.Bytes.Length < 1000).ForEach(sent => to.Raft.Receive(sent.Bytes));
+            from.Sent.Clear();
+        }
+    }
+
+    [Test]
+    public void ANewMember_CatchesUp_WhileWritesGoOn()
+    {
+        SimpleCluster cluster = new();
+        cluster[1].Propose(new string('a', 5000));
+        cluster.Run(10);
+        List<RequestOutcome> added = cluster.AddMember(cluster[1]);
+        for (int i = 0; i < 1000 && added.Count == 0; i++)
+        {
+            cluster[1].Propose("b");
+            if (i % 5 == 0)
+                cluster.Run(1);
+        }
+
+        Assert.That(added.SingleOrDefault(), Is.EqualTo(Succeeded));
+    }
+
+    [Test]
+    public void AMemberWhoseLastRecordIsDamaged_GetsItsEntriesAgain([Values(1, 2)] int id)
+    {
+        SimpleCluster cluster = new(hasSnapshots: false);
+        cluster[1].Propose("a");
+        cluster.Run(10);
+        cluster[id].Stored[^6] ^= 1;
+        cluster[id].Start();
+        cluster.Run(80);
+        Assert.That(cluster[id].State.Single(), Is.EqualTo("a"));
     }
 
     [Test]

@@ -49,6 +49,37 @@ public sealed class StoredBytesTests
     }
 
     [Test]
+    public void TheFirstAppend_MayBeTornTwice([Values(0, 100)] int zeros)
+    {
+        byte[] stored = [.. new ListHost(1, new Random(1)).Found().Stored];
+        for (int first = 0; first < 70; first++)
+        {
+            for (int second = 0; second < 70; second++)
+            {
+                ListHost host = Open([.. stored[..first], .. new byte[zeros]]);
+                host.CrashAt = second;
+                Assert.Throws<IOException>(() => host.Step());
+                Assert.That(StateIn([.. host.Found("a").Stored]), Is.EqualTo("a"));
+            }
+        }
+    }
+
+    [Test]
+    public void ADamagedStart_IsRefused_AlsoIfTheStateContainsRecords()
+    {
+        string foreign = Encoding.Latin1.GetString([.. new ListHost(1, new Random(2)).Found("x").Stored]);
+        ListHost host = new SnapshotListHost(1, new Random(1)).Found(foreign, "b");
+        for (int at = 0; at < 70; at++)
+        {
+            byte[] damaged = [.. host.Stored];
+            damaged[at] ^= 1;
+            AssertRefused(damaged, "damaged at offset 0");
+            Array.Clear(damaged, 0, at + 1);
+            AssertRefused(damaged, "damaged at offset 0");
+        }
+    }
+
+    [Test]
     public void Damage_IsRefused_ExceptInTheLastRecord([Values] bool hasSnapshot)
     {
         ListHost host = hasSnapshot ? new SnapshotListHost(1, new Random(1)) : new ListHost(1, new Random(1));

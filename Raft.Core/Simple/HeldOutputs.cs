@@ -8,6 +8,7 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
     private readonly RingBuffer<(long Id, TimeSpan Deadline, Action<RequestOutcome> OnOutcome)> _reads = new();
     private long _lastRead;
     private long _delivered;
+    private (long? Delivered, TimeSpan Deadline) _progress;
 
     public PendingProposals<Action<RequestOutcome>> Proposals { get; } = new();
 
@@ -31,6 +32,18 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
             Report(_reads.Take().OnOutcome, RequestOutcome.TryAgain);
     }
 
+    /// <summary>Ends proposals if nothing commits for long, as when only heartbeats reach the followers.</summary>
+    public void ExpireProposals(TimeSpan now, TimeSpan nextDeadline)
+    {
+        bool isStalled = Proposals.Count > 0 && _progress.Delivered == _delivered;
+        if (isStalled && now < _progress.Deadline)
+            return;
+        if (isStalled)
+            AbandonProposals();
+
+        _progress = (Proposals.Count > 0 ? _delivered : null, nextDeadline);
+    }
+
     public void ReadsFailed() => ExpireReads(TimeSpan.MaxValue);
 
     public void ReadReady(long readId)
@@ -46,11 +59,7 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
             Report(onOutcome, fate == ProposalFate.Committed ? RequestOutcome.Succeeded : RequestOutcome.Unknown);
     }
 
-    public void StateChanged(in RaftChange change)
-    {
-        while (Proposals.TryAbandon(out Action<RequestOutcome> onOutcome))
-            Report(onOutcome, RequestOutcome.Unknown);
-    }
+    public void StateChanged(in RaftChange change) => AbandonProposals();
 
     public ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
         snapshot == stored.ImageId
@@ -81,4 +90,10 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
     public void Send(int to, in ReadIndexRequest message) => Write(messages.Add(to, ReadIndexRequestSize), message);
     public void Send(int to, in ReadIndexReply message) =>
         Write(messages.Add(to, LengthOfReadIndexReply(0)), message, 0);
+
+    private void AbandonProposals()
+    {
+        while (Proposals.TryAbandon(out Action<RequestOutcome> onOutcome))
+            Report(onOutcome, RequestOutcome.Unknown);
+    }
 }

@@ -53,7 +53,7 @@ internal sealed class HostState(ISimpleRaftHost host, RaftServer server, StoredS
         return true;
     }
 
-    public bool TryTakeSnapshot()
+    public bool TryTakeSnapshot(bool isStorageFull)
     {
         long dueAt = Math.Clamp(stored.Image.Length, Math.Min(server.Options.KeptBytes, MinLogBytes), MaxLogBytes);
         if (_snapshotHost is null || _bytesSinceSnapshot <= dueAt)
@@ -61,7 +61,11 @@ internal sealed class HostState(ISimpleRaftHost host, RaftServer server, StoredS
 
         // The entries after the snapshot are written again, so a backlog must drain first.
         bool hasBacklog = stored.Log.Last.Index - _applied > _applied - stored.ImageId.Last.Index;
-        if (hasBacklog || server.IsSendingSnapshot)
+        if (hasBacklog)
+            return false;
+
+        // A new snapshot restarts a transfer, but one that never ends must not let the log grow without end.
+        if (!isStorageFull && server.IsSendingSnapshot)
             return false;
 
         byte[] state = _snapshotHost.SaveState() ?? throw new InvalidOperationException("SaveState returned null.");

@@ -53,6 +53,8 @@ internal sealed class MessageBatch(StoredState stored)
         int to = reader.Int();
         if (to != stored.NodeId)
             throw new FormatException($"The host of node {from} must send it to node {to}, not {stored.NodeId}.");
+        if (from <= 0 || from == to || cluster == 0)
+            throw new FormatException("It has no valid sender.");
         if (stored.ClusterId != 0 && cluster != stored.ClusterId)
             throw new FormatException($"Node {from} belongs to another cluster. Call Bootstrap on only one node.");
 

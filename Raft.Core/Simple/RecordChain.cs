@@ -18,6 +18,9 @@ internal sealed class RecordChain
     private const int TrailerSize = 4 + 1;
     private const byte EndMark = (byte)'\n';
 
+    // The first record has neither a snapshot nor entries.
+    private const int FirstRecordSize = HeaderSize + StoredState.MinBodySize + TrailerSize;
+
     private long _number;
 
     /// <summary>The id that all records carry; 0 until one has been read.</summary>
@@ -48,6 +51,7 @@ internal sealed class RecordChain
     {
         body = default;
         hasSnapshot = false;
+        int lastMagic = -FirstRecordSize;
         for (int at = end; at < stored.Length; at++)
         {
             ReadOnlySpan<byte> rest = stored[at..];
@@ -59,8 +63,13 @@ internal sealed class RecordChain
                 return true;
             }
 
-            // A replacement is atomic, and a torn first record begins with the magic or with unwritten zeros.
-            bool isForeign = at == 0 && rest[0] != Magic[0] && rest[0] != 0;
+            if (rest.StartsWith(Magic))
+                lastMagic = at;
+
+            // A replacement is atomic. Only torn first records and unwritten zeros can precede the first record, and
+            // searching further without a store id could find a record within a command.
+            bool mayBeTornFirst = at - lastMagic < FirstRecordSize || rest[0] == 0 || Magic.Contains(rest[0]);
+            bool isForeign = StoreId == 0 && !mayBeTornFirst;
             if (isReplacement || isForeign)
                 throw Damaged(end);
         }

@@ -8,6 +8,9 @@ namespace Raft.Core.Simple;
 /// </summary>
 internal sealed class StoredState
 {
+    /// <summary>Node id, cluster id, term, vote, and the index of the first entry.</summary>
+    public const int MinBodySize = 4 + 8 + 8 + 4 + 8;
+
     private readonly RecordChain _records = new();
     private (long ClusterId, long Term, int VotedFor) _persisted;
     private RaftSnapshot? _restored;
@@ -85,7 +88,7 @@ internal sealed class StoredState
     private void Write(long first, RaftSnapshot? snapshot)
     {
         int offset = _records.Begin();
-        Reserve(4 + 8 + 8 + 4 + 8).Put(NodeId).Put(_persisted.ClusterId).Put(_persisted.Term).Put(_persisted.VotedFor)
+        Reserve(MinBodySize).Put(NodeId).Put(_persisted.ClusterId).Put(_persisted.Term).Put(_persisted.VotedFor)
             .Put(first).End();
         if (snapshot is not null)
         {
