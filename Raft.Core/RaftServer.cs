@@ -647,6 +647,9 @@ public sealed class RaftServer
     /// <summary>Whether an input is running or has failed.</summary>
     internal bool IsBusy => _isBusy;
 
+    /// <summary>A cheaper <see cref="EntriesApplied"/>, if unapplied entries never pause the delivery.</summary>
+    internal void RecordApplied(long index) => _feed.Applied(index);
+
     // Optional: elections and faults.
 
     /// <summary>

@@ -234,7 +234,12 @@ public sealed class SimpleRaftServer
         _outputs.ExpireProposals(_server.State.Now, Deadline);
         _changes.Advance();
         bool hasNewSnapshot = _state.TryInstallSnapshot() || _state.TryTakeSnapshot(IsStorageFull);
-        _server.Replicate();
+
+        // Replies and ticks cause their own messages.
+        if (firstChanged <= _stored.Log.Last.Index || _outputs.HasReads)
+            _server.Replicate();
+        else
+            _server.State.Monitor.OnBatch();
 
         // Raft may count the entries as durable already, because all its outputs are held until they are. A commit can
         // append a further entry, which promotes a member.
@@ -258,8 +263,7 @@ public sealed class SimpleRaftServer
         }
 
         _state.ApplyThrough(committed);
-        if (committed > _server.State.Applied)
-            _server.EntriesApplied(committed);
+        _server.RecordApplied(committed);
     }
 
     private void BeginRequest(Action<RequestOutcome> onOutcome)

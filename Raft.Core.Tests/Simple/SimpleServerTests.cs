@@ -33,6 +33,34 @@ public sealed class SimpleServerTests
     }
 
     [Test]
+    public void Requests_WaitForNoTick_AndAStoppedClockIsNamed()
+    {
+        ListHost[] hosts = [new ListHost(1, new Random(1)).Start(), new ListHost(2, new Random(2)).Start()];
+        AssertSucceeds(hosts[0].Request(hosts[0].Raft.Bootstrap));
+        AssertSucceeds(hosts[0].Request(done => hosts[0].Raft.AddMember(2, done)));
+        AssertSucceeds(hosts[0].Propose("a"));
+        foreach (ListHost host in hosts)
+            AssertSucceeds(host.Request(host.Raft.Read));
+
+        RaftStatus status = hosts[1].Raft.Status();
+        Assert.That(status.Cursors.Applied, Is.EqualTo(status.LastEntry.Index));
+        Assert.That(status.Warnings.Single(), Does.StartWith("No time passes"));
+
+        void AssertSucceeds(List<RequestOutcome> outcomes)
+        {
+            for (int i = 0; i < 100; i++)
+            {
+                ListHost host = hosts[i % 2];
+                host.Step(milliseconds: 0);
+                host.Sent.ForEach(sent => hosts[sent.To - 1].Raft.Receive(sent.Bytes));
+                host.Sent.Clear();
+            }
+
+            Assert.That(outcomes.Single(), Is.EqualTo(Succeeded));
+        }
+    }
+
+    [Test]
     public void AFailedPersist_ReleasesNothing_AndStopsTheServer()
     {
         ListHost host = new ListHost(1, new Random(1)).Found();

@@ -17,6 +17,8 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
 
     public BatchBuffer ReceivedSnapshot { get; } = new();
 
+    public bool HasReads => _reads.Count > 0;
+
     public void Report(Action<RequestOutcome> onOutcome, RequestOutcome outcome) =>
         Reports.Add((_delivered, onOutcome, outcome));
 
