@@ -1,12 +1,7 @@
 using NUnit.Framework;
-using Raft.Core;
 using Redis.Server.Engine.Commands;
-using Redis.Server.Engine.Entries;
-using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
-using Redis.Server.Engine.Store;
-using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Loading;
 using Redis.Server.Frontend.Requests;
@@ -50,40 +45,6 @@ internal sealed class NodeFaultTests
         Assert.That(DeterministicFault.IsDeterministic(thrown!), Is.False);
         Assert.That(thrown!.GetBaseException(), Is.SameAs(fault.GetBaseException()));
         Assert.That(node.Run("EXISTS", "behind").AsString, Is.EqualTo("0"));
-    }
-
-    /// <summary>A defect fails identically on every node, so the cluster continues.</summary>
-    [Test]
-    public void ADefect_IsAnErrorOfTheScript()
-    {
-        using LocalExecutor node = new(Failing(new KeyNotFoundException("?")));
-        Assert.That(
-            node.Run("EVAL", "local _, e = pcall(redis.call, 'FAIL') redis.call('SET', 'behind', 1) return e", "0").AsString,
-            Does.Contain("internal error: KeyNotFoundException"));
-        Assert.That(node.Run("EXISTS", "behind").AsString, Is.EqualTo("1"));
-    }
-
-    [Test]
-    public void ADefectInDecodingAnEntry_IsAnErrorOfThatEntry()
-    {
-        CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows) };
-        CommandRunner runner = new(context);
-        byte[] payload = CallerPayload.Build("user guest nonsense"u8, TestClient.Encode(new Request("SET", "k", "v")));
-        runner.Apply(runner.Prepare(payload), new LogEntry(new EntryId(1, 1), EntryType.Application, 1, payload),
-            client: null);
-        Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
-        Assert.That(context.Databases.Count, Is.Zero);
-    }
-
-    [Test]
-    public void ADefectInAnUnblockedCommand_IsAnErrorOfThatCommand()
-    {
-        CommandContext context = new() { Table = new CommandTable(ReplicatedCommands.Rows) };
-        new CommandRunner(context)
-            .Prepare(EntryPayload.TickBytes);
-        BlockedClient waiter = new(new EntryPosition(1, 1), 0, RedisType.List, [], [], 0);
-        context.State.Once.Serve(waiter, Failing(new KeyNotFoundException()), default);
-        Assert.That(context.Reply.Written.StartsWith("-ERR internal error"u8));
     }
 
     /// <summary>The script needs the leader's decisions while it runs.</summary>

@@ -29,6 +29,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
 
     private static readonly string SnapshotPath = Path.Combine(EmptyDirectory, "dump.rdb");
 
+    private static readonly KeyNotFoundException InjectedBug = new();
+
     private Node? _server;
     private ServerOptions? _options;
     private Completion _stopRequested = null!;
@@ -185,6 +187,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>Sets the cluster's limit at once, also while the node is paused.</summary>
     public void ApplyVersionLimit() => _options!.Table.Find("raft.max-group-version")!.Set([$"{VersionLimit}"]);
 
+    /// <summary>Reports a command's bug as the engine does. Any other internal error fails the simulation.</summary>
+    public void InjectInternalError(string command) =>
+        Post(() => Server.Host.ApplyLoop.Post(() => Server.Context.Observers.OnInternalError(InjectedBug, command)));
+
     /// <summary>Opens a client connection.</summary>
     public SimulatedClient Connect() => new(Cluster, this);
 
@@ -273,7 +279,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     }
 
     private static bool IsInjected(Exception exception) =>
-        exception.GetBaseException().TargetSite?.DeclaringType == typeof(InjectedFaults);
+        exception.GetBaseException().TargetSite?.DeclaringType == typeof(InjectedFaults)
+        || exception.InnerException == InjectedBug;
 
     private void WaitForSnapshot(Func<Task<string?>> take)
     {

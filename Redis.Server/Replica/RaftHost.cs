@@ -39,8 +39,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             option => option.Name is "raft.quorum-reads" or "raft.election-timeout", _coreOptions.CheckLease);
         Meter = new CommandMeter(options);
         Capacity = new NodeCapacity(options, context, () => Replica);
-        CommandRunner engine = new(context, Meter, exception => _logger.LogCritical(
-            exception, "Entry {Entry} failed because of a bug. Please report the following", context.Step.Entry));
+        CommandRunner engine = new(context, Meter, new InternalErrorLog(context, Meter.Statistics, _logger).Report);
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Consensus = new Consensus(engine, Mesh, Status, Capacity, Meter, users, Hooks, options);
@@ -348,6 +347,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             HoldHost = holdHost,
             ProposalHeader = ProposalIdPayload.Header,
             PoolsPayloads = true,
+            IsolatesPayloads = Platform.IsSimulated, // so that using a released payload throws
             AllowsEchoes = () => _context.Version >= Engine.Formats.GroupVersion.Echoes,
             DigestSource = digests,
             ConfigureLog = log => log with

@@ -443,6 +443,8 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             () => UnderLoad(() => Cluster.Network.Cut(3, 2)), () => Cluster.EndLimps()),
         "RequestsWait" => new("its requests wait much longer",
             () => UnderLoad(() => Cluster.Limp(Cluster[3], "delay 500")), () => Cluster.EndLimps()),
+        "InternalError" => new("has had 1 internal errors", () => Cluster[2].InjectInternalError("set"),
+            () => Follow(2, "CONFIG RESETSTAT")),
         _ => throw new AssertionException($"Add the cause and the cure of {name} here."),
     };
 

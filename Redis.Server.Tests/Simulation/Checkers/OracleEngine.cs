@@ -35,6 +35,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
     private readonly List<EntryPart> _skipped;
     private readonly List<byte> _output = [];
     private ClusterConfiguration _members = ClusterConfiguration.Empty;
+    private Exception? _internalError;
 
     /// <param name="log">Where scripts find the leader's answers.</param>
     /// <param name="file">An imported file or a snapshot to begin with.</param>
@@ -50,7 +51,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
         Context.Reply = _reply;
         Context.State.Waiting.Replies = this;
-        _runner = new CommandRunner(Context);
+        _runner = new CommandRunner(Context, onDefect: error => _internalError ??= error);
     }
 
     public CommandContext Context => _state.Context;
@@ -100,6 +101,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         if (entry.Type != EntryType.Application)
         {
             _runner.Observe(entry);
+            ThrowInternalError(entry.Type);
             if (entry.Type == EntryType.Configuration)
                 Context.ApplyConfiguration(_members = ClusterConfiguration.Decode(payload.Span));
 
@@ -125,6 +127,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         _reply.Clear();
         _runner.Read(_runner.Prepare(DatabasePayload.Wrap(database, frame)),
             Last, Time, Time, isByClusterTime: true, client: null);
+        ThrowInternalError(request);
         return _reply.Written;
     }
 
@@ -177,9 +180,6 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
             request = _runner.Prepare(entry.Payload);
 
         _runner.BeginApply(request, entry.Id.Position, entry.Time, client: null, ordinal);
-        if (_reply.Written.IndexOf("ERR internal error"u8) >= 0)
-            throw new SimulationException("exception", $"entry {entry.Id} throws: {operation}");
-
         if (operation is not null && Context.State.Waiting.IsWaiting)
             _blocked[entry.Id.Position] = (operation, outcome!);
         else
@@ -187,6 +187,14 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
         Record("reply", entry.Id.Position, _reply.Written);
         _runner.EndApply(); // may already serve the command that has just blocked
+        ThrowInternalError(operation);
+    }
+
+    // The engine's callback cannot throw this, because it may run inside a script.
+    private void ThrowInternalError(object? request)
+    {
+        if (Interlocked.Exchange(ref _internalError, null) is { } error)
+            throw new SimulationException("exception", $"{error.Message} at {Last}: {request}", error);
     }
 
     /// <summary>The reply to a request as a read of the current state; null if a key in it is due by then.</summary>
@@ -210,6 +218,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         Begin(_reply, operation);
         _runner.Read(_runner.Prepare(DatabasePayload.Wrap(database, request)),
             Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
+        ThrowInternalError(operation);
         Context.Databases.Now = Time;
         return isDueByNow && Context.Databases.SawExpiredKey ? null : _reply.Written.ToArray();
     }

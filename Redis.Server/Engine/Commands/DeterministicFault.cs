@@ -35,4 +35,12 @@ internal static class DeterministicFault
 
         return true;
     }
+
+    /// <summary>Reports a bug, and replaces the reply from an offset on with an error. Partial changes stay.</summary>
+    public static void Reply(CommandContext context, Exception exception, int replyAt, Command? command = null)
+    {
+        context.Observers.OnInternalError(exception, command?.FullName);
+        context.Reply.Truncate(replyAt);
+        context.Reply.Error("ERR internal error, see the server's log"u8);
+    }
 }

@@ -68,4 +68,9 @@ internal class NodeObservers
     /// when its user has lost the permission. A command that is refused for lack of memory is counted in that way too.
     /// </summary>
     public virtual void OnBlockedCommandFailed(Command command, bool isRefused) { }
+
+    /// <summary>
+    /// Reports a bug that has become an error reply. Name the command unless it is the one that the request runs.
+    /// </summary>
+    public virtual void OnInternalError(Exception exception, string? command = null) { }
 }

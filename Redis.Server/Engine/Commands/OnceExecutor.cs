@@ -53,12 +53,6 @@ internal sealed class OnceExecutor(CommandContext context)
         }
     }
 
-    /// <summary>
-    /// Called when a command throws because of a bug that occurs on every node (<see cref="DeterministicFault"/>). The
-    /// callback replaces the command's partial reply, which starts at the given offset, with an error.
-    /// </summary>
-    public Action<Exception, int>? ReplyInternalError { get; set; }
-
     // Captures the reply that will be stored. A short request such as SRANDMEMBER can produce a reply of gigabytes. The
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayGrowCapturedReply };
@@ -223,10 +217,9 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             context.Budget.Run(command, args);
         }
-        catch (Exception exception)
-            when (ReplyInternalError is not null && DeterministicFault.IsDeterministic(exception))
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            ReplyInternalError(exception, replyAt);
+            DeterministicFault.Reply(context, exception, replyAt, command);
         }
     }
 

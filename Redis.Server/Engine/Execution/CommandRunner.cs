@@ -26,7 +26,6 @@ internal sealed class CommandRunner
 
     private readonly CommandContext _context;
     private readonly ICommandMeter? _meter;
-    private readonly Action<Exception>? _onDefect;
     private readonly OnceExecutor _once;
     private readonly Scripts _scripts;
     private readonly PayloadCommands _commands;
@@ -41,15 +40,13 @@ internal sealed class CommandRunner
     /// <param name="context">The state; see <see cref="EngineState"/>.</param>
     /// <param name="meter">Measures commands.</param>
     /// <param name="onDefect">
-    /// Receives the exception when a bug makes a command fail in the same way on every node.
+    /// Receives each <see cref="InternalErrorException"/>. Without it, they are thrown, so that none goes unnoticed.
     /// </param>
     public CommandRunner(CommandContext context, ICommandMeter? meter = null, Action<Exception>? onDefect = null)
     {
         _context = context;
         _meter = meter;
-        _onDefect = onDefect;
         _once = context.State.Once;
-        _once.ReplyInternalError = ReplyInternalError;
         _scripts = Scripts.Of(context);
         context.Budget.ScriptBytes = () => _scripts.Bytes;
         _commands = new PayloadCommands(context.Table);
@@ -60,7 +57,7 @@ internal sealed class CommandRunner
         _transactions = new TransactionRunner(context, this, _decoder, meter);
         _internalEntries = new InternalEntryRunner(context, this);
         Prefetcher = new KeyPrefetcher(context);
-        context.Observers = Observers = new LocalObservers(context);
+        context.Observers = Observers = new LocalObservers(context, onDefect ?? (static error => throw error));
         _memory = new RequestMemoryCheck(context, _commands, Observers);
     }
 
@@ -124,7 +121,8 @@ internal sealed class CommandRunner
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
             // If it were not caught, the exception would stop every node, now and after each restart.
-            ReplyInternalError(exception, replyAt);
+            Observers.RunningCommand = request.Command ?? command;
+            DeterministicFault.Reply(_context, exception, replyAt);
             PrepareTick(out request);
         }
     }
@@ -311,17 +309,6 @@ internal sealed class CommandRunner
             Observers.Invalidations.TrackRead(session, command, args);
     }
 
-    /// <summary>
-    /// Handles a bug that makes a command throw in the same way on every node: reports the exception and replaces the
-    /// reply with an error. The replicas are still identical, so the cluster can continue.
-    /// </summary>
-    public void ReplyInternalError(Exception exception, int replyAt)
-    {
-        _onDefect?.Invoke(exception);
-        _context.Reply.Truncate(replyAt);
-        _context.Reply.Error("ERR internal error, see the server's log"u8);
-    }
-
     /// <summary>Replaces a request that cannot run with a tick, an entry that only advances time.</summary>
     private static void PrepareTick(out PreparedRequest request)
     {
@@ -347,6 +334,7 @@ internal sealed class CommandRunner
         _runningHasToken = request.HasToken;
         IsUndecided = false;
         Observers.Client = client;
+        Observers.RunningCommand = request.Command;
         _context.Databases.IsNoTouch = client is { IsNoTouch: true };
         Invalidations? invalidations = Observers.Invalidations.IsActive ? Observers.Invalidations : null;
         if (invalidations is not null)
@@ -376,7 +364,7 @@ internal sealed class CommandRunner
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            ReplyInternalError(exception, replyAt);
+            DeterministicFault.Reply(_context, exception, replyAt);
         }
     }
 
@@ -474,7 +462,7 @@ internal sealed class CommandRunner
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            ReplyInternalError(exception, replyAt: 0); // Begin has switched to a buffer for this reply alone
+            DeterministicFault.Reply(_context, exception, replyAt: 0); // Begin has given this reply its own buffer
         }
 
         _once.End(once);

@@ -8,7 +8,7 @@ namespace Redis.Server.Engine.Execution;
 /// <summary>
 /// Passes the events of running commands to this node's subscribers, client tracking, statistics and memory management.
 /// </summary>
-internal sealed class LocalObservers(CommandContext context) : NodeObservers
+internal sealed class LocalObservers(CommandContext context, Action<Exception> onDefect) : NodeObservers
 {
     private readonly SubscriberCounts _counts = SubscriberCounts.Of(context);
 
@@ -22,6 +22,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
 
     /// <summary>The sender of the running request; null if it is connected to another node.</summary>
     public EngineClient? Client { get; set; }
+
+    /// <summary>The command of the running request or transaction; null in an internal entry.</summary>
+    public Command? RunningCommand { get; set; }
 
     /// <summary>Counts the commands that scripts call; null without statistics.</summary>
     public ICallMeter? CallMeter { get; set; }
@@ -128,4 +131,10 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
 
     public override void OnBlockedCommandFailed(Command command, bool isRefused) =>
         CallMeter?.OnBlockedCommandFailed(command, isRefused);
+
+    public override void OnInternalError(Exception exception, string? command = null)
+    {
+        command ??= RunningCommand?.FullName;
+        onDefect(new InternalErrorException(command is null ? "an entry" : $"'{command}'", exception));
+    }
 }

@@ -20,6 +20,7 @@ internal sealed class TransactionRunner(
     public void Run(ReadOnlySpan<byte> payload, EngineClient? client)
     {
         long started = meter?.Start() ?? 0;
+        runner.Observers.RunningCommand = _exec;
         RunCommands(payload, client);
         if (_exec is not null)
             meter?.OnExecuted(_exec, default, started, failed: false, client);
@@ -87,6 +88,7 @@ internal sealed class TransactionRunner(
         if (command is null)
             return; // Resolve has written the error
 
+        runner.Observers.RunningCommand = command;
         if (command.Handler is not null)
             runner.RunMeasured(command, args, client, admittedBytes);
         else if (command.FullName == "time" && context.Version >= GroupVersion.ScriptMicroseconds)
@@ -107,7 +109,7 @@ internal sealed class TransactionRunner(
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             // The other nodes run the rest of the transaction, so this node must continue too.
-            runner.ReplyInternalError(exception, replyAt);
+            DeterministicFault.Reply(context, exception, replyAt);
         }
 
         meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);

@@ -106,7 +106,7 @@ internal sealed class ScriptEngine : IDisposable
     public ScriptEngine(CommandContext context, ScriptMonitor monitor, Action<int, string> log, int version)
     {
         Version = version;
-        _machine = new LuaMachine(version);
+        _machine = new LuaMachine(version, exception => context.Observers.OnInternalError(exception));
         _context = context;
         _monitor = monitor;
         _measureBufferLimit = context.Budget.MeasureBufferLimit;

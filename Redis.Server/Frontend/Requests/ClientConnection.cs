@@ -396,6 +396,10 @@ internal sealed class ClientConnection
         "Client {Id} at {Address} closed: this node has no memory left for its {Purpose}. INFO memory shows what it may use as total_system_memory",
         Session.Id, Session.Address, purpose);
 
+    /// <summary>Reports a bug in a deferred command that is not completed yet. Thread-safe.</summary>
+    public void ReportInternalError(Exception exception) => _node.ApplyLoop.Post(() =>
+        _node.Engine.Observers.OnInternalError(exception, Requests.Head?.Command?.FullName ?? Session.LastCommand));
+
     /// <summary>
     /// Called when the client has closed its sending side. The client may still read its replies, but its blocked
     /// command stops waiting. Its subscriptions end only after its last request, whose reply may depend on them.

@@ -12,9 +12,13 @@ internal sealed class CommandStatistics
     private readonly Dictionary<string, long> _errors = [];
     private CommandRecord?[] _records = new CommandRecord?[512];
     private long _processed;
+    private long _internalErrors;
 
     /// <summary>Commands executed since startup. Thread-safe.</summary>
     public long Processed => Volatile.Read(ref _processed);
+
+    /// <summary>How often a bug has made a command fail. Thread-safe.</summary>
+    public long InternalErrors => Volatile.Read(ref _internalErrors);
 
     /// <summary>Error replies since startup.</summary>
     public long Errors { get; private set; }
@@ -51,6 +55,8 @@ internal sealed class CommandStatistics
             _errors[code] = count + 1;
     }
 
+    public void CountInternalError() => Interlocked.Increment(ref _internalErrors);
+
     /// <summary>CONFIG RESETSTAT.</summary>
     public void Reset()
     {
@@ -59,6 +65,7 @@ internal sealed class CommandStatistics
         _errors.Clear();
         Errors = 0;
         Volatile.Write(ref _processed, 0);
+        Volatile.Write(ref _internalErrors, 0);
     }
 
     private CommandRecord RecordOf(Command command)

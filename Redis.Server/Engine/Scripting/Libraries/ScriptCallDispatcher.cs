@@ -59,6 +59,11 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
         {
             Dispatch(command, args, reply);
         }
+        catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
+        {
+            InternalErrorException.NoteCall(exception, command);
+            throw;
+        }
         finally
         {
             context.Reply = clientReply;

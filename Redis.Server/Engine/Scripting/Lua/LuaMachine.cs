@@ -96,6 +96,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly nint _main;
     private readonly Func<bool> _pollAndPauseIfDue;
     private readonly Func<bool> _pause;
+    private readonly Action<Exception> _onInternalError;
     private LuaThread _script;
 
     // Only an unmetered machine needs these six.
@@ -111,8 +112,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     private bool _hasReturned;
     private NodeFaultException? _nodeFault;
 
-    public LuaMachine(int version)
+    public LuaMachine(int version, Action<Exception> onInternalError)
     {
+        _onInternalError = onInternalError;
         bool isMetered = version >= GroupVersion.ScriptCosts;
         IsIsolated = version >= GroupVersion.IsolatedScripts;
         _self = new GCHandle<LuaMachine>(this);
@@ -567,6 +569,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
+            ReportInternalError(exception);
             ChargeException(lua, arguments);
             results = Raise(lua, $"internal error: {exception.GetType().Name}: {exception.Message}");
         }
@@ -585,6 +588,12 @@ internal sealed unsafe class LuaMachine : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool HasReturnedError(LuaThread lua, int results) =>
         results == 2 && lua.TypeOf(-2) == LuaType.LightUserData && lua.Pointer(-2) == ErrorSentinel;
+
+    private void ReportInternalError(Exception exception) => InvokeCallback(() =>
+    {
+        _onInternalError(exception);
+        return true;
+    });
 
     private void EndDirectCall(LuaThread lua, int results)
     {

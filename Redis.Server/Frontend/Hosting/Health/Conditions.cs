@@ -547,6 +547,20 @@ internal static class Conditions
         Gauge = new("raft.login.outdated", "1 while this node could not log in to the others after a restart"),
     });
 
+    public static HealthCondition InternalError { get; } = Add(new()
+    {
+        Name = "RedisRaftInternalError",
+        Severity = Warning,
+        Meaning = "A command has failed because of a bug in the server, and may have run in part",
+        Summary = terms => $"{terms.Node} has had {terms.Value} internal errors: a command may have run in part",
+        Action = "Its log names the command. Check that command's keys, and report the bug. "
+            + "CONFIG RESETSTAT ends this warning.",
+        Runbook = "troubleshooting.md#an-internal-error",
+        Field = "raft_internal_error_warning",
+        Measure = node => [new Reading(node.Meter.Statistics.InternalErrors)],
+        Gauge = new("raft.internal.errors", "Commands that a bug has made fail, since startup or CONFIG RESETSTAT"),
+    });
+
     private static HealthCondition Add(HealthCondition row)
     {
         Rows.Add(row);

@@ -120,6 +120,7 @@ internal sealed class SourceCommands(CommandContext context)
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
+            context.Observers.OnInternalError(exception, command.FullName);
             return $"'{command.FullName}' of the source could not be run: {exception.Message}";
         }
 

@@ -60,6 +60,10 @@ internal static class ShardCommands
             {
                 answer = reply => reply.Error($"ERR {exception.Message}");
             }
+            catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
+            {
+                client.ReportInternalError(exception);
+            }
             finally
             {
                 client.Complete(answer);
