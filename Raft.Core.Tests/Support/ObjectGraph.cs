@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 
 namespace Raft.Core.Tests.Harness;
 
@@ -11,14 +12,27 @@ namespace Raft.Core.Tests.Harness;
 /// <param name="isLeftOut">Selects fields by their type, and by their name in the form <c>Class.Field</c>.</param>
 /// <param name="viewOf">Returns what to compare in place of an object, which is usually the object itself.</param>
 /// <param name="contentOf">Returns what to compare besides an object's fields, or null.</param>
+/// <param name="onCompared">Receives each field that is compared, and its value.</param>
 internal sealed class ObjectGraph(
-    Func<Type, string, bool> isLeftOut, Func<object, object>? viewOf = null, Func<object, object?>? contentOf = null)
+    Func<Type, string, bool> isLeftOut, Func<object, object>? viewOf = null, Func<object, object?>? contentOf = null,
+    Action<FieldInfo, object?>? onCompared = null)
 {
     private readonly ConcurrentDictionary<Type, (string Name, FieldInfo Field)[]> _fields = [];
 
     /// <summary>The path to the first difference, and both values; null if there is none.</summary>
     public string? FindDifference(object? expected, object? actual) =>
         FindDifference(expected, actual, new Dictionary<object, object?>(ReferenceEqualityComparer.Instance));
+
+    /// <summary>The field of a property or of a constructor's parameter has that name, in angle brackets.</summary>
+    public static string NameOf(FieldInfo field) =>
+        $"{field.DeclaringType!.Name}.{field.Name.TrimStart('<').Split('>')[0]}";
+
+    public static FieldInfo[] DeclaredFieldsOf(Type type) => type.GetFields(
+        BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly);
+
+    /// <summary>Whether a type was written for this project.</summary>
+    public static bool IsOwn(Type type) =>
+        type.Namespace is ['R', ..] && !type.IsDefined(typeof(CompilerGeneratedAttribute), inherit: false);
 
     private string? FindDifference(object? expected, object? actual, Dictionary<object, object?> compared)
     {
@@ -79,24 +93,32 @@ internal sealed class ObjectGraph(
     {
         IDictionary map => Sorted(map.Keys.Cast<object?>().Select(key => (key, map[key!]))),
         IEnumerable set when Is(set, typeof(HashSet<>)) => Sorted(set.Cast<object?>().Select(item => (item, item))),
-        IEnumerable list => [.. list.Cast<object?>().Select((item, index) => ((object)index, item))],
+        IEnumerable list when HasOwnFields(list.GetType()) => [.. ItemsOf(list), .. MembersOf(list)],
+        IEnumerable list => [.. ItemsOf(list)],
         _ => MembersOf(parent),
     };
+
+    private static IEnumerable<(object Name, object? Value)> ItemsOf(IEnumerable list) =>
+        list.Cast<object?>().Select((item, index) => ((object)index, item));
+
+    private static bool HasOwnFields(Type collection) => IsOwn(collection) && collection.BaseType == typeof(object);
 
     private List<(object Name, object? Value)> MembersOf(object parent)
     {
         List<(object Name, object? Value)> members = [("content", contentOf?.Invoke(parent))];
         foreach ((string name, FieldInfo field) in _fields.GetOrAdd(parent.GetType(), FieldsOf))
+        {
             members.Add((name, field.GetValue(parent)));
+            onCompared?.Invoke(field, members[^1].Value);
+        }
+
         return members;
     }
 
-    /// <summary>The field of a property or of a constructor's parameter has that name, in angle brackets.</summary>
     private (string Name, FieldInfo Field)[] FieldsOf(Type type) =>
     [
-        .. from field in type.GetFields(
-               BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly)
-           let name = $"{type.Name}.{field.Name.TrimStart('<').Split('>')[0]}"
+        .. from field in DeclaredFieldsOf(type)
+           let name = NameOf(field)
            where !isLeftOut(field.FieldType, name)
            select (name, field),
         .. type.BaseType is { } parent ? FieldsOf(parent) : [],

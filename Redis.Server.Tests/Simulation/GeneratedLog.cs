@@ -62,13 +62,16 @@ internal sealed class GeneratedLog : IDisposable
     /// <param name="snapshotEvery">The mean number of entries between snapshots.</param>
     /// <param name="compareEvery">The number of entries between comparisons of all values with a replica's.</param>
     /// <param name="version">The group version to begin with.</param>
-    public GeneratedLog(int seed, int snapshotEvery, int compareEvery, int version = GroupVersion.Newest)
+    /// <param name="fields">Records which fields the snapshots have preserved.</param>
+    public GeneratedLog(
+        int seed, int snapshotEvery, int compareEvery, int version = GroupVersion.Newest, FieldCoverage? fields = null)
     {
         Engine = new OracleEngine(_log, file: null) { RecordsOutput = true };
         Engine.Context.Version = version;
         _twin = new SnapshotTwin(_log, Engine, snapshotEvery, seed)
         {
             LastingFrom = new Random(seed).Next(20, 120),
+            Coverage = fields,
         };
         _replica = new EffectReplica(Engine, compareEvery);
         _changes = new ChangeStreamChecker(_log, Engine) { ComparesValues = compareEvery == 1 };

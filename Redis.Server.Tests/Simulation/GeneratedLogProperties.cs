@@ -5,6 +5,7 @@ using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Tests.Engine.Rdb;
 using Redis.Server.Tests.Oracle.Families;
 using Kind = Redis.Server.Tests.Simulation.LogStepKind;
 
@@ -90,6 +91,25 @@ public sealed class GeneratedLogProperties
         Assert.That(() => Run(steps), Throws.Nothing);
     }
 
+    /// <summary>The seed is fixed, because another may miss a rare state.</summary>
+    [Test]
+    [LongInGate]
+    public void EveryField_SurvivesASnapshotWhileInUse_OrHasAReason()
+    {
+        FieldCoverage fields = new();
+
+        RunDocumentedCommands(seed: 2, steps: 120, fields);
+        RunApplications(seed: 2, new Thresholds(), fields);
+        using EngineGroup group = new(GroupVersion.Newest);
+        foreach (byte[] payload in RareStates.Payloads())
+        {
+            group.Apply(payload);
+            Assert.That(fields.FindDifference(group.Engines[0], group.Load(group.Save())), Is.Null);
+        }
+
+        Assert.That(fields.FindUnproven(), Is.Empty, "Set these in RareStates, or give a reason in UnsavedState.");
+    }
+
     [Test]
     public void EveryUnsavedField_Exists()
     {
@@ -131,7 +151,7 @@ public sealed class GeneratedLogProperties
     }
 
     /// <summary>Runs a log for each group of commands. Returns the writes and options that never succeeded.</summary>
-    private static IEnumerable<string> RunDocumentedCommands(int seed, int steps)
+    private static IEnumerable<string> RunDocumentedCommands(int seed, int steps, FieldCoverage? fields = null)
     {
         Random random = new(seed);
         Command[] rows = RowsOfEntries();
@@ -144,11 +164,14 @@ public sealed class GeneratedLogProperties
             int length = group.Key == "stream" ? 3 * steps : steps;
             RunGroup(mix, length, GroupVersion.Newest);
             if (group.Key is "stream" or "server")
-                RunGroup(mix, length, GroupVersion.WholeSnapshots - 1);
+            {
+                for (int former = GroupVersion.WholeSnapshots - 2; former < GroupVersion.Newest; former++)
+                    RunGroup(mix, length, former);
+            }
 
             void RunGroup(string[] names, int count, int version)
             {
-                using GeneratedLog log = new(random.Next(), snapshotEvery: 12, compareEvery: 16, version);
+                using GeneratedLog log = new(random.Next(), snapshotEvery: 12, compareEvery: 16, version, fields);
                 DocumentedCommands commands = new(random, log.Engine);
                 for (int i = 0; i < count; i++)
                 {
@@ -211,13 +234,13 @@ public sealed class GeneratedLogProperties
         _ => Kind.Plain,
     };
 
-    private static void RunApplications(int seed, Thresholds thresholds)
+    private static void RunApplications(int seed, Thresholds thresholds, FieldCoverage? fields = null)
     {
         Kind[] events = [Kind.Pause, Kind.Election, Kind.Confirm, Kind.Confirm, Kind.Claim, Kind.Release, Kind.Retry];
         Random random = new(seed);
         foreach (Func<ApplicationLoads, IEnumerable<Request>> load in ApplicationLoads.All)
         {
-            using GeneratedLog log = new(random.Next(), snapshotEvery: 20, compareEvery: 100);
+            using GeneratedLog log = new(random.Next(), snapshotEvery: 20, compareEvery: 100, fields: fields);
             thresholds.Reset();
             foreach (Request request in load(new ApplicationLoads(random, log.Engine.Context)))
             {

@@ -16,7 +16,10 @@ internal static class EngineGraph
 {
     private const BindingFlags Private = BindingFlags.Instance | BindingFlags.NonPublic;
 
-    private static readonly ObjectGraph Graph = new(Exemptions.UnsavedField, ViewOf, ContentOf);
+    private static readonly ObjectGraph Graph = Create(onCompared: null);
+
+    public static ObjectGraph Create(Action<FieldInfo, object?>? onCompared) =>
+        new(Exemptions.UnsavedField, ViewOf, ContentOf, onCompared);
 
     /// <summary>The path to the first difference, and both values; null if there is none.</summary>
     public static string? FindDifference(OracleEngine expected, OracleEngine actual) =>

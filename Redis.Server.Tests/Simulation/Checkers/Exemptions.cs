@@ -303,7 +303,7 @@ internal static class Exemptions
     public static bool UnsavedField(Type type, string name) => Use(UnsavedState.Includes(type, name));
 
     /// <summary>Earlier group versions leave out of snapshots and effects what their releases cannot read.</summary>
-    public static bool EarlierFormat(OracleEngine engine) => Use(engine.Context.Version < GroupVersion.Newest);
+    public static bool EarlierFormat(OracleEngine engine) => Use(engine.Context.Version < GroupVersion.WholeSnapshots);
 
     /// <summary>A group with a wrong ENTRIESREAD counts more than was added. As in Redis, a replica does not.</summary>
     public static bool ClampedEntriesRead(long read, long added) => Use(read > added);

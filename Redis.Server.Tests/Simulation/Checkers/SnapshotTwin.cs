@@ -29,6 +29,9 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
     /// <summary>The second twin loads the first snapshot that is complete at this index or later.</summary>
     public long LastingFrom { get; init; } = long.MaxValue;
 
+    /// <summary>If set, a new engine also loads each snapshot that no entry has overtaken.</summary>
+    public FieldCoverage? Coverage { get; init; }
+
     /// <summary>Call it after each entry of the original.</summary>
     /// <exception cref="SimulationException">A twin differs.</exception>
     public void OnApplied()
@@ -65,13 +68,21 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
         if (_twin.Repairs is [string repair, ..])
             throw Failure(_twin, repair);
 
+        if (Coverage is not null && _twin.Last == original.Last)
+            CompareNewTwin(Coverage, file.ToArray());
+
         CatchUpAndCompare(_twin);
         if (_lasting is null && original.Last.Index >= LastingFrom)
             CreateLastingTwin(file.ToArray());
     }
 
     /// <summary>Replaces the second twin by one that has loaded the present state.</summary>
-    public void RebuildLastingTwin() => CreateLastingTwin(original.Save());
+    public void RebuildLastingTwin()
+    {
+        _running?.View.Dispose();
+        _running = null;
+        CreateLastingTwin(original.Save());
+    }
 
     public void CompareLastingTwin()
     {
@@ -104,6 +115,15 @@ internal sealed class SnapshotTwin(List<LogEntry> log, OracleEngine original, in
             foreach (Request read in reads)
                 yield return read;
         }
+    }
+
+    // A twin that has applied entries, before or after the snapshot, may have got an unsaved field from those.
+    private void CompareNewTwin(FieldCoverage coverage, byte[] snapshot)
+    {
+        using OracleEngine twin = new(log, file: null);
+        Install(twin, snapshot);
+        if (coverage.FindDifference(original, twin) is { } path)
+            throw new SimulationException("snapshot", $"a new twin at {original.Last}: {path}");
     }
 
     private void CreateLastingTwin(byte[] snapshot)

@@ -20,8 +20,11 @@ internal static class UnsavedState
         ("A node's clients, which an entry can only write to", [typeof(NodeObservers), typeof(IWaiterReplies)]),
     ];
 
-    /// <summary>Each line is the name of a type, followed by those of its fields.</summary>
-    private static readonly (string Reason, string[] Lines)[] ByName =
+    /// <summary>
+    /// Each line is the name of a type, followed by those of its fields. These hold data, so each field below them
+    /// needs a reason of its own (<see cref="FieldCoverage"/>).
+    /// </summary>
+    private static readonly (string Reason, string[] Lines)[] WithContent =
     [
         ("Layout in memory. EngineGraph compares the content instead, in the order that commands see",
         [
@@ -37,7 +40,29 @@ internal static class UnsavedState
             "StoredReplies _blocks _oldestBlock _newestBlock Count", "ExpiringBytes _queue _latest",
         ]),
         ("Indexes that are built on first use. EngineGraph builds and compares them",
-            ["StreamGroup _deliveryOrder", "StreamProducers _producers"]),
+            ["StreamGroup _deliveryOrder", "StreamProducers _producers", "DeliveryOrder _entries memory"]),
+        ("Parts of the layout above, whose content is compared with their owner's",
+        [
+            "Entry Hash Item Next", "KeyedValue Key Value", "Element Address Value", "ElementAddress _block _offset",
+            "Item At Entry", "KeyEntry ExpirySlot _location", "OutOfLineValues _chunks _count _free",
+            "OutOfLineValue CountedBytes KeyIndex Name Record Value", "Page Count _firstEntry _ids _values",
+            "ScoreTreeNode Count", "ScoreTreeBranch _children _lowerBounds _size _sizes", "ScoreEntry Member Score",
+            "ScoreTreeLeaf Next Previous _entries members", "ScoredAddress Address Score",
+            "StoredReplyBlock Bytes Count ExpiresAt Length _slots",
+        ]),
+        ("Allocators and capacities within that layout, which decide only where bytes lie and what MEMORY USAGE shows",
+        [
+            "Block Bytes FreedBytes Length Next", "TableShape Buckets Capacity Migrated NewBuckets",
+            "NodeBlocks ReusesNodes SavesMemory UnusedBytes _currentBlock _nextOffset _spareBlock _spareNode nodes",
+            "RecordArena AddedBytes FreedBytes UsedBytes _awaitsEvacuation _blockCount _blocks _blocksToEvacuate",
+            "RecordArena _endAddress _evacuationCursor _freeLists _freeUnits _maxBlocks _nextAddress _nonEmptyLists",
+            "RecordArena _pendingFrees _spareBlocks _totalUnits _unusedBlockIndexes", "OutOfLineValue NominalBytes",
+        ]),
+    ];
+
+    /// <summary>These reasons also hold for everything below the field.</summary>
+    private static readonly (string Reason, string[] Lines)[] ByName =
+    [
         ("Capacity, which only MEMORY USAGE and INFO show. A script gets the leader's reply to those",
         [
             "KeyTable _keepsBuffersTight _countAtLastRepack", "QuickList _totalCapacity",
@@ -49,6 +74,7 @@ internal static class UnsavedState
         [
             "Databases FrozenStrings FrozenDigestStrings", "Keyspace _snapshot _digest SnapshotEpoch",
             "ElementTable _views", "QuickListNode _isShared", "IdTable Generation", "StreamNode _generation",
+            "KeyEntry SnapshotEpoch", "Page CreatedInGeneration",
         ]),
         ("Caches, and bounds that only save work",
         [
@@ -77,7 +103,7 @@ internal static class UnsavedState
         ("Counters that are only compared with their own earlier value, or seed the random numbers of reads",
             ["Databases ChangedKeys", "EngineStep EntriesBegun _reads"]),
         ("Decides only what a leader proposes, and when",
-            ["BlockedClients _lastWakeCheck", "Databases Usage"]),
+            ["BlockedClients _lastWakeCheck", "Databases Usage", "KeyEntry _accessHigh _accessLow"]),
         ("An index that is built gradually. An entry completes it, and sorts what it finds there", ["Keyspace Slots"]),
         ("Describes the copy that is arriving, during which no snapshot is taken", ["RestoreState _id _progress"]),
         ("Includes the watches of one node's clients. The replicated ones are compared in ReplicatedWatches",
@@ -98,14 +124,55 @@ internal static class UnsavedState
             ["Reservation waiter"]),
     ];
 
-    /// <summary>The fields, in the form <c>Class.Field</c>.</summary>
-    public static IReadOnlySet<string> Names { get; } = (
-        from row in ByName
-        from words in row.Lines.Select(line => line.Split(' '))
-        from field in words[1..]
-        select $"{words[0]}.{field}").ToHashSet();
+    /// <summary>Fields that are compared, but that no generated log varies. "*" stands for all of a type.</summary>
+    private static readonly (string Reason, string[] Lines)[] Ungenerated =
+    [
+        ("Has its initial value again when a request ends",
+        [
+            "BlockedClients _readyKeys", "BlockingCommands Reserving _wakingKey", "EngineStep IsAbandoned",
+            "ChangeStream _isInEntry _needsReopen", "PendingChanges HasReset _end _readAt",
+            "Databases Clock IsNoTouch RerunCutoff", "KeyTable _measuredCount _modifiedSlots",
+            "RecentChanges _isInRecordedEntry", "ReplicatedWatches _changed", "DataReplacement IsApplyingUpstream",
+        ]),
+        ("Varies only in objects outside the state: frozen views, removed scripts and dropped or local watches",
+        [
+            "ElementTable _frozen", "ExpiryTable _frozenEarliest", "CachedScript _isRemoved",
+            "WatchSet EarliestExpiry _isDirty _sent _confirmed",
+        ]),
+        ("Options, which a snapshot stores with the codec of their entry", ["DataOptions *", "ChangeStreamOptions *"]),
+        ("Needs whole nodes, whose simulators make the same comparison",
+        [
+            "AppliedProposals _sessions", "GroupOptionState Overrides _configurations", "OnceWaiter Version",
+            "ReplicatedState FeedsReplicas Majority Slots", "State Members Memory OfMajority OfSmallest",
+            "ArchiveCheckpoint *", "LogPoint *", "EntryId *", "BackupOrigins *", "BackupTimes *", "RestoreState *",
+            "Backlog *", "ReplicaFeed *", "ReplicationSource *", "Coordination *", "MetadataPosition *", "Imports *",
+            "MovingKeys *", "PublishedMessages *", "ShardState *", "SharedItems *",
+        ]),
+        ("Statistics, which the compared engines lack", ["CommandRunner _meter", "TransactionRunner meter"]),
+    ];
 
-    public static bool Includes(Type type, string name) =>
-        Names.Contains(name.Replace("`1", "", StringComparison.Ordinal))
+    private static readonly HashSet<string> ContentNames = NamesIn(WithContent);
+    private static readonly HashSet<string> ExemptNames = NamesIn([.. WithContent, .. ByName]);
+    private static readonly HashSet<string> UngeneratedNames = NamesIn(Ungenerated);
+
+    /// <summary>The fields, in the form <c>Class.Field</c>.</summary>
+    public static IEnumerable<string> Names => ExemptNames.Concat(UngeneratedNames.Where(name => name[^1] != '*'));
+
+    public static bool Includes(Type type, string name) => ExemptNames.Contains(WithoutArity(name))
         || ByType.SelectMany(row => row.Types).Any(listed => listed.IsAssignableFrom(type));
+
+    public static bool HoldsContent(string name) => ContentNames.Contains(WithoutArity(name));
+
+    public static bool IsUngenerated(string name) =>
+        UngeneratedNames.Contains(WithoutArity(name)) || UngeneratedNames.Contains($"{name.Split('.')[0]}.*");
+
+    private static string WithoutArity(string name) => name.Replace("`1", "", StringComparison.Ordinal);
+
+    private static HashSet<string> NamesIn((string Reason, string[] Lines)[] rows) =>
+    [
+        .. from row in rows
+           from words in row.Lines.Select(line => line.Split(' '))
+           from field in words[1..]
+           select $"{words[0]}.{field}",
+    ];
 }

@@ -85,6 +85,8 @@ internal sealed class ApplicationLoads(Random random, CommandContext context)
                 : Pick($"ZPOPMIN board {-change}", $"ZREMRANGEBYRANK board {rank} {rank - change - 1}"));
             yield return Line(Pick($"ZINCRBY board 0.5 player{_counter}", "ZRANDMEMBER board 5", "ZSCAN board 0",
                 "ZRANGEBYLEX board [player2 + LIMIT 0 3", "ZRANGESTORE top board 0 130 REV", "BZPOPMAX top 0"));
+            yield return Line(Pick($"ZREM board player{_counter}", $"ZREM board player{random.Next(_counter)}",
+                "ZREMRANGEBYSCORE board (7 (8", "ZMPOP 1 board MAX"));
         }
     }
 
@@ -97,6 +99,7 @@ internal sealed class ApplicationLoads(Random random, CommandContext context)
                 yield return Line(change > 0
                     ? $"SADD tags {Words(change, () => $"{prefix}{++_counter * 37}")}" : $"SPOP tags {-change}");
                 yield return Line(Pick("SRANDMEMBER tags 5", "SSCAN tags 0", "SUNIONSTORE all tags", "SPOP all"));
+                yield return Line($"{Pick("SREM tags", "SMOVE tags all")} {prefix}{_counter * 37}");
             }
         }
     }
@@ -166,7 +169,7 @@ internal sealed class ApplicationLoads(Random random, CommandContext context)
 
     private static IEnumerable<Request> AdHocScripts()
     {
-        for (int i = 0; i < 560; i++)
+        for (int i = 0; i < 700; i++)
             yield return new("EVAL", $"return redis.call('INCRBY', 'sum', {(i % 20 == 0 ? i / 2 : i)})", "0");
         yield return Line("SCRIPT FLUSH");
     }

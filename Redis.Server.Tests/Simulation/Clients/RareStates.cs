@@ -1,0 +1,34 @@
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Values;
+using static Redis.Server.Tests.Engine.Rdb.EngineGroup;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Entries that set the fields which generated logs seldom or never reach.</summary>
+internal static class RareStates
+{
+    public static IEnumerable<byte[]> Payloads()
+    {
+        DataOptions options = new() { ChangeStream = new("changes", Patterns: "a*"), QuickListPackedThreshold = 9 };
+        yield return [EntryPayload.Options, .. DataOptionsCodec.Encode(options)];
+        yield return FrameOf("RPUSH a short too-long-to-be-packed");
+        yield return FrameOf("EXPIRE changes 100");
+        yield return FrameOf("SET changes stalled EX 100");
+        yield return FrameOf("EVAL \"#!lua flags=allow-oom\\nredis.call('set', 'now', redis.call('time')[2])\" 0");
+        yield return FrameOf("FUNCTION LOAD \"#!lua name=described\\nredis.register_function{function_name='f', "
+            + "callback=function() end, flags={'no-writes'}, description=('x'):rep(999)}\"");
+        yield return FrameOf("RAFT.SETUSER default 0 0 \"\" resetpass");
+        for (int database = 0; database < 2; database++)
+        {
+            yield return DatabasePayload.Wrap(database, FrameOf($"RAFT.ONCE pop{database} BLPOP jobs 0")).ToArray();
+            yield return DatabasePayload.Wrap(database, FrameOf("RPUSH jobs job")).ToArray();
+        }
+
+        // The clause of this transaction is too old to decide, so it leaves a replicated watch.
+        byte[] keys = new ByteBuilder().Put(0).PutFlag(true).PutWord("changes"u8).ToArray();
+        yield return new ByteBuilder().Put(EntryPayload.Watched).Put((byte)0).Put(1L).Put(long.MaxValue).PutWord(keys)
+            .PutRaw(TransactionPayload.Build([FrameOf("INCR n")])).ToArray();
+    }
+}
