@@ -30,8 +30,8 @@ internal sealed class ExtremeArgumentTests : IDisposable
 
     // Pieces of formats, patterns, JSON, MessagePack and Lua.
     private static readonly string[] Pieces =
-        (@"% % % . 0 1 9 99 2147483647 4294967296 - + * ? ^ $ ( ) [ ] { } # ! > : , \32 \34 \\ \\u d800 a b c d e f g i "
-        + @"I l q s x \145 \129 \192 \203 \207 \219 \221 \223 \255 \127\255\255\255 \128\0\0\0").Split(' ');
+        (@"% % % . 0 1 9 99 2147483647 4294967296 - + * ? ^ $ ( ) [ ] { } # ! > : , \32 \34 \\ \\u d800 a b c d e f "
+        + @"g i I l q s x \145 \129 \192 \203 \207 \219 \221 \223 \255 \127\255\255\255 \128\0\0\0").Split(' ');
 
     // With a large number, these rightly build a value or a reply of that size.
     private static readonly string[] SizedByNumber = ["setbit", "bitfield", "srandmember", "hrandfield", "zrandmember"];

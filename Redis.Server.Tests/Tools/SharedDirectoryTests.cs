@@ -54,6 +54,23 @@ internal sealed class SharedDirectoryTests : IDisposable
     }
 
     [Test]
+    public void NodeOnAnotherPort_FreesItsFormerOne([Values(1, 2)] int node)
+    {
+        string home = node == 1 ? First : Second;
+        string log = Path.Combine(_directory.Path, home, $"{node}.db.0000000001");
+        foreach ((int former, int port) in ((int, int)[])[(node, 10_000), (10_000, 7)])
+        {
+            File.Delete(log); // it has no metadata, and so would be refused
+            using (ReplicaFiles files = NodeFiles.Open(OptionsOf(port, $"{node}.db", $"{node}.rdb")))
+                OwnerNote.Write(files, port);
+            File.WriteAllText(log, "");
+
+            Assert.That(Choose(former, "3.db", "3.rdb"), Is.EqualTo("raft.node.3.db"));
+            Assert.That(Choose(port, "typo.db", "typo.rdb"), Is.EqualTo(home));
+        }
+    }
+
+    [Test]
     public void FileToImport_FollowsItsNode()
     {
         File.WriteAllText(_directory["3.rdb"], "REDIS");

@@ -41,6 +41,26 @@ internal sealed class MemberDiskTests : IDisposable
     }
 
     [Test]
+    public void AHeldVoter_IsTheLastSuccessor_UntilItsReportsEnd([Values(2, 3)] int held)
+    {
+        int other = 5 - held;
+        TimeSpan timeout = Step(static server => server.Options.ElectionTimeout);
+        Replica.Step(server => Acknowledgers.OnVerdict(server, other, DiskState.Full));
+        for (int hold = 0; hold < 2; hold++)
+        {
+            Replica.Step(server => Acknowledgers.OnHeld(server, held));
+            for (int quarter = 1; quarter <= 4; quarter++)
+            {
+                _member.Time.Advance(timeout / 4);
+                Acknowledge(2);
+                Acknowledge(3);
+                int best = Step(server => Acknowledgers.Successors(server).First());
+                Assert.That(best, Is.EqualTo(quarter < 4 ? other : held));
+            }
+        }
+    }
+
+    [Test]
     public void AWipedVoter_IsNoSuccessor()
     {
         Assert.That(Step(server => Acknowledgers.Successors(server).Count()), Is.EqualTo(2));

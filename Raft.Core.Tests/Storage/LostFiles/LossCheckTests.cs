@@ -277,6 +277,38 @@ internal sealed class LossCheckTests
     }
 
     [Test]
+    public void ALongerLog_PreventsTheStart_OnlyIfItIsTheMembersOwn([Values(1, 2)] int node, [Values] bool isOfCluster)
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 1);
+        string cluster = isOfCluster ? StorageNode.Options.ClusterId : "another";
+        RaftLogOptions other = StorageNode.Options with { FileName = "other", NodeId = node, ClusterId = cluster };
+        using (DataDirectory directory = DataDirectory.Open("/data", disk))
+        using (RaftLog log = RaftLog.Open(directory, other))
+            Append(log, 2);
+
+        Assert.That(
+            () => Start(disk), node == 1 && isOfCluster ? Throws.TypeOf<FilesRefusedException>() : Throws.Nothing);
+    }
+
+    [Test]
+    public void ALossAfterStartsWithoutAWrite_IsRefused([Values(1, 2)] int starts, [Values] bool isCut)
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, isCut ? 2 : 4).Dispose();
+        for (int i = 0; i < starts; i++)
+        {
+            Start(disk);
+            disk.Restart();
+        }
+
+        DeleteSegments(disk, except: First);
+        if (isCut)
+            disk.Put(First, disk[First].Content()[..5000]);
+
+        AssertRefused(disk, isCut ? "The end of the log is missing" : "log.0000000002' is missing");
+    }
+
+    [Test]
     public void ACopyOfOneSegment_IsNoNewerLog([Values(1, 2)] int segment)
     {
         FaultyDisk disk = OfEarlierRelease(entries: 5);

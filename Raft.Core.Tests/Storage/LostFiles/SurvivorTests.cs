@@ -201,6 +201,23 @@ internal sealed class SurvivorTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void ARecovery_ExcusesNoLaterDamage([Values] MachineKind kind)
+    {
+        SurvivorScene scene = new(kind, nodes: 1, kept: 1000);
+        using SimulatedNodes<long> cluster = scene.Copy();
+        Machine survivor = cluster[1];
+        AcceptLoss(survivor);
+        Assert.That(StartAndRecover(survivor), Is.Null);
+        Workload.Write(survivor, Writes + 1);
+        survivor.Crash();
+
+        survivor.Disk.Put(SurvivorScene.Snapshot, survivor.Disk[SurvivorScene.Snapshot].Content()[..^9]);
+
+        Assert.That(StartAndRecover(survivor), Is.TypeOf<SnapshotDamagedException>());
+    }
+
+    [Test]
     public void AMistypedDirectory_IsNamed_AndNotCreated()
     {
         using TemporaryDirectory directory = new();

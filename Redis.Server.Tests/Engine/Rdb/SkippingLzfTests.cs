@@ -1,6 +1,8 @@
 using System.Text;
 using NUnit.Framework;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Tests.Engine.Rdb;
 
@@ -74,6 +76,59 @@ internal sealed class SkippingLzfTests
             _ = StoredSize(new SkippingLzf(), [.. half, .. half]);
         }
     }
+
+    [Test]
+    public void AMatch_IsUsedUpToTheGreatestDistance(
+        [Values(256, 257, 8191, 8192, 8193, 8194)] int distance, [Values] bool skips)
+    {
+        // The zeros between the two words match each other, so the search steps over neither word.
+        ReadOnlySpan<byte> word = "abcdefghijklmnop"u8;
+        byte[] input = [1, .. word, .. new byte[distance - word.Length], .. word, 2, 3, 4];
+        byte[] compressed = new byte[input.Length];
+
+        int size = CompressorOf(skips).Compress(input, compressed);
+
+        AssertExpands(compressed.AsSpan(0, size), input);
+        Assert.That(compressed.AsSpan().Count(word), Is.EqualTo(distance <= 8192 ? 1 : 2));
+    }
+
+    [Test]
+    public void MatchesAndLiterals_RoundTripAtEveryLength([Values] bool skips)
+    {
+        Random random = new(1);
+        ILzfCompressor compressor = CompressorOf(skips);
+        for (int length = 1; length <= (2 * Lzf.MaxMatch) + 3; length++)
+        {
+            byte[] block = RandomBytes(random, length);
+            byte[] input = [1, .. block, 2, .. block, .. new byte[40]];
+            Assert.That(StoredSize(compressor, input), Is.LessThan(input.Length));
+        }
+    }
+
+    [TestCase(2, 1)]
+    [TestCase(265, 1)]
+    [TestCase(3, 0)]
+    [TestCase(3, 8193)]
+    public void AMatchBeyondTheLimits_IsAFaultOfTheNode(int length, int distance) => Assert.That(
+        DeterministicFault.IsDeterministic(Assert.Catch(() => SkippingLzf.CheckMatch(length, distance))!), Is.False);
+
+    [Test]
+    public void ASnapshotOfMegabytes_KeepsEveryByte()
+    {
+        Random random = new(1);
+        using EngineGroup group = new(GroupVersion.Newest);
+        string[] texts = ["json", "hex", "digits"];
+        byte[][] values = [.. Enumerable.Range(0, 120).Select(i => Kinds[texts[i % texts.Length]](random, 30_000))];
+        for (byte key = 0; key < values.Length; key++)
+            group.Apply(TestClient.Encode(new Request(["SET"u8.ToArray(), [key], values[key]])));
+
+        Databases loaded = group.Load(group.Save()).Context.Databases;
+
+        for (byte key = 0; key < values.Length; key++)
+            Assert.That(loaded[0].Peek([key]).ToArray().AsSpan().SequenceEqual(values[key]), $"value {key}");
+    }
+
+    private static ILzfCompressor CompressorOf(bool skips) => skips ? new SkippingLzf() : new Lzf();
 
     private static int StoredSize(ILzfCompressor compressor, byte[] value)
     {

@@ -182,6 +182,16 @@ internal sealed class BackupCatalogTests(bool isAtomic)
     }
 
     [Test]
+    public void ABackupWithOneBadGroup_DisplacesNoGoodOne([Values('a', 'b', 'c')] char bad)
+    {
+        string[] names = [Add("abc"), Add("abc", keysIn: bad, isUnloadable: true), Add("abc")];
+
+        Prune(names[^1], 2, failures: 1);
+
+        Assert.That(_store.Files.Keys, Is.SupersetOf(names));
+    }
+
+    [Test]
     public void AFailedBackup_IsListedAsSuch_IsNoPredecessor_AndItsMarkerGoesWithIt()
     {
         string[] names = [Add("a"), Add("a", isUnloadable: true), Add("a")];
@@ -402,7 +412,7 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         bool isUnloadable = false)
     {
         DateTimeOffset time = new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero).AddDays(++_day);
-        MemoryStream[] files = [.. groups.Select(one => new MemoryStream(isUnloadable
+        MemoryStream[] files = [.. groups.Select(one => new MemoryStream(isUnloadable && one == (keysIn ?? one)
             ? BadSnapshots.Create(one, _day, _day) : RdbFileOf(hasKeys && one == (keysIn ?? groups[^1]), origin)))];
         BackupContents contents =
             new(time, [.. groups.Select((group, i) => new BackedUpGroup(Id(group), [$"{i}"], files[i].Length))]);

@@ -234,6 +234,18 @@ internal sealed class RestoreToolTests
     }
 
     [Test]
+    public void ABadKeyInOneOfTwoGroups_IsNamed_AndCanBeLeftOut([Values('a', 'c')] char bad)
+    {
+        PutBackup(Store, 3, ('a', "0-8191", FileOf('a')), ('c', "8192-16383", FileOf('c')));
+
+        Assert.That(Run("restore --dry-run", ExitCode.CommandFailed), Does.Contain(BadSnapshots.Named));
+        Assert.That(Run($"restore --dry-run --skip-bad-keys {SavedKeys}", ExitCode.Success),
+            Does.Contain("loads without those keys"));
+
+        byte[] FileOf(char group) => group == bad ? BadSnapshots.Create(group, 3, 3000) : Snapshot(group, 3);
+    }
+
+    [Test]
     public void ABadKey_IsNamed_AndLeftOutOnlyOnRequest()
     {
         Start("n");

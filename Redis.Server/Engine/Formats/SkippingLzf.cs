@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Engine.Formats;
 
@@ -40,6 +41,7 @@ internal sealed class SkippingLzf : ILzfCompressor
 
             int length = input.Slice(start, Math.Min(input.Length - start, Lzf.MaxMatch))
                 .CommonPrefixLength(input[(start - distance)..]);
+            CheckMatch(length, distance);
             free = Lzf.WriteLiterals(free, input[encoded..start]);
             free = Lzf.WriteMatch(free, length, distance);
             encoded = start + length;
@@ -55,6 +57,18 @@ internal sealed class SkippingLzf : ILzfCompressor
 
         free = Lzf.WriteLiterals(free, input[encoded..]);
         return output.Length - free.Length;
+    }
+
+    /// <summary>A match beyond the format's limits would overflow its bits, and could load as other bytes.</summary>
+    /// <remarks>A write may compress a value on one node alone, so this must not count as deterministic.</remarks>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static void CheckMatch(int length, int distance)
+    {
+        if (length is < MinMatch or > Lzf.MaxMatch || distance is < 1 or > Lzf.MaxDistance)
+            Throw(length, distance);
+
+        static void Throw(int length, int distance) =>
+            throw new InvalidDataException($"LZF cannot encode a match of {length} bytes at a distance of {distance}.");
     }
 
     /// <summary>Returns the position of the next match, or -1, and records the positions that it tries.</summary>
