@@ -353,3 +353,13 @@ groups:
           summary: "{{ $labels.instance }} could not log in to the other nodes after a restart"
           action: "Run CONFIG SET raft.cluster-password PASSWORD and CONFIG REWRITE on all nodes."
           runbook: "docs/troubleshooting.md#nodes-refuse-each-other"
+
+      - alert: RedisRaftInternalError
+        expr: raft_internal_errors > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has had {{ $value }} internal errors: a command may have run in part"
+          action: "Its log names the command. Check that command's keys, and report the bug. CONFIG RESETSTAT ends this warning."
+          runbook: "docs/troubleshooting.md#an-internal-error"
