@@ -45,14 +45,15 @@ internal static class UnsavedState
         [
             "Entry Hash Item Next", "KeyedValue Key Value", "Element Address Value", "ElementAddress _block _offset",
             "Item At Entry", "KeyEntry ExpirySlot _location", "OutOfLineValues _chunks _count _free",
-            "OutOfLineValue CountedBytes KeyIndex Name Record Value", "Page Count _firstEntry _ids _values",
+            "OutOfLineValue Counted KeyIndex Name Record Value", "Page Count _firstEntry _ids _values",
             "ScoreTreeNode Count", "ScoreTreeBranch _children _lowerBounds _size _sizes", "ScoreEntry Member Score",
             "ScoreTreeLeaf Next Previous _entries members", "ScoredAddress Address Score",
-            "StoredReplyBlock Bytes Count ExpiresAt Length _slots",
+            "StoredReplyBlock Bytes Count ExpiresAt Length _slots", "KeySize Bytes Discount",
+            "PackedExpiries _array _count _digits _hash _lastFound _start", "LongKeyHashes _blocks",
         ]),
         ("Allocators and capacities within that layout, which decide only where bytes lie and what MEMORY USAGE shows",
         [
-            "Block Bytes FreedBytes Length Next", "TableShape Buckets Capacity Migrated NewBuckets",
+            "Block Bytes FreedBytes Length Next", "TableShape _bits",
             "NodeBlocks ReusesNodes SavesMemory UnusedBytes _currentBlock _nextOffset _spareBlock _spareNode nodes",
             "RecordArena AddedBytes FreedBytes UsedBytes _awaitsEvacuation _blockCount _blocks _blocksToEvacuate",
             "RecordArena _endAddress _evacuationCursor _freeLists _freeUnits _maxBlocks _nextAddress _nonEmptyLists",
@@ -133,6 +134,7 @@ internal static class UnsavedState
             "ChangeStream _isInEntry _needsReopen", "PendingChanges HasReset _end _readAt",
             "Databases Clock IsNoTouch RerunCutoff", "KeyTable _measuredCount _modifiedSlots",
             "RecentChanges _isInRecordedEntry", "ReplicatedWatches _changed", "DataReplacement IsApplyingUpstream",
+            "HashValue _hasLostExpiries", "ElementBlocks Recycled",
         ]),
         ("Varies only in objects outside the state: frozen views, removed scripts and dropped or local watches",
         [
