@@ -23,6 +23,18 @@ internal sealed class FirstStateTests
     }
 
     [Test]
+    public void TheFirstSnapshot_EndsNoWatchAndFailsNoProposal_OfANodeThatHasJustStarted()
+    {
+        using FoundingScene scene = new(MachineKind.Database, rows: 100);
+        scene.Nodes.ForEach(node => node.Start());
+        var watches = scene.Nodes.ConvertAll(machine => machine.Begin(node => node.Watch().FirstAsync().AsTask()));
+        var writes = scene.Nodes.ConvertAll(machine => machine.Begin(node => node.ProposeAsync(new byte[2])));
+
+        Assert.That(writes.ConvertAll(write => scene.Cluster.Await(write)), Is.EquivalentTo([101L, 102L, 103L]));
+        Assert.That(watches.ConvertAll(watch => scene.Cluster.Await(watch).Result), Is.All.EqualTo(101));
+    }
+
+    [Test]
     public void TheRowsOfAnotherNode_AreCopiedBeforeTheyAreReplaced_EachTime()
     {
         using FoundingScene scene = new(MachineKind.Database);

@@ -205,7 +205,8 @@ internal sealed class StateMachineSnapshots<TResult>(
 
     public void OnInstallEnded(bool isInstalled)
     {
-        if (isInstalled)
+        // A cluster's first entry is no command, so a watch misses nothing by a snapshot that ends with it.
+        if (isInstalled && Files.Snapshots.Id.Last.Index > 1)
             watchers.EndAll("a snapshot of the leader's has replaced the state");
     }
 
