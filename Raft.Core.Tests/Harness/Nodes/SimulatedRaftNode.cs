@@ -93,11 +93,19 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
     public TTask CallOffline<TTask>(Func<RaftNodeOptions, TTask> call)
         where TTask : Task
     {
+        TTask task = BeginOffline(call);
+        World.Await(task);
+        return task;
+    }
+
+    /// <summary>Ends the process, and begins a call for a stopped node.</summary>
+    public TTask BeginOffline<TTask>(Func<RaftNodeOptions, TTask> call)
+        where TTask : Task
+    {
         Crash();
         SimulatedProcess tool = new(World, this) { IsServer = false };
         TTask task = null!;
         World.Scheduler.Invoke(() => tool.Run(() => task = call(OptionsIn(tool)), ""));
-        World.Await(task);
         return task;
     }
 

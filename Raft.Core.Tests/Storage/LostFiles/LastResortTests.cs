@@ -89,6 +89,37 @@ internal sealed class LastResortTests
     }
 
     [Test]
+    public void ARecovery_IsRefusedAtAllNodesThatRestartTogether_AlthoughEachExitsAtItsRefusal(
+        [Values(250, 1250)] int millisecondsApart)
+    {
+        using FoundingScene scene = new(MachineKind.Bytes);
+        scene.Form();
+        scene.Nodes.ForEach(node => node.Crash());
+        Dictionary<Machine, Task> calls = [];
+        foreach (Machine machine in scene.Nodes)
+        {
+            machine.Start();
+            calls[machine] = machine.Begin(node => node.RecoverAloneAsync());
+            RunFor(millisecondsApart);
+        }
+
+        RunFor(5000);
+
+        Assert.That(calls.Values.Select(call => call.Exception?.Message), Has.All.Not.Null.And.Contains("still works"));
+        scene.AssertAllWritesAt(1, 2, 3);
+
+        void RunFor(int milliseconds)
+        {
+            for (int passed = 0; passed < milliseconds; passed += 10)
+            {
+                scene.Cluster.RunFor(10);
+                foreach (Machine refused in calls.Keys.Where(machine => machine.IsUp && calls[machine].IsFaulted))
+                    refused.Crash();
+            }
+        }
+    }
+
+    [Test]
     public void ARecovery_IsRefused_IfOnlyTheLeaderOfFiveIsReachable()
     {
         using FoundingScene scene = new(MachineKind.Bytes, nodes: 5);
@@ -171,6 +202,28 @@ internal sealed class LastResortTests
         scene.Lose(3, "raft.");
 
         Assert.That(scene.AcceptLoss(3), Is.Null);
+        Assert.That(scene.RefusalOf(3), Does.Contain("checkpoint"));
+    }
+
+    [Test]
+    public void ANodeWithoutItsDirectory_FoundsNoCluster_IfTheOthersStartAMomentLater([Values] bool restores)
+    {
+        using FoundingScene scene = new(MachineKind.Database);
+        scene.Form();
+        using MemoryStream backup = new();
+        scene[1].Call(node => node.BackupAsync(backup));
+        scene.Nodes.ForEach(node => node.Crash());
+        scene.Lose(3, "raft.");
+        scene.Cluster.Network.Cut(1, 2); // their election takes longer than the questions
+
+        Task call = scene[3].BeginOffline(
+            options => restores ? RaftNode.RestoreAsync(options, backup) : RaftNode.AcceptLossAsync(options));
+        scene.Cluster.RunFor(2000);
+        scene[1].Start();
+        scene[2].Start();
+        scene.Cluster.RunUntil(() => call.IsCompleted);
+
+        Assert.That(scene.PathsOf(3, "raft.accepted").Concat(scene.PathsOf(3, "raft.snapshot")), Is.Empty);
         Assert.That(scene.RefusalOf(3), Does.Contain("checkpoint"));
     }
 

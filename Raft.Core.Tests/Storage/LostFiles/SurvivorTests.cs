@@ -223,7 +223,7 @@ internal sealed class SurvivorTests
         using TemporaryDirectory directory = new();
         RaftNodeOptions options = new() { Directory = directory["mistyped"], Address = "127.0.0.1:1" };
         Assert.That(() => RaftNode.AcceptLossAsync(options),
-            Throws.TypeOf<StorageException>().With.Message.Contains("mistyped"));
+            Throws.TypeOf<StorageException>().With.Message.Contains("mistyped").And.Message.Contains("create it"));
         Assert.That(Directory.Exists(options.Directory), Is.False);
     }
 

@@ -51,7 +51,14 @@ internal sealed class ClusterSurvey(RaftNodeOptions options)
             ClusterConfiguration members = currentMembers();
             await AskAllAsync(members, cancellation).ConfigureAwait(false);
             if (HasMajority(members))
+            {
+                // A program may exit at the refusal, so stay for the members that are asking the same question.
+                TimeSpan remaining = duration - Platform.ElapsedSince(began);
+                if (Instance is not null && remaining > TimeSpan.Zero)
+                    await Platform.Delay(remaining, cancellation).ConfigureAwait(false);
+
                 return $"a majority of its voters is up (answers came from {string.Join(", ", _leads.Keys)})";
+            }
 
             string? leader = _leads.Keys.FirstOrDefault(address => _leads[address]);
             if (leader is not null && askedAt >= leaderTenure)
@@ -65,9 +72,16 @@ internal sealed class ClusterSurvey(RaftNodeOptions options)
         }
     }
 
-    /// <summary>A sole voter is a majority too, but can harm only members that answer.</summary>
-    private bool HasMajority(ClusterConfiguration members) => members.Members.Any(HasAnswered)
-        && members.HasMajority(voter => voter.CanLead() && (voter.Id == NodeId || HasAnswered(voter)));
+    private bool HasMajority(ClusterConfiguration members)
+    {
+        // If no file names the voters, the options do.
+        if (members.Members.Count == 0)
+            return _leads.Count > options.Members.Union([options.Address]).Count() / 2;
+
+        // A sole voter is a majority too, but can harm only members that answer.
+        return members.Members.Any(HasAnswered)
+            && members.HasMajority(voter => voter.CanLead() && (voter.Id == NodeId || HasAnswered(voter)));
+    }
 
     private bool HasAnswered(Member member) => _leads.ContainsKey(member.Address);
 

@@ -79,7 +79,8 @@ internal sealed class ForcedRecovery<TResult>(
         {
             throw RaftUnavailableException.Permanent(
                 $"{ClusterSurvey.Refusal(evidence)} Run this node without {nameof(node.RecoverAloneAsync)}, and "
-                + $"remove lost members with {nameof(node.RemoveAsync)}.");
+                + $"remove lost members with {nameof(node.RemoveAsync)}. If the nodes elect no leader, stop the others "
+                + "before you recover this one.");
         }
     }
 

@@ -21,11 +21,12 @@ internal static class SurvivorCheck
         LogRecovery? log = segments.Length > 0 ? MetadataRepair.InspectLog(directory) : null;
         ClusterConfiguration members = log?.LatestConfigurationAfter(snapshot.Last.Index) ?? snapshot.Members;
         bool hasLoss = HasLoss();
+        bool mayHaveLoss = hasLoss || owner is null; // a database may be all that is left
         ClusterSurvey survey = new(options)
         {
             ClusterId = owner?.ClusterId ?? snapshot.ClusterId,
             NodeId = owner?.NodeId ?? 0,
-            WaitsForMembers = hasLoss && (members.Members.Count > 1 || options.Members.Count > 1),
+            WaitsForMembers = mayHaveLoss && (members.Members.Count > 1 || options.Members.Count > 1),
         };
         if (Platform.Wait(survey.RunAsync(() => members, cancellation)) is not { } evidence)
             return true;

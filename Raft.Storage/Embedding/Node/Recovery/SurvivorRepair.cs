@@ -54,6 +54,12 @@ internal sealed class SurvivorRepair(ReplicaFiles files, ILogger logger)
             string description = string.Join(' ', findings.OfType<string>());
             return description.Length > 0 ? description : null;
         }
+        catch (DirectoryNotFoundException exception)
+        {
+            throw new StorageException(
+                $"The data directory '{path}' does not exist. If the path is right, and only the state machine's "
+                + "database is left, create it as an empty directory.", exception);
+        }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
             throw new StorageException($"The data directory '{path}' cannot be used: {exception.Message}", exception);

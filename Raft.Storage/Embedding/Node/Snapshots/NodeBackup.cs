@@ -79,7 +79,7 @@ internal static class NodeBackup
                 + "restore, or restore into a new directory.");
         }
 
-        ClusterSurvey survey = new(options);
+        ClusterSurvey survey = new(options) { WaitsForMembers = options.Members.Count > 1 };
         if (Platform.Wait(survey.RunAsync(static () => ClusterConfiguration.Empty, cancellation)) is { } evidence)
         {
             throw new InvalidOperationException(
