@@ -157,7 +157,7 @@ internal sealed class AccessRun : IDisposable
     {
         if (_backup is not var (file, users))
         {
-            _cluster.Leader.Compact();
+            Compact(_cluster.Leader);
             _backup = (_cluster.Leader.ReadSnapshot(), _model.Users);
             return;
         }
@@ -208,7 +208,14 @@ internal sealed class AccessRun : IDisposable
         }
 
         if (_random.Next(3) == 0)
-            Pick<SimulatedNode>([.. _cluster.Nodes.Except(_faulty)]).Compact();
+            Compact(Pick<SimulatedNode>([.. _cluster.Nodes.Except(_faulty)]));
+    }
+
+    /// <summary>Only a faulty node may come to need the snapshot, because loading it disconnects subscribers.</summary>
+    private void Compact(SimulatedNode node)
+    {
+        _cluster.RunFor(50);
+        node.Compact();
     }
 
     private void ChangeUser(string name)
