@@ -25,8 +25,9 @@ internal sealed class RdbSnapshots(
         options.Raft.LogLimitAfter(Volatile.Read(ref _latestSnapshotBytes))
         + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
-    /// <summary>An upper bound for the next snapshot: the memory of the larger data set, plus a quarter.</summary>
-    public long MaxSnapshotBytes => Math.Max(context.Databases.UsedMemory, IncomingData?.UsedMemory ?? 0) / 4 * 5;
+    /// <summary>An upper bound for the next snapshot: that of the larger data set.</summary>
+    public long MaxSnapshotBytes =>
+        Math.Max(context.Databases.MaxSnapshotBytes, IncomingData?.Databases.MaxSnapshotBytes ?? 0);
 
     /// <summary>The record of applied proposals, which keeps a resent write from being applied twice.</summary>
     public AppliedProposals Proposals => AppliedProposalsPart.Of(context);

@@ -527,7 +527,8 @@ internal sealed class MemoryBudgetTests
         public string Loop(int rounds, string arguments) => Run(new Request(
             "EVAL", $"local text = string.rep('x', 6000) for i = 1, {rounds} do redis.call({arguments}) end", "0"));
 
-        public void Reload()
+        /// <summary>Saves and loads a snapshot, and returns its length.</summary>
+        public long Reload()
         {
             RdbExtras extras = [];
             new SnapshotFields(new EntryId(1, _index), Context.Now, new string('0', 32), ClusterConfiguration.Empty)
@@ -547,6 +548,7 @@ internal sealed class MemoryBudgetTests
             Context.Databases.ReplaceWith(loaded);
             foreach (ISnapshotPart part in Context.State.SnapshotParts)
                 part.Restore(reader.Extras);
+            return file.Length;
         }
 
         public void Dispose()

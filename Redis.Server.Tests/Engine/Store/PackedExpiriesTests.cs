@@ -127,6 +127,16 @@ internal sealed class PackedExpiriesTests
     }
 
     [Test]
+    public void ASnapshot_StaysWithinItsBound_ThoughItRepeatsLongNames()
+    {
+        using MemoryBudgetTests.Replica node = new();
+        node.Loop(3000, "'HSETEX', i % 100, 'EX', 9000, 'FIELDS', 1, text:sub(1, 60) .. i, 1");
+        Databases data = node.Context.Databases;
+
+        Assert.That(node.Reload(), Is.InRange(data.UsedMemory * 3 / 2, data.MaxSnapshotBytes));
+    }
+
+    [Test]
     public void ATimeWithoutAField_AsInADamagedFile_ExpiresAlone()
     {
         HashValue hash = new();

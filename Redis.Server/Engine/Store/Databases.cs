@@ -218,6 +218,25 @@ internal sealed class Databases
     /// </summary>
     public long UsedMemory => Volatile.Read(ref _usedMemory) + StoredReplies.CountedBytes;
 
+    /// <summary>
+    /// An upper bound for a snapshot: the counted size plus a quarter, and what the file repeats. May be read from any
+    /// thread, also during loading.
+    /// </summary>
+    public long MaxSnapshotBytes
+    {
+        get
+        {
+            long counted = StoredReplies.CountedBytes, repeated = 0;
+            foreach (Keyspace keyspace in _keyspaces)
+            {
+                counted += keyspace.UsedMemory;
+                repeated += keyspace.RepeatedNameBytes;
+            }
+
+            return (counted / 4 * 5) + repeated;
+        }
+    }
+
     /// <summary>The part of <see cref="UsedMemory"/> that is neither keys nor values.</summary>
     public long TableBytes => Sum(static keyspace => keyspace.TableBytes);
 

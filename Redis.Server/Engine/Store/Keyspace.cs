@@ -63,6 +63,11 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>The <see cref="CountedSize"/> of all keys, values and tables.</summary>
     public long UsedMemory => _databases.CountedBytesOf(new(_keys.DataBytes, _keys.DiscountBytes)) + TableBytes;
 
+    /// <summary>
+    /// An upper bound for the names of expiring fields, which a snapshot has twice, but UsedMemory counts only once.
+    /// </summary>
+    public long RepeatedNameBytes => _databases.DiscountsSmallHashes ? Math.Min(_keys.DiscountBytes, UsedMemory) : 0;
+
     /// <summary>An estimate of the memory that RepackModified and EndEntry would free.</summary>
     public long GarbageBytes => _keys.GarbageBytes;
 
