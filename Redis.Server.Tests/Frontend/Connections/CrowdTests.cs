@@ -125,6 +125,8 @@ internal sealed class CrowdTests : FreshSimulation
     {
         long before = GC.GetAllocatedBytesForCurrentThread();
         _admin.Pipeline("HELLO 2", "CLIENT SETNAME a", "CLIENT INFO", "INFO", "ROLE", "RAFT.HEALTH", "MEMORY STATS");
+        string id = _admin.Call("CLIENT ID");
+        _admin.Pipeline($"CLIENT LIST ID {id}", $"CLIENT KILL ID {id} SKIPME yes");
         return GC.GetAllocatedBytesForCurrentThread() - before;
     });
 

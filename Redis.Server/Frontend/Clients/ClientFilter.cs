@@ -99,6 +99,14 @@ internal sealed class ClientFilter
         return true;
     }
 
+    /// <summary>The clients that may match. With an id, no other is visited.</summary>
+    public IEnumerable<ClientConnection> CandidatesIn(ClientRegistry clients)
+    {
+        if (_id is not { } id)
+            return clients.All;
+        return clients.Find(id) is { } named ? [named] : [];
+    }
+
     public bool Matches(ClientConnection client, ClientConnection caller) =>
         !(_skipsMe && client == caller)
         && (_id is null || client.Session.Id == _id)

@@ -160,7 +160,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     private LocalResult List(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
-        IEnumerable<ClientConnection> chosen = clients.All;
+        IEnumerable<ClientConnection>? chosen = null;
         List<long> ids = [];
         if (args.Count == 4 && args.Is(2, "type"u8))
         {
@@ -171,7 +171,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
                 return LocalResult.Replied;
             }
 
-            chosen = chosen.Where(c => c.IsOfType(type));
+            chosen = clients.All.Where(c => c.IsOfType(type));
         }
         else if (args.Count > 3 && args.Is(2, "id"u8))
         {
@@ -193,7 +193,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             return reply.Fail(Errors.Syntax);
         }
 
-        string[] lines = [.. chosen.Select(ClientDescription.Describe)];
+        string[] lines = [.. (chosen ?? clients.All).Select(ClientDescription.Describe)];
         if (call == ClientCall.Direct && ListsOtherMembers(ids))
         {
             return groupClients.Ask(client, GroupClients.WordsOf(args),
@@ -240,7 +240,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         if (isElsewhere && call == ClientCall.InTransaction)
             return GroupClients.RefuseInTransaction(reply);
 
-        ClientConnection[] targets = [.. clients.All.Where(c => filter.Matches(c, client))];
+        ClientConnection[] targets = [.. filter.CandidatesIn(clients).Where(c => filter.Matches(c, client))];
         foreach (ClientConnection target in targets)
             Disconnect(client, target);
 
