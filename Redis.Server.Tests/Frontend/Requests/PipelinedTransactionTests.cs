@@ -34,6 +34,37 @@ internal sealed class PipelinedTransactionTests() : FreshSimulation("--raft.prox
         Assert.That(Cluster[2].Server.Context.Databases.Watchers, Is.Zero);
     }
 
+    [TestCase("SCRIPT FLUSH")]
+    [TestCase("MULTI; SCRIPT FLUSH; EXEC")]
+    public void AScriptThatReads_IsCachedAgainAfterAFlush(string flush)
+    {
+        using SimulatedClient client = Cluster[2].Connect();
+        string digest = client.Call("SCRIPT LOAD 'return 7'");
+
+        Assert.That(client.Pipeline($"{flush}; EVAL 'return 7' 0; EVALSHA {digest} 0".Split("; "))[^1],
+            Is.EqualTo("7"));
+    }
+
+    [TestCase("MULTI; GET large; INCR n; EXEC")]
+    [TestCase("MULTI; GET large; EXEC; INCR n")]
+    public void WithLargeReplies_TheyWaitForASlowReader(string requests)
+    {
+        const int Count = 100;
+        using SimulatedClient client = Cluster[2].Connect();
+        client.Pipeline("HELLO 2", "CONFIG SET client-output-buffer-limit 'normal 45mb 0 0'");
+        client.Call("SETRANGE large 600000 x");
+        int replies = 0;
+        client.Received = _ => replies++;
+
+        client.PauseReading();
+        client.Send(Enumerable.Repeat(requests.Split("; "), Count).SelectMany(lines => lines));
+        Cluster.RunFor(500);
+        client.PauseReading(isPaused: false);
+        Cluster.RunUntil(() => client.IsClosed || replies == 4 * Count);
+
+        Assert.That((client.IsClosed, Cluster[1].Call("GET n")), Is.EqualTo((false, $"{Count}")));
+    }
+
     [Test]
     public void AnAnsweredTransaction_IsNotShownInClientInfo() =>
         Assert.That(Cluster[1].Connect().Pipeline("MULTI", "INCR n", "EXEC", "CLIENT INFO")[^1],

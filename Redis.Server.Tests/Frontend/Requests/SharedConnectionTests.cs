@@ -110,6 +110,17 @@ internal sealed class SharedConnectionTests
         }
     }
 
+    [Test]
+    public void HundredsOfSmallTransactions_ShareARoundTrip_OnceTheWindowHasGrown()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(Settings);
+        using SimulatedClient client = cluster[2].Connect();
+        string requests = string.Join("; ", Enumerable.Repeat(Transactions[0], 20));
+
+        Assert.That(CountRounds(cluster, client, requests), Is.LessThanOrEqualTo(3));
+        Assert.That(CountRounds(cluster, client, requests), Is.EqualTo(1));
+    }
+
     /// <summary>Each EXEC waits for its WATCH, which travels with the previous EXEC.</summary>
     [Test]
     public void AWatchedTransaction_TakesOneRoundTrip([Range(1, 2)] int node)

@@ -41,7 +41,8 @@ internal static class ScriptCommands
         [
             new("debug", 3, CommandFlags.NoScript, AclCategories.Scripting, Debug),
             new("exists", -3, CommandFlags.NoScript, AclCategories.Scripting, Exists),
-            new("flush", -2, CommandFlags.NoScript | CommandFlags.Logged, AclCategories.Scripting, Flush),
+            new("flush", -2, CommandFlags.NoScript | CommandFlags.Logged, AclCategories.Scripting, Flush)
+            { Traits = CommandTraits.FlushesScripts },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Scripting,
                 static (context, _) => HelpReply.Write(context, "SCRIPT")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),

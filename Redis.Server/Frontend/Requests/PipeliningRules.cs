@@ -12,6 +12,7 @@ namespace Redis.Server.Frontend.Requests;
 /// a local command without AllowsPipelining    everything                 change the session, or defer its reply
 /// a change of users                           everything                 change permissions
 /// a change of metadata, with several groups   everything                 wait for the other groups
+/// SCRIPT FLUSH                                everything                 make an EVAL that reads need an entry
 /// a transaction with one of these or SELECT   everything                 do the same
 /// a blocking command                          everything                 block
 /// a change of subscriptions                   all but more of them       begin or end the subscribed mode
@@ -29,7 +30,7 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
         LocalCommand { Role: LocalRole.SlotQuery } => node.Hooks.Router is not { MayDeferSlotQueries: true },
         LocalCommand local => local.AllowsPipelining,
         { IsForAllGroups: true } => !command.Has(CommandFlags.Admin) && node.Hooks.Topology is null,
-        _ => true,
+        _ => !command.Has(CommandTraits.FlushesScripts),
     };
 
     /// <summary>

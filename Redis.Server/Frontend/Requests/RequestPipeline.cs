@@ -233,6 +233,7 @@ internal sealed class RequestPipeline
         _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
         _bytesParsedAtLastDrain = _bytesParsed;
         _arrival.AwaitsSlowReply = false;
+        Transactions.OnDrained();
         _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
     }
 

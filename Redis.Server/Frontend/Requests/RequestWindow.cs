@@ -14,12 +14,13 @@ internal struct RequestWindow()
     private const int MaxSize = 7 * 1024;
     private const int MaxBatch = 1024;
     private const int MinSize = 4;
-    private const int MaxGrowthFactor = 4;
+
+    public const int MaxGrowthFactor = 4;
 
     // The target size of one window's replies. A write command must be applied even if the client has not received its
     // earlier replies yet, so the write's reply adds to the unsent bytes. The target therefore stays well below the
     // limit on unsent bytes.
-    private const double TargetBytes = Responder.MaxUnsentBytes / 4;
+    public const double TargetBytes = Responder.MaxUnsentBytes / 4;
 
     private static readonly double TargetNanoseconds = TimeSpan.FromMilliseconds(50).TotalNanoseconds;
 

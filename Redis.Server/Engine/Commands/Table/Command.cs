@@ -239,7 +239,7 @@ internal class Command
         GetType() == typeof(Command) // excludes subclasses, such as LocalCommand and ScriptCommand
         && Handler is not null
         && (Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
-        && (Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights)) == 0
+        && (Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights | CommandTraits.FlushesScripts)) == 0
         && !IsForAllGroups
         && this != OnceCommand.Row;
 

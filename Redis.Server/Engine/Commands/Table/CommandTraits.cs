@@ -26,6 +26,9 @@ internal enum CommandTraits
     /// <summary>The first argument selects the database for subsequent commands (SELECT).</summary>
     SelectsDatabase = 1 << 4,
 
+    /// <summary>The command empties the script cache, which decides whether an EVAL needs a log entry.</summary>
+    FlushesScripts = 1 << 5,
+
     /// <summary>The command changes part of a string and preserves its TTL.</summary>
     ModifiesStringInPlace = 1 << 7,
 

@@ -38,6 +38,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         AclCategories.Transaction, _ => (_, _, reply) => reply.Ok())
     { AllowsPipelining = true };
 
+    private TransactionWindow? _window;
+
     public static IReadOnlyList<Command> Rows { get; } = [Multi, Exec, Discard, Unwatch];
 
     public static bool IsExec(Command command) => command == Exec;
@@ -46,6 +48,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     public static bool IsControl(Command command, TransactionQueue queue) =>
         command == Multi || command == Exec || command == Discard || command.Has(CommandTraits.Watches)
             || (command == Unwatch && !queue.IsOpen);
+
+    public void OnDrained() => _window?.OnDrained();
 
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -195,7 +199,10 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
         // In an outage, EXEC is treated like the queued command that is most costly to abandon (Policy).
         exec.Classify(queue.Policy, getsNoError: true); // an outage closes the connection instead
-        if (queue.NeedsDrain)
+
+        _window ??= new TransactionWindow(client.Requests);
+        _window.Add(exec);
+        if (queue.NeedsDrain || _window.IsFull)
             pipeline.DrainAfterThis();
         else if (exec is { Kind: RequestKind.Write, Watches: not null })
             pipeline.HoldBackWrites(); // its entry may leave it undecided (ReplicatedWatches)
