@@ -63,7 +63,7 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
             return true; // it gets an error
 
         TransactionQueue queue = client.Transaction;
-        if (TransactionControl.IsExec(command))
+        if (command.Has(CommandTraits.EndsTransaction))
             return !queue.HasWrite && !queue.NeedsDrain;
         if (command is LocalCommand)
             return AllowsPipelining(command);
