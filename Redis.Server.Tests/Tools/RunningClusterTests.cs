@@ -12,6 +12,7 @@ internal sealed class RunningClusterTests() : FreshSimulation("")
 {
     private Metadata _survivor = null!;
     private ClusterConfiguration _members = null!;
+    private RunningCluster _others = null!;
 
     [SetUp]
     public void StopSurvivor()
@@ -27,7 +28,8 @@ internal sealed class RunningClusterTests() : FreshSimulation("")
         if (hasPassword)
             Cluster[1].Configure("requirepass", "secret");
 
-        Assert.That(Ask(), Is.EqualTo("10.0.0.1:6379 is a ready leader"));
+        string doubt = hasPassword ? " (which needs a login to show its cluster)" : "";
+        Assert.That(Ask(), Is.EqualTo($"10.0.0.1:6379{doubt} is a ready leader"));
     }
 
     [Test]
@@ -43,6 +45,7 @@ internal sealed class RunningClusterTests() : FreshSimulation("")
     {
         Cluster[lost].Crash();
         Assert.That(Ask(), Is.Null);
+        Assert.That(_others.Failures.Single(), Does.Contain(Cluster[lost].Address));
     }
 
     [Test]
@@ -50,6 +53,19 @@ internal sealed class RunningClusterTests() : FreshSimulation("")
     {
         _survivor = _survivor with { ClusterId = "former" };
         Assert.That(Ask(), Is.Null);
+    }
+
+    [Test]
+    public void TheLoginOfNodes_TellsClustersApart()
+    {
+        string[] login = ["--raft.cluster-password", "peers"];
+        Cluster[1].Configure("raft.cluster-password", "peers");
+        Cluster[2].Configure("raft.cluster-password", "peers");
+        Cluster[1].Configure("requirepass", "secret");
+        Assert.That(Ask(login), Is.EqualTo("10.0.0.1:6379 is a ready leader"));
+
+        _survivor = _survivor with { ClusterId = "former" };
+        Assert.That(Ask(login), Is.Null);
     }
 
     [Test]
@@ -64,7 +80,8 @@ internal sealed class RunningClusterTests() : FreshSimulation("")
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
         using SimulatedTools tools = new(Cluster);
         string? evidence = null;
-        tools.Start(() => evidence = new RunningCluster(options, _survivor, _members).FindEvidence());
+        _others = new RunningCluster(options, _survivor, _members);
+        tools.Start(() => evidence = _others.FindEvidence());
         Assert.That(tools.Wait(), tools.Failure);
         return evidence;
     }

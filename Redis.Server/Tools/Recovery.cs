@@ -159,17 +159,20 @@ internal sealed class Recovery(
         using (IIsolatedNode node = await OpenSurvivorAsync(survivor).ConfigureAwait(false))
         {
             RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
-            if (!IsForced && new RunningCluster(options, survivor, status.Configuration).FindEvidence() is { } evidence)
+            RunningCluster others = new(options, survivor, status.Configuration);
+            if (!IsForced && others.FindEvidence() is { } evidence)
             {
                 Output.WriteLine($"""
                     The cluster runs without this node: {evidence}.
-                    Start this node, or replace it if it does not start. To give up the others' data, stop them first.
+                    Start this node. If you must replace it, keep its files until you have checked the cluster's data.
+                    To give up the others' data, stop them first. If they belong to another cluster, add --force.
                     To make a separate cluster from a copy of a node's directory, add --force and another --raft.addr.
                     """);
                 return null;
             }
 
             Describe(survivor, status);
+            DescribeUnasked(others.Failures);
             if (!isConfirmed && !Confirm())
                 return null;
 
@@ -251,6 +254,19 @@ internal sealed class Recovery(
                 afterwards. The subdirectory diverged/ has the node's files from the time when the difference was found.
                 """);
         }
+    }
+
+    private void DescribeUnasked(IReadOnlyList<string> failures)
+    {
+        if (failures.Count == 0)
+            return;
+
+        Output.WriteLine();
+        Output.WriteLine("These nodes could not be asked whether the cluster still runs. Make sure that it does not:");
+        foreach (string failure in failures)
+            Output.WriteLine($"  {failure}");
+
+        Output.WriteLine("Nodes with TLS answer only if recover has this node's configuration and certificates.");
     }
 
     private bool Confirm()

@@ -14,6 +14,10 @@ internal sealed class RunningCluster(ServerOptions options, Metadata survivor, C
     private const int ElectionTimeouts = 3;
 
     private readonly NodeAccess _access = AccessOf(options);
+    private readonly List<string> _failures = [];
+
+    /// <summary>For each node that could not be asked, the reason. Such a node may still run.</summary>
+    public IReadOnlyList<string> Failures => _failures;
 
     /// <summary>The seeds are included, because the survivor's list of members may be out of date.</summary>
     private IEnumerable<string> Addresses => members.Members.Select(member => member.Address)
@@ -45,42 +49,65 @@ internal sealed class RunningCluster(ServerOptions options, Metadata survivor, C
 
     private string? Ask()
     {
+        _failures.Clear();
         List<string> voters = [];
         foreach (string address in Addresses)
         {
-            string[] health = QueryHealth(address).Split(' ');
-            if (health is [var role, "ready"])
-                return $"{address} is a ready {role}";
+            if (QueryHealth(address) is not [var role and ("leader" or "follower"), var state, ..])
+                continue;
 
-            bool isVoter = members.Members.Any(member => member.IsVoter && member.Address == address);
-            if (isVoter && health[0] is "leader" or "follower")
-                voters.Add(address);
+            string? clusterId = QueryClusterId(address);
+            if (clusterId is not null && clusterId != survivor.ClusterId)
+                continue;
+
+            string node = clusterId is null ? $"{address} (which needs a login to show its cluster)" : address;
+            if (state == "ready")
+                return $"{node} is a ready {role}";
+
+            if (members.Members.Any(member => member.IsVoter && member.Address == address))
+                voters.Add(node);
         }
 
         bool isMajority = 2 * voters.Count > members.Members.Count(member => member.IsVoter);
-        return isMajority ? $"a majority of its voters answers ({string.Join(", ", voters)})" : null;
+        return isMajority ? $"a majority of its voters answers, namely {string.Join(", ", voters)}" : null;
     }
 
-    /// <summary>
-    /// The reply to RAFT.HEALTH, which needs no login; empty unless a node of this cluster answers. A node that refuses
-    /// the login does not show its cluster, and is presumed to be in this one.
-    /// </summary>
-    private string QueryHealth(string address)
+    /// <summary>The words of the reply to RAFT.HEALTH, which needs no login; none if the request fails.</summary>
+    private string[] QueryHealth(string address)
     {
-        if (!HostPort.TryParse(address, out string host, out int port))
-            return "";
-
-        TimeSpan timeout = options.Raft.ConnectionTimeout;
         try
         {
-            using RespClient connection = (_access with { Password = "" }).Connect(host, port, timeout);
-            string health = connection.Call("RAFT.HEALTH").Text;
-            string? clusterId = RaftInfo.Query(host, port, timeout, _access)?.Field("raft_dbid");
-            return clusterId is null || clusterId == survivor.ClusterId ? health : "";
+            RespReply reply = Call(address, _access with { Password = "" }, "RAFT.HEALTH");
+            return reply.IsError ? throw new NodeRefusalException(address, reply.Text) : reply.Text.Split(' ');
         }
         catch (Exception exception) when (exception is IOException or FormatException)
         {
-            return "";
+            bool namesNode = exception.Message.Contains(address, StringComparison.Ordinal);
+            _failures.Add(namesNode ? exception.Message : $"{address}: {exception.Message}");
+            return [];
         }
+    }
+
+    /// <summary>Null if the node does not show it. INFO has it too, but the nodes' login may not run INFO.</summary>
+    private string? QueryClusterId(string address)
+    {
+        try
+        {
+            RespReply reply = Call(address, _access, "RAFT.BOOTSTRAP");
+            return reply.Items is [_, _, { Text: { Length: > 0 } clusterId }, ..] ? clusterId : null;
+        }
+        catch (Exception exception) when (exception is IOException or FormatException)
+        {
+            return null;
+        }
+    }
+
+    private RespReply Call(string address, NodeAccess access, string command)
+    {
+        if (!HostPort.TryParse(address, out string host, out int port))
+            throw new FormatException("expected host:port");
+
+        using RespClient connection = access.Connect(host, port, options.Raft.ConnectionTimeout);
+        return connection.Call(command);
     }
 }

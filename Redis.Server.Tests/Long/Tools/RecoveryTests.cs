@@ -57,7 +57,7 @@ internal sealed class RecoveryTests() : FreshCluster(1, TestCluster.ProductTimin
         Assert.That(Directory.GetDirectories(node.Directory), Is.Empty);
 
         cluster.Running.ToList().ForEach(other => other.Process.Kill());
-        await Tool.RunAsync(ExitCode.Success, "recover", arguments);
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "recover", arguments), Does.Contain("could not be asked"));
         await Tool.RunAsync(ExitCode.Success, "recover", arguments);
         node.Start();
         await node.ReadyAsync();
