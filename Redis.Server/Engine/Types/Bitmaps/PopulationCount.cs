@@ -35,6 +35,7 @@ internal static class PopulationCount
     /// The Harley-Seal method. Each bit position has a counter of three bits, which lie in three vectors. Only what
     /// overflows from these is counted, once for each block.
     /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // unoptimized vector code is very slow
     private static long OfBlocks(ReadOnlySpan<Vector<ulong>> vectors)
     {
         Vector<ulong> ones = default, twos = default, fours = default;

@@ -61,6 +61,7 @@ internal static class HllDense
     }
 
     /// <summary>Sets each <paramref name="maxima"/>[i] to the greater of itself and register i.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // unoptimized vector code is very slow
     public static void MergeInto(ReadOnlySpan<byte> registers, Span<byte> maxima)
     {
         while (Vector256.IsHardwareAccelerated && registers.Length >= PackedBytes + VectorBytes)
@@ -89,6 +90,7 @@ internal static class HllDense
     }
 
     /// <summary>Sets each register i to <paramref name="values"/>[i], which must be below 64.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)] // unoptimized vector code is very slow
     public static void SetAll(Span<byte> registers, ReadOnlySpan<byte> values)
     {
         while (Vector128.IsHardwareAccelerated && registers.Length >= VectorBytes)
