@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Types;
 using Redis.Server.Engine.Values;
 using Redis.Server.Protocol;
@@ -251,6 +252,19 @@ internal sealed class FastPathTests
         Assert.That(all, Has.Length.EqualTo(length));
         Assert.That(node.Run([.. sort, "LIMIT", $"{start}", $"{count}"]).Elements.Select(one => one.AsString),
             Is.EqualTo(all.Skip(start).Take(count)));
+    }
+
+    /// <summary>Ignoring the case turns the fast path off, and changes nothing else without letters.</summary>
+    [FsCheck.NUnit.Property(MaxTest = 10)]
+    public void APatternsPlainStart_RejectsOnlyWhatThePatternDoes(int seed)
+    {
+        Random random = new(seed);
+        for (int i = 0; i < 500; i++)
+        {
+            byte[] pattern = random.GetItems(@"112*?[]^\"u8, random.Next(5));
+            byte[] text = random.GetItems(@"112*\"u8, random.Next(4));
+            Assert.That(Glob.Matches(pattern, text), Is.EqualTo(Glob.Matches(pattern, text, ignoreCase: true)));
+        }
     }
 
     /// <summary>Two points at any distance. Many are at the edges of the map, or opposite each other.</summary>

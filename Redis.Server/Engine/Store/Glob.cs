@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Store;
@@ -20,7 +21,22 @@ internal static class Glob
     }
 
     /// <summary>Whether the whole <paramref name="text"/> matches.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, bool ignoreCase = false)
+    {
+        // Most patterns begin with plain bytes, and most texts already differ there.
+        for (int i = 0; !ignoreCase && i < pattern.Length && i < text.Length; i++)
+        {
+            if (pattern[i] is (byte)'*' or (byte)'?' or (byte)'[' or (byte)'\\')
+                break;
+            if (pattern[i] != text[i])
+                return false;
+        }
+
+        return MatchesWithWildcards(pattern, text, ignoreCase);
+    }
+
+    private static bool MatchesWithWildcards(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text, bool ignoreCase)
     {
         // As in Redis, an empty text does not match even a pattern of stars.
         if (text.IsEmpty)
