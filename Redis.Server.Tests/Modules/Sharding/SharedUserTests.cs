@@ -50,6 +50,24 @@ internal sealed class SharedUserTests
     }
 
     [Test]
+    public void AClient_IsServed_WhileRequirePassChangesGroupByGroup([Values] bool isOwnGroupFirst)
+    {
+        using SimulatedShards shards =
+            SimulatedShards.Start(new ClusterSettings { Nodes = 1, Options = "--raft.cluster-password nodes" });
+        SimulatedClient[] admins = [.. shards.Groups.Select(group => group.Nodes[0].Connect())];
+        Assert.That(admins.Select(admin => admin.Call("CONFIG SET requirepass old")).ToList(), Is.All.EqualTo("OK"));
+        SimulatedClient client = shards[0].Nodes[0].Connect();
+        string[] writes = ["SET a 1", "SET b 1", "SET c 1"];
+        Assert.That(client.Pipeline(["AUTH old", .. writes]), Is.All.EqualTo("OK"));
+
+        foreach (SimulatedClient admin in isOwnGroupFirst ? admins : Enumerable.Reverse(admins))
+        {
+            Assert.That(admin.Call("CONFIG SET requirepass new"), Is.EqualTo("OK"));
+            Assert.That(client.Pipeline(writes), Is.All.EqualTo("OK"));
+        }
+    }
+
+    [Test]
     public void AClient_OutlivesItsPassword_InAllGroups()
     {
         using SimulatedShards shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });

@@ -17,6 +17,10 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
     public static string OtherPassword(string user) =>
         $"NOAUTH the leader has another password for '{user}' than the node you are connected to: give the nodes the same";
 
+    /// <summary>Whether both logins have a password, and the same user and permissions.</summary>
+    public bool DiffersOnlyInPassword(RemoteLogin other) =>
+        Password.Length > 0 && other.Password.Length > 0 && (User, Permissions) == (other.User, other.Permissions);
+
     /// <summary>Returns null if this node also accepts the client, or else the error reply.</summary>
     /// <param name="users">This node's users.</param>
     public string? Validate(UserDirectory users)

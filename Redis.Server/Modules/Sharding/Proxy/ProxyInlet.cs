@@ -15,6 +15,9 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     // checked again with each batch of requests, which is refused while they are invalid.
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
 
+    // By session, the last credentials that this node has accepted.
+    private readonly Dictionary<long, RemoteLogin> _acceptedLogins = [];
+
     private readonly UserHeaders _userHeaders = new(node.Group, node.ApplyLoop, node.Status, node.Users);
     private readonly PayloadCommands _commands = new(node.Engine.Table);
     private readonly List<ProxiedRequest> _requests = [];
@@ -108,9 +111,12 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
             return null;
 
-        string? refusal = login.Validate(node.Users);
+        // The client's node sends its present password, which it may have changed before this node.
+        bool staysLoggedIn = _acceptedLogins.GetValueOrDefault(session)?.DiffersOnlyInPassword(login) == true;
+        string? refusal = staysLoggedIn ? null : login.Validate(node.Users);
         if (refusal is null)
         {
+            _acceptedLogins[session] = login;
             _unverifiedLogins.Remove(session);
             return null;
         }
@@ -181,6 +187,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         {
             case ProxyNote.End:
                 _clients.Remove(session);
+                _acceptedLogins.Remove(session);
                 _unverifiedLogins.Remove(session);
                 End(client.Requests, isAbandoned);
                 break;
