@@ -38,6 +38,24 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
         Assert.That(Cluster[1].Connect().Pipeline("AUTH default secret", "FLUSHDB")[1], Does.StartWith("-NOPERM"));
     }
 
+    [TestCase("PING", ExpectedResult = true)]
+    [TestCase("AUTH default wrong", ExpectedResult = true)]
+    [TestCase("AUTH default secret", ExpectedResult = false)]
+    public bool AClientThatEvadesRequirePass_WhileItsNodeStarts_IsClosed(string request)
+    {
+        Start(2, "user default on nopass ~* +@all", Nodes);
+        Administer("ACL SETUSER default -flushall");
+        Cluster[2].Crash();
+        Restart("--requirepass secret");
+        SimulatedClient client = Cluster[1].Connect();
+        client.Call(request);
+        Cluster[2].Start();
+        Cluster.RunFor(5000);
+
+        Assert.That(Cluster[1].Call("PING"), Does.StartWith("-NOAUTH"));
+        return client.IsClosed;
+    }
+
     [TestCase("SETUSER app -get", ">two", "on", ExpectedResult = "two")]
     [TestCase("SETUSER app -get", "nopass", "on", ExpectedResult = "one")]
     [TestCase("SETUSER app -get", ">two", ">three", ExpectedResult = "two three")]

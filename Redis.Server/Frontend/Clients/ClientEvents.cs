@@ -25,6 +25,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
         users.Changed += (user, _) => RevokeObserversOf(user);
+        users.Changed += DisconnectIfAdmittedWhileStarting;
         users.Changed += (user, _) => applyLoop.Post(() => DisconnectObserversOf(user));
 
         // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
@@ -79,6 +80,25 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         foreach (ClientConnection client in ObserversOf(user))
         {
             if (client.ApplySide.IsRevoked || users.Replicated.LocksOut(client.Session.AdmittedAt))
+                client.End(ConnectionState.Killed);
+        }
+    }
+
+    /// <summary>
+    /// Beside "user default nopass", requirepass applies only once the node has loaded the replicated user. No entry
+    /// has set that password, so nothing else would end the clients that came before.
+    /// </summary>
+    private void DisconnectIfAdmittedWhileStarting(AclUser user, AclRights before)
+    {
+        bool hasGainedPassword = before.NeedsNoPassword && !user.Rights.NeedsNoPassword;
+        if (!hasGainedPassword || !group.IsReplayingLog || !users.Replicated.InheritsPasswords(user.Name))
+            return;
+        if (users.FindLocal(user.Name) is not { NeedsNoPassword: true })
+            return; // CONFIG SET has set it
+
+        foreach (ClientConnection client in clients.InAnyOrder.Where(client => client.Session.User == user))
+        {
+            if (client.Session is { IsAuthenticated: true, PeerUser: null, Login.IsStillValid: false })
                 client.End(ConnectionState.Killed);
         }
     }
