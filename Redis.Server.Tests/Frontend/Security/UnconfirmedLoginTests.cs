@@ -93,11 +93,48 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
     }
 
     [Test]
-    public void AValidClient_IsServedAcrossAnElection()
+    public void AValidClient_IsServedAcrossAnElection([Values("AUTH old", "AUTH app old")] string login)
     {
         Cluster.Network.Partition(1);
 
-        Assert.That(Cluster[3].Connect().Pipeline("AUTH old", "SET k v"), Is.All.EqualTo("OK"));
+        Assert.That(Cluster[3].Connect().Pipeline(login, "SET k v"), Is.All.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AnOperator_LogsInDuringALongScript_AndKillsIt()
+    {
+        Administer("CONFIG SET busy-reply-threshold 1");
+
+        // Each INFO waits for an entry, which lets simulated time pass.
+        _admin.Send("EVAL \"for i = 1, 500 do redis.call('info', 'cluster') end while true do end\" 0");
+        Cluster.RunUntil(() => Cluster[1].BusyAt is not null);
+
+        Assert.That(Cluster[1].Connect().Pipeline("AUTH app old", "GET k", "SCRIPT KILL")[2], Is.EqualTo("OK"));
+        Assert.That(_admin.Read(), Does.Contain("killed"));
+    }
+
+    [Test]
+    public void AtANodeThatCannotCatchUp_OnlyTheFirstWeakerReadWaits()
+    {
+        Cluster.Converge();
+        Cluster[3].Configure("raft.proxy-response-timeout", "1000");
+        Cluster[3].WithholdEntries();
+        Administer("SET k later");
+        SimulatedClient client = Cluster[3].Connect();
+        client.Pipeline("AUTH old", "READONLY", "GET k");
+        TimeSpan began = Cluster.Now;
+
+        Assert.That(client.Call("GET k"), Is.EqualTo("private"));
+        Assert.That(Cluster.Now - began, Is.LessThan(TimeSpan.FromMilliseconds(100)));
+    }
+
+    [Test]
+    public void AFunctionThatOnlyReads_IsGuardedLikeAWeakerRead()
+    {
+        Assert.That(_admin.Call("FUNCTION LOAD \"#!lua name=l\\nredis.register_function{function_name='f', "
+            + "flags={'no-writes'}, callback=function() return redis.call('get', 'k') end}\""), Is.EqualTo("l"));
+
+        TheNodesRevokedPassword_ReachesNoData_AtANodeThatLags("READONLY;FCALL f 0");
     }
 
     [Test]

@@ -43,7 +43,11 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// Whether the current request waits if it needs a barrier. False if an earlier barrier covers it, or if none can
     /// complete now: the node is not serving, there is no leader, or a long script blocks the apply thread.
     /// </summary>
-    public bool IsDue => IsDueWithoutLeader && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
+    public bool IsDue => _requestEnd > _coveredBytes && CanPass;
+
+    /// <summary>Like IsDue, but also for a request that an earlier barrier covers.</summary>
+    public bool CanPass =>
+        scripts.Monitor.BusyError is null && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
 
     /// <summary>
     /// Like IsDue, but this node need not know a leader. It is for a PING that also fetches invalidations (CLIENT

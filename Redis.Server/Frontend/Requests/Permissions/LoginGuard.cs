@@ -13,7 +13,8 @@ namespace Redis.Server.Frontend.Requests;
 /// a read or a write             its header names the password, and it is        like any other request
 ///                               checked at its position in the log
 /// the same, before version 11   waits for a barrier                             refused
-/// a weaker read                 waits for a barrier                             served
+/// a weaker read                 the first in a term waits for a barrier         served
+/// SCRIPT KILL and the like      as a read                                       served
 /// MONITOR, SYNC and the like    waits for a barrier                             served
 /// a subscription                is checked at its position in the log           like any other subscription
 /// </code>
@@ -23,6 +24,10 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     // The login as long as it is unconfirmed, and where its request ends in the client's input.
     private ClientLogin? _login;
     private long _loginEnd;
+
+    // Which barriers this login has already waited for.
+    private long _termOfWeakRead;
+    private bool _hasWaitedForLeader;
 
     // A restarted leader accepts requests before it has applied its log. They have no header until it knows its
     // group version.
@@ -60,7 +65,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     /// </summary>
     public void OnBatchStaged(bool hasWrite)
     {
-        client.Requests.IsLoginUnchecked = IsUnchecked;
+        client.Requests.IsLoginUnchecked = IsUnchecked && BatchReachesData();
         if (_login is null)
             return;
 
@@ -74,20 +79,63 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     /// <summary>Whether an allowed request waits for the connection's barrier.</summary>
     public bool MustWait(Command command, CommandArgs args)
     {
-        if (!IsActive || !barrier.IsDue)
+        if (!IsActive || !barrier.CanPass)
             return false;
         if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))
             return false;
 
         if (command is LocalCommand { Role: not (LocalRole.SetUser or LocalRole.DeleteUser or LocalRole.Unblock) } own)
-            return _login is not null && ReachesData(own, args);
-        if (_lacksHeaders && !node.Group.IsFollower)
+            return barrier.IsDue && _login is not null && ReachesData(own, args);
+        if (barrier.IsDue && _lacksHeaders && !node.Group.IsFollower)
             return true;
-        if (_login is not null && MayReadStale && !command.EntersLog)
-            return true;
+        if (_login is not null && MayReadStale && IsRead(command, args))
+            return TryWaitForWeakRead();
 
-        barrier.SurvivesElection = IsUnchecked && node.Group.ForwardsRequests;
-        return IsUnchecked;
+        return IsUnchecked && TryWaitForLeader();
+    }
+
+    /// <summary>A node that cannot catch up serves these reads anyway, so it must not delay each of them.</summary>
+    private bool TryWaitForWeakRead()
+    {
+        long term = node.Group.State.Term;
+        if (_termOfWeakRead == term || !barrier.IsDue)
+            return false;
+
+        _termOfWeakRead = term;
+        return true;
+    }
+
+    /// <summary>The login's own barrier may cover the request, but an election may have made that one fail.</summary>
+    private bool TryWaitForLeader()
+    {
+        if (_hasWaitedForLeader && !barrier.IsDue)
+            return false;
+
+        _hasWaitedForLeader = true;
+        barrier.SurvivesElection = node.Group.ForwardsRequests;
+        return true;
+    }
+
+    private bool IsRead(Command command, CommandArgs args) => command switch
+    {
+        LocalCommand => false,
+        ScriptCommand script => script.IsRead(Scripts.Of(node.Engine), args),
+        _ => TransactionControl.IsExec(command) ? !client.Transaction.HasWrite : !command.EntersLog,
+    };
+
+    /// <summary>No barrier passes during a long script, so the commands that may run then are exempt.</summary>
+    private bool BatchReachesData()
+    {
+        RequestQueue requests = client.Requests;
+        for (long number = requests.LastPublished + 1; number <= requests.LastStaged; number++)
+        {
+            ClientRequest request = requests[number];
+            bool isExempt = request.Command?.Has(CommandFlags.AllowBusy) == true;
+            if (request.Kind == RequestKind.Write || (request.Kind == RequestKind.Read && !isExempt))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Other local commands stay prompt, because nodes and operators repair the cluster with them.</summary>
@@ -103,6 +151,8 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         if (!ReferenceEquals(login, _login))
         {
             _loginEnd = bytesParsed;
+            _termOfWeakRead = 0;
+            _hasWaitedForLeader = false;
             if (barrier.HasPassedFor(_loginEnd))
                 login.IsUnconfirmed = false;
         }
