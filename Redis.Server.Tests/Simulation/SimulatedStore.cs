@@ -34,7 +34,7 @@ internal sealed class SimulatedStore : IBackupStore
 
     public long Size => Files.Values.Sum(file => (long)file.Length);
 
-    public List<ArchiveName> Archive => [.. ArchiveName.ParseAll(Files.Keys)];
+    public List<ArchiveName> Archive => [.. Files.Keys.Select(ArchiveName.Parse).OfType<ArchiveName>()];
 
     public bool IsAtomic => false;
 

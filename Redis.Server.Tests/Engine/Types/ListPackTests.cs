@@ -80,7 +80,7 @@ internal sealed class ListPackTests
         switch (step & 7)
         {
             case 0:
-                pack.Prepend(PackedElement.FromText(element));
+                pack.InsertBefore(pack.First, PackedElement.FromText(element));
                 model.Insert(0, element);
                 break;
             case 1 when model.Count > 0:
@@ -88,7 +88,7 @@ internal sealed class ListPackTests
                 model.Insert(index, element);
                 break;
             case 2 when model.Count > 0:
-                pack.InsertAfter(pack.Seek(index - model.Count), PackedElement.FromText(element));
+                pack.InsertBefore(pack.Next(pack.Seek(index - model.Count)), PackedElement.FromText(element));
                 model.Insert(index + 1, element);
                 break;
             case 3 when model.Count > 0:

@@ -164,9 +164,7 @@ internal sealed class LocalExecutor : IDisposable
     public void Tick(long now)
     {
         Now = now;
-        _runner.Apply(_runner.Prepare(EntryPayload.TickBytes),
-            new LogEntry(new EntryId(1, ++_index), EntryType.Application, now, EntryPayload.TickBytes),
-            client: null);
+        _runner.Apply(_runner.Prepare(EntryPayload.TickBytes), new EntryPosition(1, ++_index), now);
     }
 
     /// <summary>Applies an encoded log entry. Its reply, if any, is left in <see cref="Writer"/>.</summary>
@@ -176,7 +174,7 @@ internal sealed class LocalExecutor : IDisposable
         LogEntry entry = new(new EntryId(1, ++_index), EntryType.Application, Now, payload);
         _runner.Prefetcher.Note(payload.Span, entry.Id.Position);
         _runner.Prefetcher.Fetch();
-        _runner.Apply(_runner.Prepare(payload), entry, client: null);
+        _runner.Apply(_runner.Prepare(payload), entry.Id.Position, entry.Time);
     }
 
     private ReadOnlyMemory<byte> OnBehalf(ReadOnlyMemory<byte> payload)
@@ -189,9 +187,7 @@ internal sealed class LocalExecutor : IDisposable
     }
 
     private void Apply(in PreparedRequest prepared) =>
-        _runner.Apply(prepared,
-            new LogEntry(new EntryId(1, ++_index), EntryType.Application, Now, _frame.WrittenMemory),
-            client: null);
+        _runner.Apply(prepared, new EntryPosition(1, ++_index), Now);
 
     public void Dispose()
     {

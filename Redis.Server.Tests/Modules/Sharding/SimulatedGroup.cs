@@ -135,7 +135,7 @@ internal sealed class SimulatedGroup : IDisposable
         public string Apply(in LogEntry entry)
         {
             Context.Reply.Clear();
-            Runner.Apply(Runner.Prepare(entry.Payload), entry, client: null);
+            Runner.Apply(Runner.Prepare(entry.Payload), entry.Id.Position, entry.Time);
             return Answer();
         }
 

@@ -205,16 +205,11 @@ internal struct ListPack
 
     public void Append(in PackedElement element) => Splice(TerminatorAt, removed: 0, element);
 
-    public void Prepend(in PackedElement element) => Splice(HeaderSize, removed: 0, element);
-
     /// <summary>
     /// Inserts an element at a position, shifting the rest, or appends it if the position is <see cref="None"/>.
     /// </summary>
     public void InsertBefore(int position, in PackedElement element) =>
         Splice(position == None ? TerminatorAt : position, removed: 0, element);
-
-    public void InsertAfter(int position, in PackedElement element) =>
-        Splice(position + EntrySize(position), removed: 0, element);
 
     public void Replace(int position, in PackedElement element) =>
         Splice(position, EntrySize(position), element, isReplacement: true);

@@ -25,14 +25,6 @@ internal static class EngineEntries
         public EntryId Id => new(position.Term, position.Index);
     }
 
-    /// <summary>
-    /// Applies a client's request at the position and time of its log entry. Pipelined writes may share an entry, and
-    /// the ordinal is the request's index among them.
-    /// </summary>
-    public static void Apply(this CommandRunner runner, in PreparedRequest request, in LogEntry entry,
-        EngineClient? client, int ordinal = 0) =>
-        runner.Apply(request, entry.Id.Position, entry.Time, client, ordinal);
-
     /// <summary>Applies one of Raft's own entries (a new leader's no-op or a membership change).</summary>
     public static void Observe(this CommandRunner runner, in LogEntry entry) =>
         runner.ApplyRaftEntry(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);

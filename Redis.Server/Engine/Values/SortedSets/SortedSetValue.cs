@@ -76,9 +76,6 @@ internal sealed class SortedSetValue : RedisObject
         return position != ListPack.None;
     }
 
-    public bool Contains(ReadOnlySpan<byte> member) =>
-        _table == null ? _pack.Find(member) != ListPack.None : _table.Members.Contains(member);
-
     /// <summary>Adds a member or updates its score. Returns whether it is new.</summary>
     public bool Set(ReadOnlySpan<byte> member, double score, DataOptions options)
     {

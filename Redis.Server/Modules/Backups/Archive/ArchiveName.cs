@@ -36,10 +36,6 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
         return parsed.ToString() == name ? parsed : null; // refuses any other extension, separator or padding
     }
 
-    /// <summary>Parses the names of archive files, and skips all other names.</summary>
-    public static IEnumerable<ArchiveName> ParseAll(IEnumerable<string> names) =>
-        names.Select(Parse).OfType<ArchiveName>();
-
     public override string ToString() => string.Create(CultureInfo.InvariantCulture,
         $"archive-{Group}-{First:D12}-{Last:D12}-{Text(From)}-{Text(To)}-{Term}.{(IsBase ? "rdb" : "log")}");
 

@@ -30,7 +30,6 @@ internal sealed class ArchiveTerm : IDisposable
 
     private readonly ModuleContext _node;
     private readonly ILogger _logger;
-    private readonly IBackupStore _store;
     private readonly Func<bool> _isCurrent;
     private readonly ArchiveWriter _writer; // buffers entries, and stores them as one file at each Flush
     private readonly ArchiveInventory _inventory; // the store's contents as of its last Refresh
@@ -57,7 +56,6 @@ internal sealed class ArchiveTerm : IDisposable
     {
         _node = node;
         _logger = logger;
-        _store = store;
         _isCurrent = isCurrent;
         _term = term;
         string groupId = node.Group.Self.ClusterId;
