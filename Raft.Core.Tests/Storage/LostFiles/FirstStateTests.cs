@@ -70,11 +70,13 @@ internal sealed class FirstStateTests
         scene.AssertAllWritesAt(1, 2, 3);
     }
 
-    [Test]
-    public void AProgramWithoutSnapshots_FormsItsClusterFromTheLog()
+    [TestCase(typeof(NotSupportedException))]
+    [TestCase(typeof(NotImplementedException))]
+    [TestCase(typeof(NullReferenceException))]
+    public void AProgramWithoutSnapshots_FormsItsClusterFromTheLog(Type fault)
     {
         using FoundingScene scene = new(MachineKind.Database);
-        Array.ForEach(scene.Databases, database => database.SaveFailure = new NotSupportedException());
+        Array.ForEach(scene.Databases, database => database.SaveFailure = (Exception?)Activator.CreateInstance(fault));
 
         scene.AssertAllWritesAt(1, 2, 3);
 

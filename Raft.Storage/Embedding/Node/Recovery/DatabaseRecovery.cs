@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 
@@ -36,9 +37,9 @@ internal sealed class DatabaseRecovery<TResult>(
             Write(first, time: 0, OnlyThisNode);
             durable.Store(first);
         }
-        catch (IOException failure) when (failure.InnerException is NotSupportedException or NotImplementedException)
+        catch (IOException failure) when (IsFaultOfProgram(failure.InnerException))
         {
-            logger.LogWarning("SaveFiles is not implemented, so the database's existing rows reach no other node");
+            logger.LogWarning("The database's existing rows reach no other node. {Reason}", failure.Message);
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
@@ -153,6 +154,14 @@ internal sealed class DatabaseRecovery<TResult>(
         return TokenEntry.VersionOf(payload.Span) is not null
             || durable.TryRestoreResult(entry with { Payload = payload }, results);
     }
+
+    /// <summary>
+    /// Whether SaveFiles is a stub or has a bug, which no further start would cure. Earlier releases ran such programs.
+    /// A database reports its own failures with one of the listed types, or with a type of its own.
+    /// </summary>
+    private static bool IsFaultOfProgram(Exception? cause) => cause is SystemException
+        and not (IOException or UnauthorizedAccessException or InvalidDataException or InvalidOperationException
+            or ExternalException or TimeoutException or OperationCanceledException or OutOfMemoryException);
 
     private void Write(EntryId last, long time, ClusterConfiguration members)
     {
