@@ -148,7 +148,7 @@ internal sealed class PortableScriptTests
     }
 
     /// <summary>On Windows, Lua has a C library of its own, which may round differently from that of .NET.</summary>
-    private static Constraint IsResultOfLua(double resultOfDotNet) =>
+    private static EqualNumericWithoutUsingConstraint<double> IsResultOfLua(double resultOfDotNet) =>
         Is.EqualTo(resultOfDotNet).Within(OperatingSystem.IsWindows() ? 1 : 0).Ulps;
 
     private static double Parse(Reply reply) => double.Parse(reply.AsString, CultureInfo.InvariantCulture);

@@ -290,7 +290,8 @@ internal sealed class FastPathTests
     private static byte[] Bytes(Random random, int count, int below) =>
         [.. Enumerable.Range(0, count).Select(_ => (byte)random.Next(below))];
 
-    private static byte[] Format(IFormattable value, string format) =>
+    private static byte[] Format<T>(T value, string format)
+        where T : IFormattable =>
         Encoding.ASCII.GetBytes(value.ToString(format, CultureInfo.InvariantCulture));
 
     private static void AssertSame(ReadOnlySpan<byte> actual, ReadOnlySpan<byte> expected) =>

@@ -14,6 +14,9 @@ internal sealed class CrowdTests : FreshSimulation
     [SetUp]
     public void Connect() => _admin = Cluster[1].Connect();
 
+    [TearDown]
+    public void Disconnect() => _admin.Dispose();
+
     /// <summary>Listing the clients allocates, so allocations show a visit without a clock.</summary>
     [Test]
     public void AHandshake_AllocatesNoMore_AmongManyClients()

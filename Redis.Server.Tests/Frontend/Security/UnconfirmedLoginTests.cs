@@ -21,6 +21,9 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
         Administer("AUTH old", "SET k private");
     }
 
+    [TearDown]
+    public void Disconnect() => _admin?.Dispose();
+
     [Test]
     [LongInGate(DefaultCases = 2)]
     public void TheNodesRevokedPassword_ReachesNoData_AtANodeThatLags(
