@@ -37,7 +37,7 @@ internal static class UnsavedState
             "IntSet _array _start _capacity", "QuickList _head _tail _isInRecord", "QuickListNode Previous Next",
             "IdTable _pages _first _end", "StreamValue _blocks", "StreamGroup _consumersByNumber _freeNumbers",
             "StreamConsumer Number", "Delivery Consumer", "Keyspace Position", "AttachedParts _parts",
-            "StoredReplies _blocks _oldestBlock _newestBlock Count", "ExpiringBytes _queue _latest",
+            "StoredReplies _blocks _oldestBlock _newestBlock Count", "ExpiringBytes _queue _latest", "NameTable _pages",
         ]),
         ("Indexes that are built on first use. EngineGraph builds and compares them",
             ["StreamGroup _deliveryOrder", "StreamProducers _producers", "DeliveryOrder _entries memory"]),

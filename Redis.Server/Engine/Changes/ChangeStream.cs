@@ -422,9 +422,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         int selected = context.Keyspace.Number;
         context.Select(0); // effects are recorded for the selected database
-        for (int i = 0; i < stream.Groups.Count; i++)
+        foreach (StreamGroup group in stream.Groups)
         {
-            StreamGroup group = stream.Groups[i];
             while (group.PendingCount - stream.Count > UnacknowledgedSlack && group.FirstPendingId < stream.FirstId)
             {
                 StreamId id = group.FirstPendingId;

@@ -169,8 +169,8 @@ internal sealed class StreamGroup : INamed
     public void TrimExcess()
     {
         _pending.TrimExcess();
-        for (int i = 0; i < _consumers.Count; i++)
-            _consumers[i].Pending.TrimExcess();
+        foreach (StreamConsumer consumer in _consumers)
+            consumer.Pending.TrimExcess();
     }
 
     public bool TryFindPending(StreamId id, out PendingEntry entry)

@@ -98,8 +98,8 @@ internal sealed class StreamValue : RedisObject
 
     public int NodeCount => _nodes.Count;
 
-    /// <summary>The consumer groups, sorted by name.</summary>
-    public IReadOnlyList<StreamGroup> Groups => _groups;
+    /// <summary>The consumer groups, sorted by name. Only AddGroup and RemoveGroup may change the table.</summary>
+    public NameTable<StreamGroup> Groups => _groups;
 
     public IdTable<StreamNode> Nodes => _nodes;
 
@@ -372,8 +372,8 @@ internal sealed class StreamValue : RedisObject
 
         _nodes.TrimExcess();
         Producers?.All.TrimExcess();
-        for (int i = 0; i < _groups.Count; i++)
-            _groups[i].TrimExcess();
+        foreach (StreamGroup group in _groups)
+            group.TrimExcess();
     }
 
     public override RedisObject Clone() => new StreamValue(this);
