@@ -29,7 +29,7 @@ internal sealed class LocalAllocator(CommandContext context)
     /// <summary>Tells the node that memory is about to be allocated, so that it can free some.</summary>
     public void Announce(long bytes)
     {
-        bool isFrozen = _databases.FrozenStrings is not null || _databases.FrozenDigestStrings is not null;
+        bool isFrozen = _databases.IsFrozen;
         _unannouncedBytes += isFrozen ? Math.Max(bytes, MinFrozenBytes) : bytes;
         if (_unannouncedBytes < (isFrozen ? FrozenAnnounceIntervalBytes : AnnounceIntervalBytes))
             return;

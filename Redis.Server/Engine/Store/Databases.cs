@@ -203,6 +203,9 @@ internal sealed class Databases
     /// </summary>
     public FrozenStrings? FrozenDigestStrings { get; set; }
 
+    /// <summary>Whether a snapshot or a digest is under way, which may still read the old values.</summary>
+    public bool IsFrozen => FrozenStrings is not null || FrozenDigestStrings is not null;
+
     /// <summary>The number of clients on this node that watch keys.</summary>
     public int Watchers { get; private set; }
 

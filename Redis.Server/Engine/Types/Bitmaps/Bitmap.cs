@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
-using System.Runtime.Intrinsics;
+using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Types;
 
@@ -74,22 +74,20 @@ internal static class Bitmap
     public static void Combine(BitOperation operation, Span<byte> destination, ReadOnlySpan<byte> source)
     {
         int length = Math.Min(destination.Length, source.Length);
-        int i = 0;
-        for (; i + Vector256<byte>.Count <= length; i += Vector256<byte>.Count)
+        Span<Vector<byte>> left = MemoryMarshal.Cast<byte, Vector<byte>>(destination[..length]);
+        ReadOnlySpan<Vector<byte>> right = MemoryMarshal.Cast<byte, Vector<byte>>(source);
+        for (int i = 0; i < left.Length; i++)
         {
-            Vector256<byte> left = Vector256.Create<byte>(destination[i..]);
-            Vector256<byte> right = Vector256.Create(source[i..]);
-            Vector256<byte> result = operation switch
+            left[i] = operation switch
             {
-                BitOperation.And => left & right,
-                BitOperation.Or => left | right,
-                BitOperation.Diff => left & ~right,
-                _ => left ^ right,
+                BitOperation.And => left[i] & right[i],
+                BitOperation.Or => left[i] | right[i],
+                BitOperation.Diff => left[i] & ~right[i],
+                _ => left[i] ^ right[i],
             };
-            result.CopyTo(destination[i..]);
         }
 
-        for (; i < length; i++)
+        for (int i = left.Length * Vector<byte>.Count; i < length; i++)
         {
             destination[i] = (byte)(operation switch
             {
@@ -101,13 +99,32 @@ internal static class Bitmap
         }
     }
 
+    /// <summary>Adds a source's bits to those seen, and notes which of them had been seen before.</summary>
+    public static void Tally(Span<byte> seen, Span<byte> seenTwice, ReadOnlySpan<byte> source)
+    {
+        Span<Vector<byte>> once = MemoryMarshal.Cast<byte, Vector<byte>>(seen);
+        Span<Vector<byte>> twice = MemoryMarshal.Cast<byte, Vector<byte>>(seenTwice);
+        ReadOnlySpan<Vector<byte>> added = MemoryMarshal.Cast<byte, Vector<byte>>(source);
+        for (int i = 0; i < added.Length; i++)
+        {
+            twice[i] |= once[i] & added[i];
+            once[i] |= added[i];
+        }
+
+        for (int i = added.Length * Vector<byte>.Count; i < source.Length; i++)
+        {
+            seenTwice[i] |= (byte)(seen[i] & source[i]);
+            seen[i] |= source[i];
+        }
+    }
+
     public static void Invert(Span<byte> bytes)
     {
-        int i = 0;
-        for (; i + Vector256<byte>.Count <= bytes.Length; i += Vector256<byte>.Count)
-            (~Vector256.Create<byte>(bytes[i..])).CopyTo(bytes[i..]);
+        Span<Vector<byte>> vectors = MemoryMarshal.Cast<byte, Vector<byte>>(bytes);
+        foreach (ref Vector<byte> vector in vectors)
+            vector = ~vector;
 
-        for (; i < bytes.Length; i++)
+        for (int i = vectors.Length * Vector<byte>.Count; i < bytes.Length; i++)
             bytes[i] = (byte)~bytes[i];
     }
 

@@ -150,8 +150,7 @@ internal static class BitmapCommands
             bool isNewerOperation = !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _);
             if (isNewerOperation)
                 context.Budget.ChargeEffect(length);
-            byte[] result = BitCombination.Compute(context, args, operation, length);
-            context.Keyspace.Set(args[2], RedisValue.FromBuffer(result, length));
+            context.Keyspace.Set(args[2], BitCombination.Compute(context, args, operation, length));
             context.Keyspace.SignalModified(args[2], EventClass.String, "set"u8);
         }
         else if (context.Keyspace.Remove(args[2]))
