@@ -18,7 +18,9 @@ internal sealed class HyperLogLogTests
         for (int i = 0; i < count % 2000; i++)
         {
             (int register, byte rank) = HllHash.Locate(Encoding.ASCII.GetBytes($"{seed}:{i}"));
-            HllChange change = HllSparse.Raise(bytes, HyperLogLog.HeaderLength, ref length, register, rank, MaxSparse);
+            HllSparse.RunStart from = default;
+            HllChange change =
+                HllSparse.Raise(bytes, HyperLogLog.HeaderLength, ref length, register, rank, MaxSparse, ref from);
             if (change == HllChange.NeedsDense)
                 break;
             if ((change == HllChange.Raised) != (rank > expected[register]))
@@ -57,7 +59,8 @@ internal sealed class HyperLogLogTests
         bool isWhole = HllSparse.IsComplete(runs);
         byte[] room = [.. value, 0, 0, 0];
         int length = value.Length;
-        HllSparse.Raise(room, HyperLogLog.HeaderLength, ref length, element * 64, 3, MaxSparse);
+        HllSparse.RunStart from = default;
+        HllSparse.Raise(room, HyperLogLog.HeaderLength, ref length, element * 64, 3, MaxSparse, ref from);
         return HyperLogLog.TryCount(value, out _) == isWhole
             && HyperLogLog.TryMergeInto(value, new byte[HyperLogLog.Registers]) == isWhole
             && (HyperLogLog.ToDense(value) != null) == isWhole;

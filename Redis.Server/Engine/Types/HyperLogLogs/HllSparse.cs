@@ -35,6 +35,9 @@ internal static class HllSparse
         public int Last => First + Length - 1;
     }
 
+    /// <summary>The byte position and the first register of a run.</summary>
+    internal readonly record struct RunStart(int Position, int First);
+
     /// <summary>Writes a run of zeros in its shortest form; returns its size.</summary>
     public static int WriteZeros(Span<byte> destination, int length)
     {
@@ -63,13 +66,15 @@ internal static class HllSparse
     /// Raises register <paramref name="index"/> to <paramref name="value"/> if it is lower. The runs occupy
     /// <c>bytes[start..end]</c>, and the array must have space for <see cref="MaxGrowth"/> more bytes.
     /// <paramref name="end"/> is updated, and may grow up to <paramref name="maxLength"/>.
+    /// The search begins at <paramref name="from"/>, which then becomes the run before the register's.
     /// </summary>
-    public static HllChange Raise(byte[] bytes, int start, ref int end, int index, byte value, int maxLength)
+    public static HllChange Raise(
+        byte[] bytes, int start, ref int end, int index, byte value, int maxLength, ref RunStart from)
     {
         if (value > MaxValue)
             return HllChange.NeedsDense;
 
-        if (!TryFind(bytes.AsSpan(start, end - start), index, out Run run, out int previous))
+        if (!TryFind(bytes.AsSpan(start, end - start), index, out Run run, ref from))
             return HllChange.Corrupt;
 
         if (run.Value >= value)
@@ -85,19 +90,23 @@ internal static class HllSparse
         bytes.AsSpan(after, end - after).CopyTo(bytes.AsSpan(after + growth));
         replacement[..size].CopyTo(bytes.AsSpan(start + run.Position));
         end += growth;
-        Merge(bytes, start + previous, ref end);
+        Merge(bytes, start + from.Position, ref end);
         return HllChange.Raised;
     }
 
     /// <summary>
-    /// Finds the run that covers a register, and the byte position of the run before it (0 if there is none). Returns
-    /// false if the data is corrupt.
+    /// Finds the run that covers a register, and moves <paramref name="from"/> to the run before it, if there is one.
+    /// Returns false if the data is corrupt.
     /// </summary>
-    private static bool TryFind(ReadOnlySpan<byte> runs, int index, out Run found, out int previous)
+    private static bool TryFind(ReadOnlySpan<byte> runs, int index, out Run found, ref RunStart from)
     {
+        // The search must pass the run before the register's, so it starts over unless that is certain.
+        if (from.Position > 0 && index < from.First + LengthOfFirst(runs[from.Position..]))
+            from = default;
+
         // This loop is most of a PFADD's time, so it reads only the lengths.
-        int before = 0;
-        for (int position = 0, first = 0; position < runs.Length;)
+        RunStart before = from;
+        for (int position = from.Position, first = from.First; position < runs.Length;)
         {
             byte opcode = runs[position];
             int next = position + 1;
@@ -112,16 +121,15 @@ internal static class HllSparse
             if (index <= first + lastOffset)
             {
                 found = new Run(position, next - position, first, lastOffset + 1, ValueOf(opcode));
-                previous = before;
+                from = before;
                 return true;
             }
 
+            before = new RunStart(position, first);
             first += lastOffset + 1;
-            before = position;
             position = next;
         }
 
-        previous = 0;
         found = default;
         return false;
     }
@@ -140,6 +148,12 @@ internal static class HllSparse
             size += WriteRun(destination[size..], run.Value, run.Last - index);
 
         return size;
+    }
+
+    private static int LengthOfFirst(ReadOnlySpan<byte> bytes)
+    {
+        Runs runs = new(bytes);
+        return runs.MoveNext() ? runs.Current.Length : 0;
     }
 
     private static byte ValueOf(byte opcode) =>

@@ -10,6 +10,9 @@ internal ref struct HyperLogLogEditor
     private Span<byte> _value;
     private byte[]? _copy;
 
+    // Each search continues from the one before, so that rising registers take one pass over the runs.
+    private HllSparse.RunStart _searchFrom;
+
     /// <param name="value">A valid HyperLogLog, changed in place if dense.</param>
     /// <param name="maxSparse">hll-sparse-max-bytes</param>
     public HyperLogLogEditor(Span<byte> value, int maxSparse)
@@ -33,7 +36,8 @@ internal ref struct HyperLogLogEditor
             return RaiseDense(register, count);
         Reserve(HllSparse.MaxGrowth);
         int end = _value.Length;
-        HllChange change = HllSparse.Raise(_copy!, HyperLogLog.HeaderLength, ref end, register, count, _maxSparse);
+        HllChange change =
+            HllSparse.Raise(_copy!, HyperLogLog.HeaderLength, ref end, register, count, _maxSparse, ref _searchFrom);
         if (change == HllChange.NeedsDense)
             return TryMakeDense() ? RaiseDense(register, count) : HllChange.Corrupt;
         _value = _copy.AsSpan(0, end);
