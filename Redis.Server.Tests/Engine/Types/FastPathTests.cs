@@ -1,11 +1,16 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Security.Cryptography;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Types;
 using Redis.Server.Engine.Values;
 using Redis.Server.Protocol;
+using Redis.Server.Snapshots;
 
 namespace Redis.Server.Tests.Engine.Types;
 
@@ -265,6 +270,110 @@ internal sealed class FastPathTests
             byte[] text = random.GetItems(@"112*\"u8, random.Next(4));
             Assert.That(Glob.Matches(pattern, text), Is.EqualTo(Glob.Matches(pattern, text, ignoreCase: true)));
         }
+    }
+
+    [FsCheck.NUnit.Property(MaxTest = 30)]
+    public void SparseRegisters_AreRaised_AsBySearchingFromTheStart(int seed)
+    {
+        Random random = new(seed);
+        HyperLogLogEditor fast = new(HyperLogLog.Create(), maxSparse: 3000);
+        Span<byte> plain = HyperLogLog.Create();
+        for (int i = 0, register = 0, range = Pick(random, 40, 300, HyperLogLog.Registers); i < 300; i++)
+        {
+            register = (register + Pick(random, 0, 1, 1, 1, 2, 65, 66, range - 1, range - 3)) % range;
+            byte value = (byte)(Pick(random, 1, 1, 1, 2) + (i / 100));
+            HyperLogLogEditor fresh = new(plain, maxSparse: 3000);
+            Assert.That(fast.Raise(register, value), Is.EqualTo(fresh.Raise(register, value)));
+            plain = fresh.Value;
+            AssertSame(fast.Value, plain);
+        }
+    }
+
+    [Test]
+    public void BitsOfExactlyOneSource_AreFoundInPieces_AsByteByByte([Values(3, 64, 65)] int count)
+    {
+        Random random = new(count);
+        using LocalExecutor node = new();
+        foreach (int length in (int[])[8191, 8192, 8193, 20_000, 20_000])
+        {
+            string[] texts = [.. new[] { 100, length, random.Next(length) }.Select(one => random.GetHexString(one))];
+            node.Run("MSET", "0", texts[0], "1", texts[1], "2", texts[2]);
+            node.Run(["BITOP", "ONE", "d", .. Enumerable.Range(0, count).Select(i => $"{i}")]);
+            byte[] expected = [.. Enumerable.Range(0, length)
+                .Select(i => (byte)((At(0, i) ^ At(1, i) ^ At(2, i)) & ~(At(0, i) & At(1, i))))];
+            AssertSame(node.Keyspace.Peek("d"u8).Buffer, expected);
+
+            int At(int source, int i) => i < texts[source].Length ? texts[source][i] : 0;
+        }
+    }
+
+    [FsCheck.NUnit.Property(MaxTest = 5)]
+    public void ABitOperation_OverwritesItsDestination_AsItCreatesANewOne(int seed)
+    {
+        Random random = new(seed);
+        using LocalExecutor node = new();
+        string[] keys = ["a", "b", "c", "d"];
+        for (int i = 0; i < 200; i++)
+        {
+            node.Run("SET", Pick(random, keys), random.GetHexString(Pick(random, 1, 1024, 1100, 1100, 1100)));
+            string operation = Pick(random, "AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE");
+            string[] sources = random.GetItems(keys, operation == "NOT" ? 1 : random.Next(2, 4));
+            node.Run("DEL", "n");
+            node.Run(["BITOP", operation, "n", .. sources]);
+            node.Run(["BITOP", operation, "d", .. sources]);
+            AssertSame(node.Keyspace.Peek("d"u8).Buffer, node.Keyspace.Peek("n"u8).Buffer);
+        }
+    }
+
+    [Test]
+    public void ABitOperation_ReusesItsDestination_UnlessASnapshotReadsIt([Values(2000, 300_000)] int length)
+    {
+        using LocalExecutor node = new();
+        node.Run("SETRANGE", "d", $"{length}", "x");
+        Span<byte> buffer = node.Keyspace.Peek("d"u8).Buffer;
+        node.Run("BITOP", "NOT", "d", "d");
+        Assert.That(node.Keyspace.Peek("d"u8).Buffer == buffer);
+
+        byte[] before = buffer.ToArray();
+        using SnapshotView view =
+            SnapshotView.Begin(node.Databases, [], new SnapshotSink(long.MaxValue), compress: false);
+        node.Run("BITOP", "NOT", "d", "d");
+        AssertSame(buffer, before);
+    }
+
+    [FsCheck.NUnit.Property(MaxTest = 5)]
+    public void Names_AreKept_AsInASortedSet(int seed)
+    {
+        Random random = new(seed);
+        NameTable<StreamGroup> table = new();
+        SortedSet<string> plain = new(StringComparer.Ordinal);
+        foreach (int count in (int[])[1, 0, 256, 257, 900, 3, 600, 0])
+        {
+            while (plain.Count != count)
+            {
+                string text = $"{random.Next(1000)}";
+                byte[] name = Encoding.ASCII.GetBytes(text);
+                bool agrees = (table.Find(name) is not null) == plain.Contains(text);
+                agrees &= plain.Count < count
+                    ? table.TryAdd(new StreamGroup(name, new MemoryCounter())) == plain.Add(text)
+                    : (table.Remove(name) is not null) == plain.Remove(text);
+                if (!agrees)
+                    Assert.Fail($"{text} among {plain.Count} names");
+            }
+
+            Assert.That(table.Select(group => Encoding.ASCII.GetString(group.Name)), Is.EqualTo(plain));
+            Assert.That(Enumerable.Range(0, table.Count).Select(i => table[i]).SequenceEqual(table));
+            table = Pick(random, table, new NameTable<StreamGroup>(table));
+        }
+    }
+
+    [FsCheck.NUnit.Property(MaxTest = 3)]
+    [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
+    public void AScript_IsHashed_AsByThePlatform(int seed)
+    {
+        byte[] text = Bytes(new Random(seed), 300, below: 256);
+        for (int length = 0; length <= text.Length; length++)
+            AssertSame(ScriptDigest.Of(text.AsSpan(0, length)), SHA1.HashData(text.AsSpan(0, length)));
     }
 
     /// <summary>Two points at any distance. Many are at the edges of the map, or opposite each other.</summary>
