@@ -56,6 +56,65 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
         return client.IsClosed;
     }
 
+    [Test]
+    public void OnlyClientsThatEvadeRequirePass_AreClosed_WhenTheirNodeJoins([Values] bool getsSnapshot)
+    {
+        Start(1, "", $"{Nodes} --user default on nopass ~* +@all --requirepass secret");
+        SimulatedClient earlier = Cluster[1].Connect();
+        Assert.That(earlier.Call("ACL SETUSER default -flushall"), Is.EqualTo("OK"));
+        Cluster.RunFor(1000);
+        SimulatedNode added = Cluster.AddNode();
+        Cluster.Network.Partition(added.Id);
+        added.Start();
+        Cluster.RunFor(100);
+        string[] requests = ["PING", "AUTH default wrong", "AUTH default secret"];
+        SimulatedClient[] clients = Array.ConvertAll(requests, _ => added.Connect());
+        Assert.That(clients.Zip(requests, (client, request) => client.Call(request)).ToList(),
+            Has.None.StartsWith("-NOAUTH").And.None.StartsWith("-WRONGPASS"));
+        Administer("SET k v");
+        if (getsSnapshot)
+            Cluster[1].Compact();
+
+        Cluster.Network.Heal();
+        Cluster.RunUntil(() => added.Voters == 2);
+        Cluster.RunFor(1000);
+
+        Assert.That(clients.Select(client => client.IsClosed), Is.EqualTo([true, true, false]));
+        Assert.That((earlier.Call("GET k"), clients[2].Call("GET k")), Is.EqualTo(("v", "v")));
+    }
+
+    [Test]
+    public void AMonitorThatEvadedAPassword_IsClosed_AlsoAfterALogin([Values("-flushall", ">secret")] string rule)
+    {
+        Start(3, "user default on nopass ~* +@all\nuser guest on >guest\nrequirepass secret", Nodes);
+        Cluster.Network.Partition(3);
+        Administer($"ACL SETUSER default {rule}");
+        Cluster.RunUntil(() => !Cluster[3].KnowsLeader);
+        SimulatedClient client = Cluster[3].Connect();
+        Assert.That(client.Pipeline("MONITOR", "AUTH guest guest"), Is.All.EqualTo("OK"));
+        Cluster.Network.Heal();
+        Cluster.RunFor(5000);
+
+        Assert.That(client.IsClosed);
+    }
+
+    [Test]
+    public void APasswordThatOnlyOneNodeConfigures_ServesAnUnconfirmedLogin()
+    {
+        Start(3, "", Nodes);
+        Administer("ACL SETUSER app on ~* +@all");
+        Restart("--user app on >own");
+        Cluster.Converge();
+        Cluster.Network.Partition(1);
+        Cluster.RunUntil(() => !Cluster[1].KnowsLeader);
+        SimulatedClient client = Cluster[1].Connect();
+        client.Send("AUTH app own", "SET k v");
+        Cluster.RunFor(100);
+        Cluster.Network.Heal();
+
+        Assert.That((client.Read(), client.Read()), Is.EqualTo(("OK", "OK")));
+    }
+
     [TestCase("SETUSER app -get", ">two", "on", ExpectedResult = "two")]
     [TestCase("SETUSER app -get", "nopass", "on", ExpectedResult = "one")]
     [TestCase("SETUSER app -get", ">two", ">three", ExpectedResult = "two three")]

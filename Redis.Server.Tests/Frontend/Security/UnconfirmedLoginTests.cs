@@ -95,6 +95,51 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
         Assert.That((client.IsClosed, _admin.Call("GET k")), Is.EqualTo((true, "private")));
     }
 
+    [TestCase("MONITOR", "SETUSER app <old", false)]
+    [TestCase("MONITOR", "DELUSER app", false)]
+    [TestCase("MONITOR", "SETUSER app >new", true)]
+    [TestCase("CLIENT TRACKING ON BCAST", "SETUSER app <old", false)]
+    [TestCase("SUBSCRIBE private", "SETUSER app <old", false)]
+    [TestCase("SUBSCRIBE private", "SETUSER app >new", true)]
+    public void AnObserver_ThatLogsInAgain_DependsOnItsFirstLogin(string request, string change, bool isValid)
+    {
+        Administer("ACL SETUSER guest on >guest &*");
+        SimulatedClient client = ConnectToANodeThatMisses($"ACL {change}");
+        List<string> received = [];
+        client.Received = reply => received.Add(SimulatedClient.Format(reply));
+        client.Send("HELLO 3 AUTH app old", request, "AUTH guest guest", "AUTH guest guest");
+        Cluster.RunFor(100);
+        Administer("SET private 1");
+        Cluster.Network.Heal();
+        Cluster.RunFor(5000);
+        Cluster[3].Connect().Pipeline("AUTH old", "SET private 2", "PUBLISH private 3");
+        Cluster.RunFor(100);
+
+        Assert.That(received, isValid ? Has.Some.Contains("private") : Has.None.Contains("private"));
+        if (isValid)
+        {
+            Administer("ACL SETUSER app <old");
+            Cluster.RunFor(500);
+            Assert.That(client.IsClosed, Is.False, "its first login has been confirmed");
+        }
+    }
+
+    [Test]
+    public void ThePasswordOfADeletedUser_DoesNotWrite_AsANewUserOfThatName()
+    {
+        Administer("ACL SETUSER job on >old ~* +@all");
+        SimulatedClient client = ConnectToANodeThatMisses("ACL DELUSER job", "ACL SETUSER job on ~* +@all");
+        Assert.That(client.Call("AUTH job old"), Is.EqualTo("OK"));
+        Cluster[3].WithholdEntries();
+        Cluster.Network.Heal();
+        client.Send("SET k changed");
+        Cluster.RunFor(3000);
+        Cluster[3].WithholdEntries(false);
+        Cluster.RunUntil(() => client.IsClosed);
+
+        Assert.That(_admin.Call("GET k"), Is.EqualTo("private"));
+    }
+
     [Test]
     public void AValidClient_IsServedAcrossAnElection([Values("AUTH old", "AUTH app old")] string login)
     {
@@ -160,6 +205,15 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
             Assert.That(Array.ConvertAll(requests, Cluster[node].Connect().Call), Has.None.StartsWith("-"));
             Assert.That((Cluster.Now - began) / roundTrip, Is.LessThan(allowed), $"{request} at n{node}");
         }
+    }
+
+    private SimulatedClient ConnectToANodeThatMisses(params string[] changes)
+    {
+        Cluster.Converge();
+        Cluster.Network.Partition(3);
+        Assert.That(_admin.Pipeline(changes), Has.None.StartsWith("-"));
+        Cluster.RunUntil(() => !Cluster[3].KnowsLeader);
+        return Cluster[3].Connect();
     }
 
     private void RevokeTheNodesPassword() =>

@@ -38,6 +38,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     private long _revision;
     private long _lockedAt;
+    private bool _isReplacing;
 
     public bool IsUserData => true;
 
@@ -61,6 +62,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// The time of the entry that made the default user require authentication; 0 if it requires none.
     /// </summary>
     public long LockedAt => Volatile.Read(ref _lockedAt);
+
+    /// <summary>The time of the change that is being reported; 0 for a snapshot, which does not record it.</summary>
+    public long TimeOfChange => _isReplacing ? 0 : EntryTime();
 
     public static ReplicatedUsers Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ReplicatedUsers(owner.Table, static _ => { }));
@@ -101,11 +105,15 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// </summary>
     public bool InheritsPasswords(string name) => _users.GetValueOrDefault(name) is { InheritsPasswords: true };
 
-    /// <summary>Whether a login is invalid on all nodes, whatever they configure. Thread-safe.</summary>
-    public bool Rejects(string name, string passwordHash) => _users.GetValueOrDefault(name) switch
+    /// <summary>
+    /// Whether a login is invalid. Unless the password <paramref name="mustBeStored"/>, the user may inherit it from
+    /// the configuration of the client's node. Thread-safe.
+    /// </summary>
+    public bool Rejects(string name, string hash, bool mustBeStored = false) => _users.GetValueOrDefault(name) switch
     {
         null => false,
-        { Rights: { IsEnabled: true } rights } user => !user.InheritsPasswords && !rights.Accepts(passwordHash),
+        { Rights.IsEnabled: true, InheritsPasswords: true } when !mustBeStored => false,
+        { Rights: { } rights } => !rights.Accepts(hash),
         _ => true,
     };
 
@@ -306,8 +314,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         }
 
         _users = users.ToImmutable();
+        _isReplacing = true;
         foreach (string name in names)
             changed(name);
+
+        _isReplacing = false;
     }
 
     /// <param name="Rights">Null for a tombstone.</param>

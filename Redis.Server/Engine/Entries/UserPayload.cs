@@ -29,6 +29,9 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 
     /// <summary>The hash of the client's password if its node may have missed a revocation; otherwise empty.</summary>
     public ReadOnlySpan<byte> UnconfirmedPassword { get; init; }
+
+    /// <summary>Whether the client's node does not configure that password, so that only the log can have it.</summary>
+    public bool NeedsStoredPassword { get; init; }
 }
 
 /// <summary>
@@ -57,10 +60,12 @@ internal static class UserPayload
     private const int AnonymousSize = 1 + 8 + 8;
     private const int SharedFlag = 1;
     private const int PasswordFlag = 2;
+    private const int StoredPasswordFlag = 4;
 
     private static readonly byte[] DefaultUserHeader = [EntryPayload.DefaultUser];
 
-    public static byte[] Header(string user, long revision, bool isShared, string unconfirmedPassword = "")
+    public static byte[] Header(
+        string user, long revision, bool isShared, string unconfirmedPassword = "", bool needsStoredPassword = false)
     {
         bool hasPassword = unconfirmedPassword.Length > 0;
         if (user == AclUser.DefaultName && revision == 0 && !hasPassword)
@@ -69,6 +74,9 @@ internal static class UserPayload
         byte[] text = AclText.Bytes(user + unconfirmedPassword);
         byte[] header = new byte[NameAt + text.Length];
         int flags = (isShared ? SharedFlag : 0) | (hasPassword ? PasswordFlag : 0);
+        if (hasPassword && needsStoredPassword)
+            flags |= StoredPasswordFlag;
+
         new ByteWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)flags).Put(user.Length).Put(text);
         return header;
     }
@@ -128,6 +136,7 @@ internal static class UserPayload
         user = new RequestUser(revision, (flags & SharedFlag) != 0, payload.Slice(NameAt, length))
         {
             UnconfirmedPassword = payload.Slice(NameAt + length, passwordLength),
+            NeedsStoredPassword = (flags & StoredPasswordFlag) != 0,
         };
         payload = payload[(NameAt + length + passwordLength)..];
         return true;

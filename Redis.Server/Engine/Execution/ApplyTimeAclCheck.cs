@@ -67,7 +67,8 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     }
 
     private bool HasRevokedLogin(in RequestUser user) => !user.UnconfirmedPassword.IsEmpty
-        && _users.Rejects(AclText.Decode(user.Name), AclText.Decode(user.UnconfirmedPassword));
+        && _users.Rejects(
+            AclText.Decode(user.Name), AclText.Decode(user.UnconfirmedPassword), user.NeedsStoredPassword);
 
     private string? RefusalOf(CommandArgs args, bool isTransaction, UserToCheck user)
     {

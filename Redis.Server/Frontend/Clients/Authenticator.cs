@@ -33,11 +33,18 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
             return false;
 
         ClientSession session = client.Session;
+        if (ClientEvents.IsObserver(client))
+            KeepDoubtfulLogins(session, user);
+        else
+            session.EarlierLogins = [];
+
+        string hash = AclPassword.Hash(password);
         session.IsAuthenticated = true;
         session.AdmittedAt = NoAdmissionTime;
-        session.Login = new ClientLogin(user, AclPassword.Hash(password), users.Table) // also sets session.User
+        session.Login = new ClientLogin(user, hash, users.Table) // also sets session.User
         {
             IsUnconfirmed = aclUser is not null && !users.UsesFile,
+            IsConfigured = users.ConfiguredPasswordsOf(user.Name).Contains(hash),
         };
         session.PeerUser = peerUser;
         return true;
@@ -68,7 +75,14 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
         AclUser? aclUser = users.Find(session.User.Name);
         string passwordHash = session.Login.Password;
         if (aclUser is { Rights.IsEnabled: true } && aclUser.Rights.Passwords.Contains(passwordHash))
-            session.Login = session.Login with { User = aclUser, IsUnconfirmed = !users.UsesFile };
+        {
+            session.Login = session.Login with
+            {
+                User = aclUser,
+                IsUnconfirmed = !users.UsesFile,
+                IsConfigured = users.ConfiguredPasswordsOf(aclUser.Name).Contains(passwordHash),
+            };
+        }
     }
 
     /// <summary>
@@ -79,5 +93,17 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
     {
         bool isPeer = session.PeerUser is not null;
         return isPeer ? null : accessComparison.RefusalOf(session.Login);
+    }
+
+    /// <summary>MONITOR and tracking outlast a login, so a login as another user must not end its check.</summary>
+    private void KeepDoubtfulLogins(ClientSession session, AclUser next)
+    {
+        session.EarlierLogins =
+        [
+            .. session.Logins
+                .Where(one => one.Login.User != next)
+                .Where(one => one.Login.IsUnconfirmed || one.AdmittedAt != NoAdmissionTime),
+        ];
+        verifier.VerifyAtNextTick();
     }
 }

@@ -21,11 +21,16 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     // Whether OnTick's pass over the clients is already queued on the apply loop.
     private bool _isSweepPosted;
 
+    public static bool IsObserver(ClientConnection client) => client.ApplySide.ReceivesPushes
+        || client.ApplySide.IsRevoked || client.IsReplica || client.Requests.Tracking is not null;
+
     public void Subscribe()
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
         users.Changed += (user, _) => RevokeObserversOf(user);
-        users.Changed += DisconnectIfAdmittedWhileStarting;
+        users.Changed += DisconnectIfAdmittedWhileBehind;
+        users.Deleted += DisconnectEarlierLoginsOf;
+        users.Changed += (user, _) => DisconnectEarlierLoginsOf(user);
         users.Changed += (user, _) => applyLoop.Post(() => DisconnectObserversOf(user));
 
         // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
@@ -84,30 +89,61 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         }
     }
 
+    /// <summary>Checks the observers that have since logged in as another user.</summary>
+    private void DisconnectEarlierLoginsOf(AclUser user)
+    {
+        foreach (ClientConnection client in clients.InAnyOrder)
+        {
+            foreach ((ClientLogin login, long admittedAt) in client.Session.EarlierLogins)
+            {
+                if (login.User != user)
+                    continue;
+
+                if (user.IsDeleted ? login.IsUnconfirmed : users.IsRevoked(login))
+                    client.End(ConnectionState.Killed);
+                else if (admittedAt > 0)
+                    applyLoop.Post(() => DisconnectIfLockedOut(client, admittedAt)); // LockedAt is set after this event
+            }
+        }
+    }
+
+    private void DisconnectIfLockedOut(ClientConnection client, long admittedAt)
+    {
+        if (users.Replicated.LocksOut(admittedAt))
+            client.End(ConnectionState.Killed);
+    }
+
     /// <summary>
     /// Beside "user default nopass", requirepass applies only once the node has loaded the replicated user. No entry
-    /// has set that password, so nothing else would end the clients that came before.
+    /// has set that password, so nothing else would end the clients that came while the node started, joined or lagged.
     /// </summary>
-    private void DisconnectIfAdmittedWhileStarting(AclUser user, AclRights before)
+    private void DisconnectIfAdmittedWhileBehind(AclUser user, AclRights before)
     {
         bool hasGainedPassword = before.NeedsNoPassword && !user.Rights.NeedsNoPassword;
-        if (!hasGainedPassword || !group.IsReplayingLog || !users.Replicated.InheritsPasswords(user.Name))
+        if (!hasGainedPassword || !users.Replicated.InheritsPasswords(user.Name))
             return;
         if (users.FindLocal(user.Name) is not { NeedsNoPassword: true })
             return; // CONFIG SET has set it
+        if (users.ConfiguredPasswordsOf(user.Name).Count == 0)
+            return; // an entry has set it
 
-        foreach (ClientConnection client in clients.InAnyOrder.Where(client => client.Session.User == user))
+        foreach (ClientConnection client in clients.InAnyOrder)
         {
-            if (client.Session is { IsAuthenticated: true, PeerUser: null, Login.IsStillValid: false })
+            if (client.Session is { IsAuthenticated: true, PeerUser: null } session && session.Logins.Any(HasEvaded))
                 client.End(ConnectionState.Killed);
+        }
+
+        bool HasEvaded((ClientLogin Login, long AdmittedAt) one)
+        {
+            if (one.Login.User != user || one.Login.IsStillValid)
+                return false;
+
+            return group.IsReplayingLog || one.Login.IsUnconfirmed || one.AdmittedAt > users.Replicated.TimeOfChange;
         }
     }
 
     private IEnumerable<ClientConnection> ObserversOf(AclUser user) =>
         clients.All.Where(client => client.Session.User == user && IsObserver(client));
-
-    private static bool IsObserver(ClientConnection client) => client.ApplySide.ReceivesPushes
-        || client.ApplySide.IsRevoked || client.IsReplica || client.Requests.Tracking is not null;
 
     private static bool HasForbiddenSubscription(ClientConnection client, AclUser user)
     {

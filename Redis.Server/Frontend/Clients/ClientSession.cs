@@ -48,6 +48,15 @@ internal sealed class ClientSession
     /// <summary>The credentials with which the client authenticated.</summary>
     public required ClientLogin Login { get; set; }
 
+    /// <summary>
+    /// The logins as other users under which the client may have begun to observe, and which may yet prove invalid.
+    /// There is at most one for each user. The array is replaced, never changed.
+    /// </summary>
+    public (ClientLogin Login, long AdmittedAt)[] EarlierLogins { get; set; } = [];
+
+    /// <summary>The earlier logins and the present one.</summary>
+    public IEnumerable<(ClientLogin Login, long AdmittedAt)> Logins => EarlierLogins.Append((Login, AdmittedAt));
+
     /// <summary>The user whose permissions apply.</summary>
     public AclUser User => Login.User;
 

@@ -315,6 +315,12 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (node.Users.Replicated.LocksOut(connection.Session.AdmittedAt))
             return;
 
+        foreach ((_, long admittedAt) in connection.Session.EarlierLogins)
+        {
+            if (node.Users.Replicated.LocksOut(admittedAt))
+                return;
+        }
+
         node.ApplyLoop.Responder.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }

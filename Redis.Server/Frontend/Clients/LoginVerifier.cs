@@ -13,17 +13,12 @@ internal sealed class LoginVerifier(
 {
     private bool _isDue;
 
-    /// <summary>Begins the barrier that decides the client's login, if one is needed.</summary>
+    /// <summary>Begins the barriers that decide the client's logins, if any are needed.</summary>
     public void Verify(ClientConnection client)
     {
-        ClientLogin login = client.Session.Login;
-        if (!login.IsUnconfirmed)
-            return;
-
-        if (nodeStatus.State != NodeState.Up)
-            VerifyAtNextTick();
-        else if (login.TryAwaitBarrier())
-            BeginBarrier(client, login);
+        Verify(client, client.Session.Login);
+        foreach ((ClientLogin earlier, _) in client.Session.EarlierLogins)
+            Verify(client, earlier);
     }
 
     public void VerifyAtNextTick() => Volatile.Write(ref _isDue, true);
@@ -33,7 +28,7 @@ internal sealed class LoginVerifier(
     {
         if (!users.IsRevoked(login))
             login.IsUnconfirmed = false;
-        else if (ReferenceEquals(client.Session.Login, login))
+        else if (client.Session.Logins.Any(one => ReferenceEquals(one.Login, login)))
             client.End(ConnectionState.Killed);
     }
 
@@ -44,6 +39,17 @@ internal sealed class LoginVerifier(
 
         foreach (ClientConnection client in clients.InAnyOrder)
             Verify(client);
+    }
+
+    private void Verify(ClientConnection client, ClientLogin login)
+    {
+        if (!login.IsUnconfirmed)
+            return;
+
+        if (nodeStatus.State != NodeState.Up)
+            VerifyAtNextTick();
+        else if (login.TryAwaitBarrier())
+            BeginBarrier(client, login);
     }
 
     private void BeginBarrier(ClientConnection client, ClientLogin login) =>

@@ -322,6 +322,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         client.Requests.IsNoTouch = false;
         client.Session.Name = "";
         client.Session.Login = users.Anonymous;
+        client.Session.EarlierLogins = [];
         client.Session.PeerUser = null;
         logins.AdmitIfAnonymousAllowed(client.Session);
         client.Requests.AllowsFollowerReads = false;

@@ -465,7 +465,8 @@ internal sealed class RequestPipeline
         // possible time, so that its requests are rejected as soon as a password is required.
         string user = session.User.Name;
         long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
-        _requests.UserHeader = _userHeaders.ForClient(user, admittedAt, _gate.LoginGuard.PasswordForHeader);
+        _requests.UserHeader =
+            _userHeaders.ForClient(user, admittedAt, _gate.LoginGuard.PasswordForHeader, session.Login.IsConfigured);
     }
 
     /// <summary>

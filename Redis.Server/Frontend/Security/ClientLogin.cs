@@ -12,6 +12,9 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     /// <summary>Whether the users that accepted the password may have been stale. Thread-safe.</summary>
     public bool IsUnconfirmed { get => _isUnconfirmed; set => _isUnconfirmed = value; }
 
+    /// <summary>Whether this node's configuration had the password at the time of the login.</summary>
+    public bool IsConfigured { get; init; }
+
     public bool IsStillValid => User.Rights.Accepts(Password);
 
     /// <summary>False if a barrier that will decide this login has already begun. Thread-safe.</summary>
