@@ -311,7 +311,7 @@ internal sealed class SlowLeaderTests : IDisposable
         {
             foreach (PeerStatus peer in server.Status().Peers)
             {
-                long store = _cluster[peer.Id].OpenFiles!.Identity.StoreId;
+                long store = _cluster.Nodes.Single(node => node.Node.NodeId == peer.Id).OpenFiles!.Identity.StoreId;
                 EntryId last = new(server.Term, peer.Match - 1);
                 server.Receive(
                     peer.Id, new AppendReply(server.Term, false, peer.Match, last, peer.AnsweredRound + 1, store));
@@ -330,7 +330,7 @@ internal sealed class SlowLeaderTests : IDisposable
         _cluster.EndLimps();
         _cluster.Limp(_cluster[1], "delay 100");
         _cluster.RunUntil(() => leader.Limping.IsHandOverDue);
-        Assert.That(IsSuccessor(slow), Is.False);
+        Assert.That(IsSuccessor(_cluster[slow].Node.NodeId), Is.False);
 
         _cluster.RunFor(1500);
         Assert.That(_cluster.Leader.Id, Is.Not.AnyOf(1, slow));

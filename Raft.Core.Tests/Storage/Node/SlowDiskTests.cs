@@ -309,11 +309,12 @@ internal sealed class SlowDiskTests
     private static Task<string?> BeginTransfer(SimulatedNodes<long> cluster, int to) =>
         cluster[1].Begin(node => node.Membership.TransferLeadershipAsync(cluster[to].Node.NodeId));
 
+    /// <summary>A follower that has fallen behind holds two full appends, which are 4 MiB by default.</summary>
     private static SimulatedNodes<long> StartWithSmallQueues(int snapshotInterval) => SimulatedNodes.Start(
         3, _ => new TestCounters(), options => options with
         {
             SnapshotInterval = snapshotInterval,
-            Raft = options.Raft with { MaxUnappliedBytes = 500_000 },
+            Raft = options.Raft with { MaxUnappliedBytes = 500_000, MaxAppendBytes = 500_000 },
         });
 
     private static long TermOf(SimulatedRaftNode<long> node) => node.Node.Member.State.Term;
