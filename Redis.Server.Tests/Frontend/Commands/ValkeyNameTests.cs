@@ -107,7 +107,7 @@ internal sealed class ValkeyNameTests : FreshSimulation
     }
 
     [Test]
-    public void AnotherGroup_WhichMayRunAnEarlierRelease_GetsNoRuleAboutThem()
+    public void EveryGroup_GetsTheRulesAboutThem()
     {
         using SimulatedShards shards = SimulatedShards.Start(new ClusterSettings { Nodes = 1 });
 
@@ -115,7 +115,7 @@ internal sealed class ValkeyNameTests : FreshSimulation
 
         string[] users = [.. shards.Groups.Select(group => group.Call("ACL GETUSER u"))];
         Assert.That(users, Has.All.Contains("+get").And.All.Contains("+client|capa"));
-        Assert.That(users, Has.Exactly(1).Contains("primary"));
+        Assert.That(users, Has.All.Contains("+sentinel|primary"));
     }
 
     private string Evaluate(string script) => Cluster[2].Call($"EVAL \"{script}\" 0");
