@@ -149,6 +149,31 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void ARequestThatGetsNoError_WaitsUntilTheOutageEndsOrExpires(
+        [Values("MULTI;SET k v;EXEC", "BLPOP jobs 0", "SET lock a NX PX 9000")] string requests, [Values] bool heals)
+    {
+        Cluster[3].Configure("raft.proxy-response-timeout", "4000");
+        SimulatedClient client = ConnectToANodeThatMisses("RPUSH jobs a"), other = Cluster[3].Connect();
+        Assert.That(other.Pipeline("AUTH old", "SET k w")[1], Does.StartWith("-CLUSTERDOWN"));
+
+        client.Send(["AUTH old", .. requests.Split(';')]);
+        Cluster.RunFor(200);
+        other.Send("SET k w");
+        Cluster.RunFor(300);
+        Assert.That((client.IsClosed, other.Available), Is.EqualTo((false, 1)));
+
+        if (heals)
+            Cluster.Network.Heal();
+        Cluster.RunFor(4500);
+
+        Assert.That(client.IsClosed, Is.EqualTo(!heals));
+        Assert.That(client.Available, Is.EqualTo(requests.Split(';').Length + (heals ? 1 : 0)));
+        while (client.Available > 0)
+            Assert.That(client.Read(), Does.Not.StartWith("-"));
+    }
+
+    [Test]
     public void AnOperator_LogsInDuringALongScript_AndKillsIt()
     {
         Administer("CONFIG SET busy-reply-threshold 1");

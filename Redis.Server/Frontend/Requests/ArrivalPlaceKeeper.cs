@@ -131,7 +131,7 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
         // Other clients wait for a held place.
         bool mayWaitLong = AwaitsSlowReply || pipeline.IsWindowFull || client.Requests.IsBackedUp;
-        if (mayWaitLong)
+        if (mayWaitLong || pipeline.AwaitsBarrierInOutage)
             return false;
 
         return client.Session.ModulePort is null && !pipeline.IsRoutedToOtherGroup;

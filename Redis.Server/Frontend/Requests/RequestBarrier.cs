@@ -46,8 +46,9 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     public bool IsDue => _requestEnd > _coveredBytes && CanPass;
 
     /// <summary>Like IsDue, but also for a request that an earlier barrier covers.</summary>
-    public bool CanPass =>
-        scripts.Monitor.BusyError is null && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
+    public bool CanPass => CanPassWithALeader && group.State.Leader != 0;
+
+    public bool CanPassWithALeader => scripts.Monitor.BusyError is null && nodeStatus.State == NodeState.Up;
 
     /// <summary>
     /// Like IsDue, but this node need not know a leader. It is for a PING that also fetches invalidations (CLIENT

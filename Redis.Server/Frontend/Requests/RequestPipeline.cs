@@ -97,6 +97,9 @@ internal sealed class RequestPipeline
 
     public bool HasUnansweredWrite => _lastWrite > _requests.LastAnswered;
 
+    public bool AwaitsBarrierInOutage =>
+        _client.WaitsFor == WaitReason.Barrier && _node.Group.Outage != OutageStage.None;
+
     public bool MustWait => _client.WaitsFor != WaitReason.None || IsWindowFull;
 
     /// <summary>Whether so much is in flight that the next batch must wait for the replies.</summary>

@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Requests;
 /// request                       protection                                      if no barrier can pass
 /// a read or a write             its header names the password, and it is        like any other request
 ///                               checked at its position in the log
-/// the same, before version 11   waits for a barrier                             refused
+/// the same, before version 11   waits for a barrier                             refused when OutageRules would
 /// a weaker read                 the first in a term waits for a barrier         served
 /// SCRIPT KILL and the like      as a read                                       served
 /// MONITOR, SYNC and the like    waits for a barrier                             served
@@ -28,6 +28,9 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     // Which barriers this login has already waited for.
     private long _termOfWeakRead;
     private bool _hasWaitedForLeader;
+
+    // The tick count at which a request of this login began to wait through an outage.
+    private long? _waitingSince;
 
     // A restarted leader accepts requests before it has applied its log. They have no header until it knows its
     // group version.
@@ -79,7 +82,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     /// <summary>Whether an allowed request waits for the connection's barrier.</summary>
     public bool MustWait(Command command, CommandArgs args)
     {
-        if (!IsActive || !barrier.CanPass)
+        if (!IsActive || !barrier.CanPassWithALeader)
             return false;
         if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))
             return false;
@@ -91,7 +94,30 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         if (_login is not null && MayReadStale && IsRead(command, args))
             return TryWaitForWeakRead();
 
-        return IsUnchecked && TryWaitForLeader();
+        if (!IsUnchecked)
+            return false;
+        if (OutlastsTimeout(command, args) && TryWaitThroughOutage())
+            return true;
+
+        return barrier.CanPass && TryWaitForLeader();
+    }
+
+    private static bool OutlastsTimeout(Command command, CommandArgs args) => TransactionControl.IsExec(command)
+        || command is ScriptCommand || command.MayWait(args)
+        || OutageRules.Waits(OutageEvent.Timeout, OutageRules.PolicyOf(command, args));
+
+    /// <summary>A refusal would close the connection, so the barrier is repeated until the outage expires.</summary>
+    private bool TryWaitThroughOutage()
+    {
+        _waitingSince ??= Platform.TickCount;
+        TimeSpan waited = TimeSpan.FromMilliseconds(Platform.TickCount - _waitingSince.Value);
+        bool hasExpired = waited >= OutageRules.TimeoutsUntilExpiry * node.Options.Raft.ProxyResponseTimeout;
+        if (hasExpired || !OutageRules.MayRepeatRead(client.Requests, node.Group))
+            return false;
+
+        _hasWaitedForLeader = true;
+        barrier.SurvivesElection = true;
+        return true;
     }
 
     /// <summary>A node that cannot catch up serves these reads anyway, so it must not delay each of them.</summary>
@@ -153,6 +179,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
             _loginEnd = bytesParsed;
             _termOfWeakRead = 0;
             _hasWaitedForLeader = false;
+            _waitingSince = null;
             if (barrier.HasPassedFor(_loginEnd))
                 login.IsUnconfirmed = false;
         }
