@@ -1,11 +1,8 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Rdb;
-using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Types;
 using Redis.Server.Engine.Values;
@@ -365,15 +362,6 @@ internal sealed class FastPathTests
             Assert.That(Enumerable.Range(0, table.Count).Select(i => table[i]).SequenceEqual(table));
             table = Pick(random, table, new NameTable<StreamGroup>(table));
         }
-    }
-
-    [FsCheck.NUnit.Property(MaxTest = 3)]
-    [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
-    public void AScript_IsHashed_AsByThePlatform(int seed)
-    {
-        byte[] text = Bytes(new Random(seed), 300, below: 256);
-        for (int length = 0; length <= text.Length; length++)
-            AssertSame(ScriptDigest.Of(text.AsSpan(0, length)), SHA1.HashData(text.AsSpan(0, length)));
     }
 
     /// <summary>Two points at any distance. Many are at the edges of the map, or opposite each other.</summary>

@@ -1,5 +1,7 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
 using System.Text;
 using Redis.Server.Engine.Formats;
 
@@ -85,7 +87,8 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
         _scripts.Values.Where(script => script.LruNode is null).Select(script => script.Sha);
 
     /// <summary>Computes a script's SHA-1 digest as 40 lowercase hexadecimal digits.</summary>
-    public static string ComputeDigest(ReadOnlySpan<byte> body) => Convert.ToHexStringLower(ScriptDigest.Of(body));
+    [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
+    public static string ComputeDigest(ReadOnlySpan<byte> body) => Convert.ToHexStringLower(SHA1.HashData(body));
 
     /// <summary>Finds a script by its digest, ignoring case. Thread-safe.</summary>
     public CachedScript? Find(ReadOnlySpan<byte> sha)
