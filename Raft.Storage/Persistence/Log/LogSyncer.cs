@@ -319,6 +319,7 @@ internal sealed class LogSyncer : IDisposable
         long started = Platform.Timestamp;
         _segment!.File.Sync();
         Statistics.Count(Platform.ElapsedSince(started));
+        Statistics.RestartStallTimer(); // the disk makes progress, although this batch may need another sync
         _unsyncedBytes = 0;
         _synced = _written;
     }
