@@ -84,6 +84,29 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    [LongInGate(DefaultCases = 2)]
+    public void AClientWithoutRequirePass_WritesAtALaggingNode_OnlyIfNoEntryHasMadeItApply(
+        [Values("PING", "RESET", "AUTH default wrong")] string first, [Values] bool applies)
+    {
+        Start(3, "user default on nopass ~* +@all\nrequirepass secret", Nodes);
+        Cluster.Converge();
+        SimulatedClient earlier = Cluster[3].Connect();
+        Cluster.RunFor(500);
+        Cluster[3].Configure("raft.proxy-response-timeout", "1000");
+        Cluster[3].WithholdEntries();
+        Administer(applies ? "ACL SETUSER default -flushall" : "ACL SETUSER other");
+        Cluster.RunFor(100);
+        SimulatedClient client = Cluster[3].Connect();
+        client.Call(first);
+        client.Send("SET k v");
+        Cluster.RunFor(100);
+        Cluster[3].WithholdEntries(false);
+        Cluster.RunFor(2000);
+
+        Assert.That((client.IsClosed, earlier.Call("GET k")), Is.EqualTo((applies, applies ? "nil" : "v")));
+    }
+
+    [Test]
     public void AMonitorThatEvadedAPassword_IsClosed_AlsoAfterALogin([Values("-flushall", ">secret")] string rule)
     {
         Start(3, "user default on nopass ~* +@all\nuser guest on >guest\nrequirepass secret", Nodes);

@@ -26,6 +26,7 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
     /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
     public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> userName, ReadOnlySpan<byte> password)
     {
+        bool isRequirePassPending = users.IsRequirePassPending;
         AclUser? peerUser = peerCredentials.Find(userName, password);
         AclUser? aclUser = users.Authenticate(userName, password);
         AclUser? user = aclUser ?? peerUser;
@@ -39,12 +40,14 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
             session.EarlierLogins = [];
 
         string hash = AclPassword.Hash(password);
+        bool isConfigured = users.ConfiguredPasswordsOf(user.Name).Contains(hash);
         session.IsAuthenticated = true;
         session.AdmittedAt = NoAdmissionTime;
         session.Login = new ClientLogin(user, hash, users.Table) // also sets session.User
         {
             IsUnconfirmed = aclUser is not null && !users.UsesFile,
-            IsConfigured = users.ConfiguredPasswordsOf(user.Name).Contains(hash),
+            IsConfigured = isConfigured,
+            LacksRequirePass = isRequirePassPending && user == users.Default && !isConfigured && peerUser is null,
         };
         session.PeerUser = peerUser;
         return true;
@@ -57,6 +60,9 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
     /// </remarks>
     public void AdmitIfAnonymousAllowed(ClientSession session)
     {
+        if (users.IsRequirePassPending)
+            session.Login = users.Anonymous with { IsUnconfirmed = true, LacksRequirePass = true };
+
         session.IsAuthenticated = users.AllowsAnonymous;
         bool mayBeRevoked = session.IsAuthenticated && !users.UsesFile; // also by a cluster that it joins later
         session.AdmittedAt = mayBeRevoked ? group.ReadTime() : NoAdmissionTime;

@@ -30,8 +30,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     private long _coveredBytes;
     private long _requestEnd;
 
-    // Like _coveredBytes, for the last barrier that has passed.
-    private long _passedBytes;
+    // Like _coveredBytes, for the last barrier that has passed; -1 if none has.
+    private long _passedBytes = -1;
 
     /// <summary>Whether the next barrier waits for a new leader, instead of failing with the old one.</summary>
     public bool SurvivesElection { get; set; }

@@ -15,6 +15,9 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     /// <summary>Whether this node's configuration had the password at the time of the login.</summary>
     public bool IsConfigured { get; init; }
 
+    /// <summary>Whether it lacks a requirepass that the node did not demand yet. No other node can check it.</summary>
+    public bool LacksRequirePass { get; init; }
+
     public bool IsStillValid => User.Rights.Accepts(Password);
 
     /// <summary>False if a barrier that will decide this login has already begun. Thread-safe.</summary>

@@ -116,6 +116,10 @@ internal sealed class UserDirectory
     public string? RequirePassHash =>
         _options.RequirePass is { Length: > 0 } password ? AclPassword.Hash(ByteText.Encode(password)) : null;
 
+    /// <summary>Whether "user default nopass" overrides requirepass, until an entry replicates that user.</summary>
+    public bool IsRequirePassPending =>
+        _options.RequirePass.Length > 0 && !UsesFile && AllowsAnonymous && !HasReplicatedPasswords(DefaultName);
+
     /// <summary>Records that the files have the effective rights of these users.</summary>
     public void MarkSaved(IEnumerable<AclUser> users)
     {
@@ -138,8 +142,10 @@ internal sealed class UserDirectory
         string name = login.User.Name;
         if (!login.IsUnconfirmed || !IsReplicated(name))
             return false;
+        if (login.LacksRequirePass || ConfiguredPasswordsOf(name).Count == 0)
+            return !login.IsStillValid;
 
-        return ConfiguredPasswordsOf(name).Count > 0 ? Replicated.Rejects(name, login.Password) : !login.IsStillValid;
+        return Replicated.Rejects(name, login.Password);
     }
 
     /// <summary>

@@ -18,6 +18,7 @@ namespace Redis.Server.Frontend.Requests;
 /// MONITOR, SYNC and the like    waits for a barrier                             served
 /// a subscription                is checked at its position in the log           like any other subscription
 /// </code>
+/// A client that <see cref="ClientLogin.LacksRequirePass"/>, even an anonymous one, is treated as before version 11.
 /// </remarks>
 internal sealed class LoginGuard(PipelineContext node, ClientConnection client, RequestBarrier barrier)
 {
@@ -59,7 +60,8 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         int version = node.Group.AppliedVersion;
         _login = login.IsUnconfirmed ? login : null;
         _lacksHeaders = version < GroupVersion.OrderedRights && node.Logins.MayLackUsers;
-        PasswordForHeader = _login is not null && version >= GroupVersion.CurrentPasswords ? login.Password : "";
+        bool isCheckedInLog = _login is { LacksRequirePass: false } && version >= GroupVersion.CurrentPasswords;
+        PasswordForHeader = isCheckedInLog ? login.Password : "";
     }
 
     /// <summary>
