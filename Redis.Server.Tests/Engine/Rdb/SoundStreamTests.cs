@@ -107,7 +107,7 @@ internal sealed class SoundStreamTests
     {
         using EngineGroup group = new(former);
         byte[] before = group.Run([.. Add(1, 120), "XTRIM s MAXLEN 70", "XDEL s 100 101 120", "DUMP s"]).Text;
-        Assert.That(StreamOf(group).NeedsRepair, Is.False);
+        Assert.That(StreamOf(group).NeedsRepair(), Is.False);
 
         group.Raise(Sound);
 

@@ -23,7 +23,7 @@ internal static class StateAlignment
     public static void ConvertValues(CommandContext context, int former)
     {
         if (HasCrossed(context, former, GroupVersion.SoundStreams))
-            ChangeEachStream(context, static stream => stream.NeedsRepair, stream => stream.Repair(context.Version));
+            ChangeEachStream(context, static stream => stream.NeedsRepair(), stream => stream.Repair(context.Version));
 
         // From now on small hashes count as packed, so none may keep its tables.
         if (HasCrossed(context, former, GroupVersion.PackedFieldExpiries))

@@ -386,7 +386,7 @@ internal static class GroupVersion
     public const int CurrentPasswords = 11;
 
     /// <summary>
-    /// Every node of a stream has a live entry, and a search finds each one (<see cref="Values.StreamValue.Repair"/>).
+    /// Every node of a stream has a live entry, and a search finds each one (<see cref="Values.StreamRepair"/>).
     /// </summary>
     public const int SoundStreams = 11;
 

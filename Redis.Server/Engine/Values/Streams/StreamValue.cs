@@ -103,21 +103,6 @@ internal sealed class StreamValue : RedisObject
 
     public IdTable<StreamNode> Nodes => _nodes;
 
-    /// <summary>Whether a node has no live entry, or has ids that are out of order.</summary>
-    public bool NeedsRepair
-    {
-        get
-        {
-            for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
-            {
-                if (HasNoLiveEntry(at) || !new StreamCursor(_nodes, at).AscendsUpTo(IdAfter(at)))
-                    return true;
-            }
-
-            return false;
-        }
-    }
-
     private long EstimatedHeapBytes => MemoryBytes + (UnreportedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes;
 
     // A stream that reuses the arrays of its nodes is allowed one node's worth of spare capacity.
@@ -300,12 +285,12 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Whether <see cref="Align"/> may change anything.</summary>
     public bool NeedsAlignment(int groupVersion) =>
         Producers is not null || _groups.Any(static group => group.LastReleaseSequence > 0)
-        || NeedsRebuild(groupVersion) || _countedNodeBytes != SumCountedNodeBytes();
+        || this.NeedsRebuild(groupVersion) || _countedNodeBytes != SumCountedNodeBytes();
 
     /// <summary>Gives the stream a form that depends only on what every earlier snapshot has kept of it.</summary>
     public void Align(DataOptions options, int groupVersion)
     {
-        if (NeedsRebuild(groupVersion))
+        if (this.NeedsRebuild(groupVersion))
             RebuildNodes(options);
 
         _countedNodeBytes = SumCountedNodeBytes(); // a node whose id was taken has been counted too
@@ -314,25 +299,34 @@ internal sealed class StreamValue : RedisObject
             group.RenumberReleases(static index => index + 1, last: group.ReleasedCount);
     }
 
-    /// <summary>
-    /// Removes the nodes without live entries, for which Redis refuses a whole file, and all that keeps a search from
-    /// finding an entry. Only the faulty nodes are copied. Earlier group versions get what their releases did.
-    /// </summary>
-    public void Repair(int groupVersion)
-    {
-        if (groupVersion >= GroupVersion.SoundStreams)
-        {
-            if (!NeedsRepair)
-                return;
+    public bool HasNoLiveEntry(IdPosition node) => _nodes.ValueAt(node).Entries == 0;
 
-            // These come first, because what a deleted entry hides depends on the id of the following node.
-            ChangeNodes(HasNoLiveEntry, RemoveNode);
-            ChangeNodes(at => FirstLiveIdOf(at) < _nodes.IdAt(at), MoveToFirstLiveId);
-            UpdateFirstId();
+    /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
+    public StreamId LastIdOf(IdPosition place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
+
+    /// <summary>
+    /// Keeps only a node's live entries, under its own id or an unused one. A node that has none is removed.
+    /// </summary>
+    public void RewriteNode(IdPosition place, StreamId newId)
+    {
+        if (HasNoLiveEntry(place))
+        {
+            RemoveNode(place);
+            return;
         }
 
-        if (groupVersion >= GroupVersion.AscendingStreamIds)
-            ChangeNodes(HidesLaterEntries, at => RemoveDeletedEntries(at, newId: _nodes.IdAt(at)));
+        StreamId id = _nodes.IdAt(place);
+        ref StreamNode node = ref BeginNodeChange(place);
+        _blocks.OnNodeLeaving(node);
+        node.RemoveDeletedEntries(id, newId);
+        EndNodeChange(node);
+        _removedNodeCount++; // the other entries have moved, so no bookmark is valid
+        if (newId != id)
+        {
+            StreamNode moved = node;
+            _nodes.RemoveAt(place);
+            _nodes.TryAdd(newId, moved);
+        }
     }
 
     public void UpdateFirstId()
@@ -432,89 +426,6 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
-    private bool NeedsRebuild(int groupVersion) => groupVersion < GroupVersion.SoundStreams && HasMisplacedNodes();
-
-    /// <summary>Whether a node is empty, or keeps a search from finding an entry.</summary>
-    private bool HasMisplacedNodes()
-    {
-        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
-        {
-            StreamCursor entries = new(_nodes, at);
-            if (_nodes.ValueAt(at).IsEmpty || (entries.MoveNext() && entries.Id < _nodes.IdAt(entries.Node)))
-                return true;
-            if (HidesLaterEntries(at))
-                return true;
-        }
-
-        return false;
-    }
-
-    /// <summary>Whether a deleted entry has a higher id than what follows it, which takes a lower XSETID.</summary>
-    private bool HidesLaterEntries(IdPosition node)
-    {
-        if (!_nodes.ValueAt(node).HasDeletedEntries)
-            return false;
-
-        return LastIdOf(node) > IdAfter(node) || new StreamCursor(_nodes, node).FindDescendingId();
-    }
-
-    private bool HasNoLiveEntry(IdPosition node) => _nodes.ValueAt(node).Entries == 0;
-
-    /// <summary>The id that no entry of a node may exceed.</summary>
-    private StreamId IdAfter(IdPosition node)
-    {
-        IdPosition next = _nodes.Next(node);
-        return _nodes.IsNone(next) ? LastId : _nodes.IdAt(next);
-    }
-
-    private StreamId FirstLiveIdOf(IdPosition node)
-    {
-        StreamCursor entries = new(_nodes, node);
-        entries.MoveNext();
-        return entries.Id;
-    }
-
-    // The nodes are selected first, and found again by id, because a change may invalidate all positions.
-    private void ChangeNodes(Func<IdPosition, bool> needsChange, Action<IdPosition> change)
-    {
-        List<StreamId> selected = [];
-        for (IdPosition at = _nodes.First; !_nodes.IsNone(at); at = _nodes.Next(at))
-        {
-            if (needsChange(at))
-                selected.Add(_nodes.IdAt(at));
-        }
-
-        foreach (StreamId node in selected)
-            change(_nodes.SeekBack(node));
-    }
-
-    private void MoveToFirstLiveId(IdPosition place)
-    {
-        StreamId id = FirstLiveIdOf(place);
-        if (_nodes.TryFind(id, out _))
-            return; // RESTORE accepts a payload that has an id twice
-
-        RemoveDeletedEntries(place, id);
-        StreamNode node = _nodes.ValueAt(place);
-        _nodes.RemoveAt(place);
-        _nodes.TryAdd(id, node);
-    }
-
-    private void RemoveDeletedEntries(IdPosition place, StreamId newId)
-    {
-        if (HasNoLiveEntry(place))
-        {
-            RemoveNode(place);
-            return;
-        }
-
-        ref StreamNode node = ref BeginNodeChange(place);
-        _blocks.OnNodeLeaving(node);
-        node.RemoveDeletedEntries(_nodes.IdAt(place), newId);
-        EndNodeChange(node);
-        _removedNodeCount++; // the other entries have moved, so no bookmark is valid
-    }
-
     private void RebuildNodes(DataOptions options)
     {
         StreamValue former = new(this);
@@ -594,9 +505,6 @@ internal sealed class StreamValue : RedisObject
         _nodeBytes -= node.MemoryBytes;
         _countedNodeBytes -= (long)node.Pack.Size + CountedNodeBytes;
     }
-
-    /// <summary>The id of a node's last entry, deleted or not, which Redis also uses to trim by MINID.</summary>
-    private StreamId LastIdOf(IdPosition place) => _nodes.ValueAt(place).LastIdFrom(_nodes.IdAt(place));
 
     private void DeleteWithin(IdPosition place, int position)
     {
