@@ -167,6 +167,37 @@ internal sealed class LastResortTests
         scene.AssertAllWritesAt(2);
     }
 
+    /// <summary>Only a read shows that a leader with a witness still works, and that read is cut short.</summary>
+    [Test]
+    public void ARecovery_RemovesNoMember_IfItIsInterruptedWhileItAsks([Values] bool isDisposed)
+    {
+        using FoundingScene scene = new(MachineKind.Bytes);
+        scene.Form(MemberRole.Witness);
+        scene[2].Crash();
+        TimeSpan readTime = TimeSpan.FromMilliseconds(170);
+        scene.Cluster.Network.Delay(1, 3, readTime);
+        TimeSpan began = scene.Cluster.Now;
+        AssertRefused(scene[1]);
+        TimeSpan untilRefusal = scene.Cluster.Now - began;
+        using CancellationTokenSource cancellation = new();
+
+        Task recovery = scene[1].Begin(node => node.RecoverAloneAsync(cancellation.Token));
+        if (isDisposed)
+        {
+            scene[1].Stop();
+        }
+        else
+        {
+            scene.Cluster.RunFor(untilRefusal - (readTime / 2));
+            scene[1].Run(cancellation.Cancel);
+        }
+
+        scene.Cluster.RunUntil(() => recovery.IsCompleted);
+        Assert.That(scene[1].Messages, Has.None.Contains("is recovered as the only member"));
+        Assert.That(recovery.Status, Is.EqualTo(isDisposed ? TaskStatus.Faulted : TaskStatus.Canceled));
+        scene.AssertAllWritesAt(1, 2);
+    }
+
     [Test]
     public void ARecovery_Succeeds_WithATimeoutBelowTheTimeOfItsQuestions()
     {

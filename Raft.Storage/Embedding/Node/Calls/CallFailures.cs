@@ -37,6 +37,12 @@ internal sealed class CallFailures<TResult>(
         return RaftUnavailableException.Permanent($"This node has stopped: {reason}", cause);
     }
 
+    public void ThrowIfDisposed()
+    {
+        if (isDisposed())
+            throw Stopped();
+    }
+
     /// <summary>For a call that had no effect. The reason continues a sentence such as "Within 10 s ...".</summary>
     public RaftUnavailableException Unavailable(string reason, bool isTransient = true)
     {

@@ -64,15 +64,14 @@ internal sealed class ForcedRecovery<TResult>(
         try
         {
             evidence = await survey.RunAsync(CurrentMembers, ended.Token).ConfigureAwait(false);
+            if (evidence is null && await IsReadConfirmedByOthersAsync(ended.Token).ConfigureAwait(false))
+                evidence = "a majority has just confirmed its leader";
         }
         catch (OperationCanceledException)
         {
             cancellation.ThrowIfCancellationRequested();
             throw failures.Stopped();
         }
-
-        if (evidence is null && await IsReadConfirmedByOthersAsync(ended.Token).ConfigureAwait(false))
-            evidence = "a majority has just confirmed its leader";
 
         // The refusal is permanent, because a program that retried would take over at the next outage.
         if (evidence is not null)
@@ -97,6 +96,10 @@ internal sealed class ForcedRecovery<TResult>(
         using CancellationTokenSource limit = MembershipContext.NewTimeout(options.Raft.ElectionTimeout, cancellation);
         Task read = requests.ReadAsync(static _ => true, argument: 0, isLocal: false, limit.Token).AsTask();
         await read.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // A read that was cancelled, or refused by a node that is stopping, says nothing about the cluster.
+        cancellation.ThrowIfCancellationRequested();
+        failures.ThrowIfDisposed();
         return read.IsCompletedSuccessfully;
     }
 
