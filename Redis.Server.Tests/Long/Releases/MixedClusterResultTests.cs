@@ -16,7 +16,7 @@ internal sealed class MixedClusterResultTests
     [Test]
     public async Task AllNodes_GiveTheSameReplies_StoreTheSameBytes_AndChargeScriptsAlike()
     {
-        string earlier = await ReleaseBuild.ServerAsync("42944ab6");
+        string earlier = await ReleaseBuild.ServerAsync(Released.V0100);
         using TestCluster cluster = new("--enable-debug-command", "yes", "--script-max-instructions", "1000000");
         using TestClient old = await StartAsync(cluster, earlier);
         using TestClient wide = await StartAsync(cluster, program: null);
