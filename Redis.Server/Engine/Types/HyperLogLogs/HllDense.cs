@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 
 namespace Redis.Server.Engine.Types;
@@ -64,12 +65,20 @@ internal static class HllDense
     [MethodImpl(MethodImplOptions.AggressiveOptimization)] // unoptimized vector code is very slow
     public static void MergeInto(ReadOnlySpan<byte> registers, Span<byte> maxima)
     {
-        while (Vector256.IsHardwareAccelerated && registers.Length >= PackedBytes + VectorBytes)
+        if (Vector256.IsHardwareAccelerated)
         {
-            Vector256<byte> values = Unpack(Vector128.Create(registers), Vector128.Create(registers[PackedBytes..]));
-            Vector256.Max(values, Vector256.Create<byte>(maxima)).CopyTo(maxima);
-            registers = registers[(2 * PackedBytes)..];
-            maxima = maxima[(2 * VectorBytes)..];
+            int count = WideVectorsIn(registers);
+            ref byte packed = ref MemoryMarshal.GetReference(registers);
+            foreach (ref Vector256<byte> vector in MemoryMarshal.Cast<byte, Vector256<byte>>(maxima)[..count])
+            {
+                Vector256<byte> halves =
+                    Vector256.Create(Vector128.LoadUnsafe(ref packed), Vector128.LoadUnsafe(ref packed, PackedBytes));
+                vector = Vector256.Max(vector, Unpack(halves));
+                packed = ref Unsafe.Add(ref packed, 2 * PackedBytes);
+            }
+
+            registers = registers[(count * 2 * PackedBytes)..];
+            maxima = maxima[(count * 2 * VectorBytes)..];
         }
 
         while (Vector128.IsHardwareAccelerated && registers.Length >= VectorBytes)
@@ -93,6 +102,22 @@ internal static class HllDense
     [MethodImpl(MethodImplOptions.AggressiveOptimization)] // unoptimized vector code is very slow
     public static void SetAll(Span<byte> registers, ReadOnlySpan<byte> values)
     {
+        if (Vector256.IsHardwareAccelerated)
+        {
+            int count = WideVectorsIn(registers);
+            ref byte packed = ref MemoryMarshal.GetReference(registers);
+            foreach (Vector256<byte> vector in MemoryMarshal.Cast<byte, Vector256<byte>>(values)[..count])
+            {
+                Vector256<byte> halves = Pack(vector);
+                halves.GetLower().StoreUnsafe(ref packed);
+                halves.GetUpper().StoreUnsafe(ref packed, PackedBytes);
+                packed = ref Unsafe.Add(ref packed, 2 * PackedBytes);
+            }
+
+            registers = registers[(count * 2 * PackedBytes)..];
+            values = values[(count * 2 * VectorBytes)..];
+        }
+
         while (Vector128.IsHardwareAccelerated && registers.Length >= VectorBytes)
         {
             Pack(Vector128.Create(values)).CopyTo(registers);
@@ -104,25 +129,27 @@ internal static class HllDense
             Set(registers, i, values[i]);
     }
 
-    /// <summary>Gives each four registers, which are 24 bits, a lane of 32.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector128<uint> ToLanes(Vector128<byte> packed) =>
-        Vector128.Shuffle(packed, Vector128.Create((byte)0, 1, 2, 0, 3, 4, 5, 0, 6, 7, 8, 0, 9, 10, 11, 0)).AsUInt32();
+    /// <summary>How many vectors of 32 registers can be loaded or stored without a check of the bounds.</summary>
+    private static int WideVectorsIn(ReadOnlySpan<byte> registers) =>
+        (registers.Length - (VectorBytes - PackedBytes)) / (2 * PackedBytes);
 
-    /// <summary>Gives each 12 bits a half of their lane, and then each 6 bits a byte.</summary>
+    /// <summary>Gives each 24 bits a lane of 32, then each 12 bits a half of it, and then each 6 bits a byte.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static Vector128<byte> Unpack(Vector128<byte> packed)
     {
-        Vector128<uint> lanes = ToLanes(packed);
+        Vector128<uint> lanes = Vector128.Shuffle(
+            packed, Vector128.Create((byte)0, 1, 2, 0, 3, 4, 5, 0, 6, 7, 8, 0, 9, 10, 11, 0)).AsUInt32();
         lanes = (lanes & Vector128.Create(0x0000_0FFFu)) | ((lanes << 4) & Vector128.Create(0x0FFF_0000u));
         lanes = (lanes & Vector128.Create(0x003F_003Fu)) | ((lanes << 2) & Vector128.Create(0x3F00_3F00u));
         return lanes.AsByte();
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static Vector256<byte> Unpack(Vector128<byte> first, Vector128<byte> second)
+    private static Vector256<byte> Unpack(Vector256<byte> halves)
     {
-        Vector256<uint> lanes = Vector256.Create(ToLanes(first), ToLanes(second));
+        Vector256<uint> lanes = Vector256.Shuffle(halves, Vector256.Create(
+            (byte)0, 1, 2, 0, 3, 4, 5, 0, 6, 7, 8, 0, 9, 10, 11, 0,
+            16, 17, 18, 16, 19, 20, 21, 16, 22, 23, 24, 16, 25, 26, 27, 16)).AsUInt32();
         lanes = (lanes & Vector256.Create(0x0000_0FFFu)) | ((lanes << 4) & Vector256.Create(0x0FFF_0000u));
         lanes = (lanes & Vector256.Create(0x003F_003Fu)) | ((lanes << 2) & Vector256.Create(0x3F00_3F00u));
         return lanes.AsByte();
@@ -137,5 +164,16 @@ internal static class HllDense
         lanes = (lanes & Vector128.Create(0x0000_0FFFu)) | ((lanes & Vector128.Create(0x0FFF_0000u)) >> 4);
         return Vector128.Shuffle(
             lanes.AsByte(), Vector128.Create((byte)0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 0, 0, 0, 0));
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static Vector256<byte> Pack(Vector256<byte> values)
+    {
+        Vector256<uint> lanes = values.AsUInt32();
+        lanes = (lanes & Vector256.Create(0x003F_003Fu)) | ((lanes & Vector256.Create(0x3F00_3F00u)) >> 2);
+        lanes = (lanes & Vector256.Create(0x0000_0FFFu)) | ((lanes & Vector256.Create(0x0FFF_0000u)) >> 4);
+        return Vector256.Shuffle(lanes.AsByte(), Vector256.Create(
+            (byte)0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 0, 0, 0, 0,
+            16, 17, 18, 20, 21, 22, 24, 25, 26, 28, 29, 30, 16, 16, 16, 16));
     }
 }
