@@ -17,6 +17,7 @@ namespace Redis.Server.Tests.Modules.Backups;
 /// <c>c</c> from a history with another term or clock. <c>n</c> is a node's directory, and <c>o</c> one of another
 /// group. <c>b</c> is a backup of three groups, and <c>m</c> marks a skip. In a snapshot, k is the group's letter.
 /// <c>x</c> is a segment of a node that lost its log after entry 3, and went on ten seconds later by appending x.
+/// <c>u</c> is the directory of a deposed leader, which appended its uncommitted last entry at 16.5 s.
 /// </remarks>
 internal sealed class GroupReplayTests
 {
@@ -53,6 +54,11 @@ internal sealed class GroupReplayTests
     [TestCase("b5 s17 x34", 7000, "a67 at 7000")]
     [LongInGate(DefaultCases = 2)]
     public void OfTwoBranches_TheOneOfTheTargetsTimeIsReplayed(string sources, int target, string state) =>
+        Assert.That(Replay(sources, target), Is.EqualTo(state));
+
+    [TestCase("s13 u14 x45 x68", 0, "23xxxxx at 18000")]
+    [TestCase("s13 u14 x45 x66 x78", 17_500, "23xxxx at 17500")]
+    public void ADeposedLeadersLateEntry_HidesNoSegmentOfItsSuccessor(string sources, int target, string state) =>
         Assert.That(Replay(sources, target), Is.EqualTo(state));
 
     [Test]
@@ -190,6 +196,8 @@ internal sealed class GroupReplayTests
             (char kind, int first, int last) = (source[0], source[1] - '0', source[^1] - '0');
             if (kind is 'n' or 'o')
                 WriteDirectory(node = directory.Path, kind == 'n' ? 'a' : 'b', first, last);
+            else if (kind == 'u')
+                WriteDirectory(node = directory.Path, 'a', first, last, lastTime: 16_500);
             else if (kind == 'b')
                 PutBackup(store, last, [.. "bac".Select((id, slot) => (id, $"{slot}", Snapshot(id, last)))]);
             else if (kind == 'x')

@@ -77,7 +77,7 @@ internal static class RestoreInputs
         return name;
     }
 
-    public static void WriteDirectory(string path, char group, int first, int last)
+    public static void WriteDirectory(string path, char group, int first, int last, long? lastTime = null)
     {
         using DataDirectory directory = DataDirectory.Open(path, new PosixDisk());
         using MetadataFile metadata = MetadataFile.Open(directory);
@@ -95,6 +95,6 @@ internal static class RestoreInputs
         }
 
         for (int index = first; index <= last; index++)
-            log.Append(Entry(index));
+            log.Append(index == last && lastTime is { } time ? Entry(index) with { Time = time } : Entry(index));
     }
 }

@@ -90,18 +90,27 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public LogRange? FindEnd(string group, long index, long time)
     {
         LogRange? end = null;
+        long coveredIndex = index;
         foreach (LogRange range in RangesOf(group))
         {
+            bool leavesGap = range.First > coveredIndex + 1;
+            if (leavesGap)
+                continue;
+
             // A node's log counts even if it ends exactly at the index, because it shows that nothing happened after
             // that entry.
             bool reachesFurther = range.IsNodeLog
                 ? range.Last >= index : (range.To, range.Last).CompareTo((time, index)) > 0;
-            bool leavesGap = range.First > index + 1;
-            if (reachesFurther && !leavesGap)
+            if (reachesFurther)
             {
                 end = range;
-                index = range.Last;
+                coveredIndex = index = range.Last;
                 time = range.To;
+            }
+            else if (end is { IsNodeLog: true })
+            {
+                // A deposed leader's uncommitted entries may be newer than the first segments of its successor.
+                coveredIndex = Math.Max(coveredIndex, range.Last);
             }
         }
 
