@@ -151,9 +151,7 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
     [Test]
     [LongInGate(DefaultCases = 1)]
     public void ARequestThatGetsNoError_WaitsUntilTheOutageEndsOrExpires(
-        [Values("MULTI;SET k v;EXEC", "BLPOP jobs 0", "SET lock a NX PX 9000", "RAFT.ONCE t BLPOP jobs 0",
-            "EVAL \"redis.call('del', 'k')\" 0")] string requests,
-        [Values] bool heals)
+        [Values("MULTI;SET k v;EXEC", "BLPOP jobs 0", "SET lock a NX PX 9000")] string requests, [Values] bool heals)
     {
         Cluster[3].Configure("raft.proxy-response-timeout", "4000");
         SimulatedClient client = ConnectToANodeThatMisses("RPUSH jobs a"), other = Cluster[3].Connect();
@@ -173,20 +171,6 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
         Assert.That(client.Available, Is.EqualTo(requests.Split(';').Length + (heals ? 1 : 0)));
         while (client.Available > 0)
             Assert.That(client.Read(), Does.Not.StartWith("-"));
-    }
-
-    [Test]
-    [LongInGate(DefaultCases = 1)]
-    public void ARequestThatCanBeRetried_GetsItsErrorAtOnce_InAnOutage(
-        [Values("RAFT.ONCE t LPOP jobs", "MULTI;RAFT.ONCE t;SET k v;EXEC", "EVAL_RO return 0")] string requests)
-    {
-        Cluster[3].Configure("raft.proxy-response-timeout", "4000");
-        SimulatedClient client = ConnectToANodeThatMisses("RPUSH jobs a");
-        Assert.That(client.Pipeline("AUTH old", "SET k w")[1], Does.StartWith("-CLUSTERDOWN"));
-        TimeSpan began = Cluster.Now;
-
-        Assert.That(client.Pipeline(requests.Split(';'))[^1], Does.StartWith("-CLUSTERDOWN"));
-        Assert.That(Cluster.Now - began, Is.LessThan(TimeSpan.FromMilliseconds(300)));
     }
 
     [Test]

@@ -43,9 +43,9 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
         client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0 || IsRedirectTarget;
 
     /// <summary>Whether the request needs the current state, and must wait for a new barrier to get it.</summary>
-    public bool MustWait(Command command, CommandArgs args, AccessVerdict access, bool hasToken)
+    public bool MustWait(Command command, CommandArgs args, AccessVerdict access)
     {
-        if (access == AccessVerdict.Allowed && gate.LoginGuard.MustWait(command, args, hasToken))
+        if (access == AccessVerdict.Allowed && gate.LoginGuard.MustWait(command, args))
             return true;
 
         if (!NeedsCurrentState(command, args, access))

@@ -207,8 +207,13 @@ internal sealed class ClientRequest
     {
         // A read is Proposed if it is a function call that has turned out to write.
         bool writes = Kind == RequestKind.Write || State == RequestState.Proposed;
-        Policy = OutageRules.PolicyOfRequest(ofCommands, writes, HasToken, MayBlock, getsNoError);
+        OutagePolicy policy = writes ? ofCommands : OutagePolicy.Plain;
+        bool clientCanRetry = HasToken && !MayBlock;
+        Policy = clientCanRetry ? OutagePolicy.Plain : ForbidErrorIfNeeded(policy, getsNoError);
     }
+
+    private OutagePolicy ForbidErrorIfNeeded(OutagePolicy policy, bool getsNoError) =>
+        getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
 
     /// <summary>
     /// Records in Action, and returns, what the client gets if the request fails after this event. An earlier decision

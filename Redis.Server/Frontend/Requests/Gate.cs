@@ -204,8 +204,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Session.LastCommand = command.FullName;
 
         AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
-        bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
-        needsReadIndex = BarrierRules.MustWait(command, args, access, hasToken);
+        needsReadIndex = BarrierRules.MustWait(command, args, access);
         if (needsReadIndex && !MayWaitInFlight(command, access))
         {
             client.WaitsFor = WaitReason.Barrier;
@@ -230,6 +229,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command == OnceCommand.Row)
             return true; // the command inside it is checked next
 
+        bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
         byte[]? refusal = RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
         if (refusal is null)
             return true;

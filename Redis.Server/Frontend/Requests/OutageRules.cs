@@ -171,17 +171,6 @@ internal static class OutageRules
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
         command.Pops(args) ? PolicyOfPop(command) : PolicyWithoutPop(command, args);
 
-    /// <summary>The policy of a request, given the most protective one of its commands.</summary>
-    public static OutagePolicy PolicyOfRequest(
-        OutagePolicy ofCommands, bool writes, bool hasToken, bool mayBlock, bool getsNoError)
-    {
-        if (hasToken && !mayBlock)
-            return OutagePolicy.Plain; // its client can retry
-
-        OutagePolicy policy = writes ? ofCommands : OutagePolicy.Plain;
-        return getsNoError || mayBlock ? Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
-    }
-
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 
     private static bool OwesLaterReply(RequestQueue queue, IGroupView group, bool isLastToRun)

@@ -82,7 +82,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     }
 
     /// <summary>Whether an allowed request waits for the connection's barrier.</summary>
-    public bool MustWait(Command command, CommandArgs args, bool hasToken)
+    public bool MustWait(Command command, CommandArgs args)
     {
         if (!IsActive || !barrier.CanPassWithALeader)
             return false;
@@ -98,20 +98,15 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
 
         if (!IsUnchecked)
             return false;
-        if (OutlastsTimeout(command, args, hasToken) && TryWaitThroughOutage())
+        if (OutlastsTimeout(command, args) && TryWaitThroughOutage())
             return true;
 
         return barrier.CanPass && TryWaitForLeader();
     }
 
-    private bool OutlastsTimeout(Command command, CommandArgs args, bool hasToken)
-    {
-        bool isExec = TransactionControl.IsExec(command);
-        OutagePolicy ofCommands = isExec ? client.Transaction.Policy : OutageRules.PolicyOf(command, args);
-        OutagePolicy policy = OutageRules.PolicyOfRequest(
-            ofCommands, writes: !IsRead(command, args), hasToken, command.MayWait(args), getsNoError: isExec);
-        return OutageRules.Waits(OutageEvent.Timeout, policy);
-    }
+    private static bool OutlastsTimeout(Command command, CommandArgs args) => TransactionControl.IsExec(command)
+        || command is ScriptCommand || command.MayWait(args)
+        || OutageRules.Waits(OutageEvent.Timeout, OutageRules.PolicyOf(command, args));
 
     /// <summary>A refusal would close the connection, so the barrier is repeated until the outage expires.</summary>
     private bool TryWaitThroughOutage()
