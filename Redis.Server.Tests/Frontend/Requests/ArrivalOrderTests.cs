@@ -7,6 +7,9 @@ namespace Redis.Server.Tests.Frontend.Requests;
 /// <summary>What reaches a node first takes effect first, also on different connections.</summary>
 internal sealed class ArrivalOrderTests
 {
+    // The default of raft.proxy-response-timeout.
+    private const int PauseMilliseconds = 10_000;
+
     private static readonly string[] Circumstances = ["healthy", "pause", "election", "lost leader", "slow link"];
 
     private SimulatedCluster _cluster = null!;
@@ -62,6 +65,41 @@ internal sealed class ArrivalOrderTests
         Assert.That(publishers.Select(publisher => publisher.Read()).ToArray(), Is.EqualTo(["1", "0", "1"]));
         Assert.That(new[] { leaving.Read(), leaving.Read(), joining.Read(), joining.Read() }, Is.EqualTo(
             ["[message, news, 0]", "[unsubscribe, news, 0]", "[subscribe, news, 1]", "[message, news, 2]"]));
+    }
+
+    [Test]
+    public void AWriteThatWaitsThroughAnOutage_FollowsAnEarlierSubscription(
+        [Values("MULTI; PUBLISH news m; EXEC", "EVAL \"return redis.call('publish', 'news', 'm')\" 0")] string write,
+        [Values] bool isPauseOver)
+    {
+        Start();
+        SimulatedClient subscriber = Connect(2), publisher = Connect(2);
+        Arrange("election", 2);
+        _cluster.RunFor(isPauseOver ? PauseMilliseconds + 100 : PauseMilliseconds - 100);
+        subscriber.Send("SUBSCRIBE news");
+        _cluster.RunFor(TimeSpan.FromMicroseconds(1));
+        publisher.Send(write.Split("; "));
+        Recover("election");
+
+        Assert.That((subscriber.Read(), subscriber.Read()), Is.EqualTo(("[subscribe, news, 1]", "[message, news, m]")));
+    }
+
+    [Test]
+    public void SubscriptionsThatWaitThroughAnOutage_DelayNoError()
+    {
+        Start();
+        SimulatedClient[] subscribers = [.. Enumerable.Range(0, 40).Select(_ => Connect(2))];
+        SimulatedClient[] writers = [.. subscribers.Select(_ => Connect(2))];
+        Arrange("election", 2);
+        _cluster.RunFor(PauseMilliseconds + 100);
+        foreach ((SimulatedClient subscriber, SimulatedClient writer) in subscribers.Zip(writers))
+        {
+            subscriber.Send("SUBSCRIBE first");
+            _cluster.RunFor(1);
+            SendInOrder((subscriber, "SUBSCRIBE second"), (writer, "SET k v"));
+
+            Assert.That(writer.Read(TimeSpan.FromMilliseconds(5)), Does.StartWith("-CLUSTERDOWN"));
+        }
     }
 
     /// <summary>A client may share one connection between its writes and its reads, which a full disk allows.</summary>

@@ -48,13 +48,14 @@ internal sealed class ArrivalOrder
     // The connections with a pending request, such as SUBSCRIBE, for which writes wait.
     private readonly HashSet<Place> _writeBlockers = [];
 
+    private int _reportAttempts; // see AwaitReportAttempt
     private bool _isResuming; // Resume is scheduled or running
     private volatile bool _isBusy;
 
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
     public Func<bool> IsAnyPauseActive { private get; set; } = static () => false;
 
-    /// <summary>Without a leader, writes get their error without waiting for requests such as SUBSCRIBE.</summary>
+    /// <summary>Without a leader, a request such as SUBSCRIBE must not keep writes from getting their error.</summary>
     public Func<bool> HasLeader { private get; set; } = static () => true;
 
     /// <summary>Whether any connection is queued or blocks writes. If not, no request needs TryPass.</summary>
@@ -169,6 +170,19 @@ internal sealed class ArrivalOrder
     }
 
     /// <summary>
+    /// Blocks writes even without a leader, until the apply loop has tried to propose the report of the subscriptions
+    /// that are submitted. Some writes, such as transactions, are queued for the next leader, and must follow it.
+    /// </summary>
+    public void AwaitReportAttempt(ServerApplyLoop applyLoop)
+    {
+        lock (_lock)
+            _reportAttempts++;
+
+        // The first post follows the requests, and the second follows the report that they have posted.
+        applyLoop.Post(() => applyLoop.Post(OnReportAttempted));
+    }
+
+    /// <summary>
     /// Called when a connection's requests up to this number have run, or are proposed, so that later writes follow
     /// them in the log. Writes stop waiting for the connection, unless a later request of it blocks them too.
     /// </summary>
@@ -217,7 +231,16 @@ internal sealed class ArrivalOrder
     }
 
     private bool IsBlockedWrite(Place place) =>
-        (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0 && HasLeader();
+        (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0 && (HasLeader() || _reportAttempts > 0);
+
+    private void OnReportAttempted()
+    {
+        lock (_lock)
+        {
+            _reportAttempts--;
+            RefreshAndResume();
+        }
+    }
 
     /// <summary>The owner of the next ticket, if it waits in WaitForTurnAsync and may continue; else null.</summary>
     private Place? NextToResume() =>

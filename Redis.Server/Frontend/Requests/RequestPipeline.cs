@@ -278,6 +278,9 @@ internal sealed class RequestPipeline
             _route.Submit();
         else
             _node.Submitter.Submit(_requests);
+
+        if (_client.Place.BlocksWrites && _node.Group.State.Leader == 0 && _node.Status.State == NodeState.Up)
+            _node.Clients.Order.AwaitReportAttempt(_node.ApplyLoop);
     }
 
     private void RefreshUserAndRoute()
