@@ -136,9 +136,14 @@ internal sealed class EffectReplica : IDisposable
         {
             for (int i = 0; i < keyspace.Count; i++)
             {
-                // As in Redis, a load packs a small sorted set, which drops the sign of 0. Keep the master's encoding.
+                // As in Redis, a load encodes a sorted set by the present thresholds, and a listpack drops the sign
+                // of 0. Keep the master's encoding.
                 bool isSkipList = keyspace.ValueAt(i).Encoding == "skiplist";
-                _replica.Context.Options = isSkipList ? options with { ZsetMaxListpackEntries = 0 } : options;
+                _replica.Context.Options = options with
+                {
+                    ZsetMaxListpackEntries = isSkipList ? 0 : int.MaxValue,
+                    ZsetMaxListpackValue = int.MaxValue,
+                };
                 Run(keyspace.Number, new Request("RESTORE", Encoding.Latin1.GetString(keyspace.KeyAt(i)),
                     $"{Math.Max(0, keyspace.ExpiryAt(i))}", Encoding.Latin1.GetString(dump.Write(keyspace.ValueAt(i))),
                     "ABSTTL"));
