@@ -56,10 +56,20 @@ internal sealed class GroupReplayTests
     public void OfTwoBranches_TheOneOfTheTargetsTimeIsReplayed(string sources, int target, string state) =>
         Assert.That(Replay(sources, target), Is.EqualTo(state));
 
+    [TestCase("s13 u14 x45 x66", 15_500, "23xx at 15500")]
     [TestCase("s13 u14 x45 x68", 0, "23xxxxx at 18000")]
     [TestCase("s13 u14 x45 x66 x78", 17_500, "23xxxx at 17500")]
     public void ADeposedLeadersLateEntry_HidesNoSegmentOfItsSuccessor(string sources, int target, string state) =>
         Assert.That(Replay(sources, target), Is.EqualTo(state));
+
+    /// <summary>It may be a deposed leader's, or that of a node which has started from older files.</summary>
+    [Test]
+    public void ALogThatIsShorterButNewerThanTheArchive_MakesLatestAmbiguous_AndTheAdviceWorks()
+    {
+        Assert.That(() => Replay("s13 u14 x45", 0),
+            Throws.TypeOf<IOException>().With.Message.EndsWith("--until 1970-01-01T00:00:15.000Z"));
+        Assert.That(Replay("s13 u14 x45", 15_000), Is.EqualTo("23xx at 15000"));
+    }
 
     [Test]
     [LongInGate(DefaultCases = 1)]
