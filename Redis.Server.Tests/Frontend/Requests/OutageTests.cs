@@ -388,6 +388,21 @@ internal sealed class OutageTests
     }
 
     [Test]
+    public void AnEarlierObserver_DelaysNoBusyError([Values("SUBSCRIBE news", "CLIENT TRACKING ON")] string observe)
+    {
+        _cluster = SimulatedCluster.Start(
+            new ClusterSettings { Options = $"{LongTimeout} --busy-reply-threshold 100 --raft.follower-proxy no" });
+        Stall(_cluster[1], _cluster[1].Connect(), Isolate);
+        _cluster.RunUntil(() => !_cluster[1].KnowsLeader);
+        _cluster[1].Connect().Send(observe);
+        _cluster.RunFor(10);
+        SimulatedClient writer = _cluster[1].Connect();
+        writer.Send("SET k v");
+
+        Assert.That(writer.Read(TimeSpan.FromMilliseconds(200)), Does.StartWith("-BUSY"));
+    }
+
+    [Test]
     public void APatientRequest_AtABusyNode_WaitsForTheElection()
     {
         _cluster = SimulatedCluster.Start(

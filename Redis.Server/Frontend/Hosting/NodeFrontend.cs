@@ -74,6 +74,7 @@ internal sealed class NodeFrontend : IDisposable
             clients, submitter.ElectionPause, options.Raft);
         clients.Order.IsAnyPauseActive = () => clients.Pause.Kind != PauseKind.None || submitter.ElectionPause.IsActive;
         clients.Order.HasLeader = () => group.State.Leader != 0;
+        clients.Order.IsScriptBusy = () => Scripts.Of(context).Monitor.BusyError is not null;
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);

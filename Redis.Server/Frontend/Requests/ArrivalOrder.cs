@@ -58,6 +58,9 @@ internal sealed class ArrivalOrder
     /// <summary>Without a leader, a request such as SUBSCRIBE must not keep writes from getting their error.</summary>
     public Func<bool> HasLeader { private get; set; } = static () => true;
 
+    /// <summary>During a long script, the apply loop answers requests with BUSY, but runs no posted action.</summary>
+    public Func<bool> IsScriptBusy { private get; set; } = static () => false;
+
     /// <summary>Whether any connection is queued or blocks writes. If not, no request needs TryPass.</summary>
     public bool IsBusy => _isBusy;
 
@@ -231,7 +234,9 @@ internal sealed class ArrivalOrder
     }
 
     private bool IsBlockedWrite(Place place) =>
-        (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0 && (HasLeader() || _reportAttempts > 0);
+        (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0 && (HasLeader() || ExpectsReport());
+
+    private bool ExpectsReport() => _reportAttempts > 0 && !IsScriptBusy();
 
     private void OnReportAttempted()
     {
