@@ -40,7 +40,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
 
     public bool IsRunning => _process is { HasExited: false };
 
-    /// <summary>Starts the process; <see cref="ReadyAsync"/> waits until it serves clients.</summary>
+    /// <summary>Starts the process; <see cref="ReadyAsync()"/> waits until it serves clients.</summary>
     /// <param name="more">Options for this run only.</param>
     public void Start(params string[] more) => Start(new Dictionary<string, string>(), more);
 
@@ -57,7 +57,12 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
             OpenFiles, Program);
     }
 
-    public Task ReadyAsync() => Eventually.TrueAsync($"node {Address} to take clients", async () =>
+    public Task ReadyAsync() => ReadyAsync(limit: null);
+
+    /// <summary>Without vector instructions the runtime rejects precompiled code, so a start takes longer.</summary>
+    public Task ReadyWithoutVectorsAsync() => ReadyAsync(TimeSpan.FromMinutes(2));
+
+    private Task ReadyAsync(TimeSpan? limit) => Eventually.TrueAsync($"node {Address} to take clients", async () =>
     {
         if (Process.HasExited)
             throw new InvalidOperationException($"Node {Address} ended with exit code {Process.ExitCode}:\n{Process.Output}");
@@ -70,7 +75,7 @@ internal sealed class TestNode(string directory, params string[] options) : IDis
         {
             return false;
         }
-    });
+    }, limit);
 
     /// <inheritdoc cref="ServerProcess.PrintedAsync"/>
     public Task PrintedAsync(params string[] parts) => Process.PrintedAsync(parts);

@@ -49,7 +49,7 @@ internal sealed class MixedClusterResultTests
         Directory.CreateDirectory(node.Directory);
         node.Program = program;
         node.Start(switchedOff.ToDictionary(name => name, _ => "0"));
-        await node.ReadyAsync();
+        await node.ReadyWithoutVectorsAsync();
         return await node.ConnectAsync();
     }
 

@@ -118,7 +118,7 @@ internal sealed class OnceTests()
         TestNode node = alone.Place("plain", LoopbackPorts.Next());
         Directory.CreateDirectory(node.Directory);
         node.Start(new Dictionary<string, string> { ["DOTNET_EnableHWIntrinsic"] = "0" });
-        await node.ReadyAsync();
+        await node.ReadyWithoutVectorsAsync();
         await alone.FormAsync();
         using TestClient client = await node.ConnectAsync();
         int[] numbers = [.. Enumerable.Range(1, 3000)];
