@@ -121,6 +121,33 @@ internal sealed class LocalCommandOrderTests() : FreshSimulation("--enable-debug
         Assert.That(client.Pipeline("GET k", "INFO keyspace"), Is.All.StartsWith("-NOAUTH"));
     }
 
+    [TestCase("TIME")]
+    [TestCase("TIME", "PING")]
+    [TestCase("TIME", "SET k v")]
+    [TestCase("GET k", "TIME")]
+    public void Time_IsRefusedAtALaggingNode_OnceItIsRevoked(params string[] requests)
+    {
+        using SimulatedClient client = LogInAtFollower();
+        AcknowledgeAheadOfFollower("ACL SETUSER app -time");
+
+        Assert.That(client.Pipeline(requests).Select(reply => reply.StartsWith("-NOPERM", StringComparison.Ordinal)),
+            Is.EqualTo(requests.Select(request => request == "TIME")));
+    }
+
+    [TestCase(3_000, "TIME")]
+    [TestCase(12_000, "TIME", "PING")]
+    public void Time_IsAnswered_IfItsBarrierFails(int milliseconds, params string[] requests)
+    {
+        using SimulatedClient client = LogInAtFollower();
+        Cluster.Network.Isolate(2);
+
+        client.Send(requests);
+        Cluster.RunFor(milliseconds);
+
+        Assert.That(client.Available, Is.EqualTo(requests.Length));
+        Assert.That(client.Read(), Does.Match(@"^\[\d+, \d+\]$"));
+    }
+
     [Test]
     public void APingOnABusyConnection_FlushesTheCache_IfItsBarrierFails()
     {
@@ -137,6 +164,14 @@ internal sealed class LocalCommandOrderTests() : FreshSimulation("--enable-debug
 
     private void StartWithUserForNodes() => Cluster = SimulatedCluster.Start(
         new ClusterSettings { Options = "--raft.cluster-user nodes --raft.cluster-password other" });
+
+    private SimulatedClient LogInAtFollower()
+    {
+        Cluster[1].Call("ACL SETUSER app on >pw ~* +@all");
+        SimulatedClient client = Cluster[2].Connect();
+        Assert.That(client.Call("AUTH app pw"), Is.EqualTo("OK"));
+        return client;
+    }
 
     private void SlowDownCommits()
     {

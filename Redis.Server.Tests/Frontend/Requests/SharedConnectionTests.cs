@@ -50,6 +50,7 @@ internal sealed class SharedConnectionTests
         "WATCH w%; GET w%; WATCH k%; SET k% v; UNWATCH",
         "WATCH w%; GET w%; MULTI; INCR w%; DISCARD",
         "PING; ECHO a; TIME; ASKING; SET k% v",
+        "TIME; SET k% v",
         "CLIENT ID; CLIENT SETNAME a; CLIENT GETNAME; CLIENT SETINFO lib-ver 1; CLIENT NO-TOUCH off; SET k% v",
         "CLIENT REPLY on; CLIENT GETREDIR; CLIENT TRACKINGINFO; COMMAND COUNT; SET k% v",
     ];

@@ -78,7 +78,10 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
     {
         // An allowed local command waits if it logs in (AUTH), or reaches beyond its connection (MONITOR).
         if (access == AccessVerdict.Allowed)
-            return command is LocalCommand local && barrier.NeedsCurrentUsers(local, args, client.Session);
+        {
+            return command is LocalCommand local && !IsQueuedTime(local)
+                && barrier.NeedsCurrentUsers(local, args, client.Session);
+        }
 
         // The handshake of another node never waits.
         if (command == PeerHandshake.Row)
@@ -87,6 +90,9 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
         // NOPERM may always be outdated, but NOAUTH only if the default user is replicated.
         return access == AccessVerdict.Denied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _);
     }
+
+    /// <summary>Applications send TIME in transactions, whose permissions are checked again when they run.</summary>
+    private bool IsQueuedTime(LocalCommand command) => command.Role == LocalRole.Time && client.Transaction.IsOpen;
 
     /// <summary>
     /// Whether a local command must see all acknowledged writes (as SAVE must, but not a plain INFO), and this node may

@@ -239,7 +239,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     private bool MayWaitInFlight(Command command, AccessVerdict access) => access == AccessVerdict.Allowed
-        && AllowsFastPath && !pipeline.IsRoutedToOtherGroup && pipeline.Rules.MayShareReadIndex(command);
+        && AllowsFastPath && !pipeline.IsRoutedToOtherGroup
+        && pipeline.Rules.MayShareReadIndex(command, hasLaterInput: pipeline.BytesReceived > Barrier.RequestEnd);
 
     private AccessVerdict CheckAccess(Command command, CommandArgs args, out AclDenial denial)
     {

@@ -42,16 +42,20 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
 
     /// <summary>
     /// Whether a local command that needs a barrier may wait for its batch's read index, and so hold up no later
-    /// request. That wait outlasts an election, so it is only for a command that follows a read or a write anyway.
+    /// request. That wait outlasts an election, so it is only for a command that follows a read or a write anyway, and
+    /// for a TIME that begins a pipeline, because applications send it among their writes.
     /// </summary>
-    public bool MayShareReadIndex(Command command)
+    public bool MayShareReadIndex(Command command, bool hasLaterInput)
     {
-        if (command is not LocalCommand || !AllowsPipelining(command) || !client.Session.IsAuthenticated)
+        if (command is not LocalCommand local || !AllowsPipelining(command) || !client.Session.IsAuthenticated)
             return false;
 
         // Only a barrier ends the replay early, and fetches other nodes' invalidations.
         if (node.Group.IsReplayingLog || client.FetchInvalidationsAsync is not null)
             return false;
+
+        if (local.Role == LocalRole.Time && hasLaterInput)
+            return true;
 
         return client.Requests.HasReadOrWrite(client.Requests.LastAnswered + 1, client.Requests.LastStaged);
     }

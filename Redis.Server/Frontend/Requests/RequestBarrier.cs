@@ -99,11 +99,9 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
 
     /// <summary>
     /// Whether a command concerns more than its own connection, as MONITOR and CLIENT TRACKING (Observe) do.
-    /// Subscriptions are left out, because their permissions are checked again at their position in the log. So is
-    /// TIME, which applications send between their writes, and which shows no more than a clock.
+    /// Subscriptions are left out, because their permissions are checked again at their position in the log.
     /// </summary>
     private static bool ReachesBeyondConnection(LocalCommand command) => command.Subscription is null
-        && command.Role != LocalRole.Time
         && (command.Has(CommandFlags.Admin) || command.Role == LocalRole.Observe
             || (command.Categories & (AclCategories.Connection | AclCategories.Transaction)) == 0);
 
