@@ -20,10 +20,19 @@ internal sealed class RequestAllocationTests() : FreshCluster(0)
         using TestClient client = await node.ConnectAsync();
         await client.AskAsync("SET", "key", "value");
         Allocated(port); // the first page costs more than the next
-        double before = Allocated(port);
-        for (int i = 0; i < requests; i++)
-            await client.AskAsync("GET", "key");
-        Assert.That((Allocated(port) - before) / requests, Is.LessThan(others));
+
+        // Background work allocates about 30 KB a second, so a round that a busy machine slows down exceeds the limit.
+        // An allocation of each request would show in every round.
+        List<double> rounds = [];
+        while (rounds.Count < 5 && rounds.All(bytes => bytes >= others))
+        {
+            double before = Allocated(port);
+            for (int i = 0; i < requests; i++)
+                await client.AskAsync("GET", "key");
+            rounds.Add((Allocated(port) - before) / requests);
+        }
+
+        Assert.That(rounds, Has.Some.LessThan(others));
     }
 
     [Test]
