@@ -22,6 +22,7 @@ internal sealed class Application(string name) : IDisposable
     private readonly List<IDisposable> _belongings = [];
     private TaskCompletionSource<TimeSpan>? _awaited;
     private Exception? _end;
+    private bool _isPaused;
     private int _next;
     private int _latestDone;
     private int _awaitedFrom;
@@ -49,18 +50,42 @@ internal sealed class Application(string name) : IDisposable
     {
         while (!_enough.IsCancellationRequested)
         {
-            int id;
+            int? id = null;
             bool isBehind;
             lock (_lock)
             {
-                _open[id = _next++] = Stage.Given;
-                isBehind = id - _latestDone > MostBehind;
+                isBehind = _next - _latestDone > MostBehind;
+                if (!_isPaused)
+                {
+                    id = _next++;
+                    _open[id.Value] = Stage.Given;
+                }
             }
 
-            give(id);
+            if (id is not null)
+                give(id.Value);
             await Task.Delay(isBehind ? PaceBehind : Pace);
         }
     });
+
+    /// <summary>Submits no items until <see cref="Resume"/>, and waits for the outstanding ones.</summary>
+    public Task PauseAsync()
+    {
+        lock (_lock)
+            _isPaused = true;
+
+        return Eventually.TrueAsync($"{name} to finish its items", () =>
+        {
+            lock (_lock)
+                return Task.FromResult(_open.Count == 0);
+        });
+    }
+
+    public void Resume()
+    {
+        lock (_lock)
+            _isPaused = false;
+    }
 
     /// <summary>Starts submitting items to in-process code. An item is acknowledged when its call returns.</summary>
     public void Start(Func<int, Task> give) => StartGiving(id => _ = Task.Run(async () =>

@@ -34,6 +34,9 @@ internal abstract class Failovers(int kills, params string[] options)
     /// <summary>If not zero, nothing is killed: the nodes other than the clients' freeze for this long.</summary>
     protected virtual TimeSpan Outage => TimeSpan.Zero;
 
+    /// <summary>The applications that finish their items before the nodes freeze, and get new ones meanwhile.</summary>
+    protected virtual IReadOnlyList<string> IdleAtOutage => [];
+
     [OneTimeSetUp]
     public async Task RunAsync()
     {
@@ -126,7 +129,10 @@ internal abstract class Failovers(int kills, params string[] options)
 
     private async Task FreezeAsync(TestNode[] nodes)
     {
+        Course[] idle = await Task.WhenAll(IdleAtOutage.Where(IsChosen).Select(name => _courses[name]));
+        await Task.WhenAll(idle.Select(course => course.PauseAsync()));
         Array.ForEach(nodes, node => node.Process.Stop());
+        Array.ForEach(idle, course => course.Application?.Resume());
         await Task.Delay(Outage);
         Array.ForEach(nodes, node => node.Process.Continue());
     }
@@ -162,6 +168,8 @@ internal abstract class Failovers(int kills, params string[] options)
         public int Lost { get; private set; }
 
         public Task GoOnAsync() => UnlessFailedAsync(async application => Gaps.Add(await application.GoesOnAsync()));
+
+        public Task PauseAsync() => UnlessFailedAsync(application => application.PauseAsync());
 
         public Task EndAsync() => UnlessFailedAsync(async application => Lost = await application.EndAsync());
 

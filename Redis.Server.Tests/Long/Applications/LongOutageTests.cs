@@ -11,6 +11,9 @@ internal sealed class LongOutageTests(int seconds) : Failovers(kills: 1)
 {
     protected override TimeSpan Outage => TimeSpan.FromSeconds(seconds);
 
+    // Between its pop and the job, RQ sends plain requests. They fail after 10 s, and the worker then drops the job.
+    protected override IReadOnlyList<string> IdleAtOutage => seconds < 20 ? ["RQ"] : [];
+
     protected override IReadOnlyDictionary<string, Starter> Applications { get; } = new Dictionary<string, Starter>
     {
         ["Celery"] = Script("python3", "queue-celery.py"),
