@@ -148,6 +148,34 @@ public sealed class FollowerCommitTests
     }
 
     [Test]
+    public void AWait_CountsAFollowerWithASlowLog_OnceItsSnapshotHasTheWrite()
+    {
+        using SimulatedCluster cluster = StartApart();
+        SimulatedClient client = cluster.Followers[0].Connect();
+        SimulatedNode slow = cluster.Followers[1];
+        slow.SyncDelay = TimeSpan.FromSeconds(5);
+        client.Call("SET k v");
+        long index = cluster.Followers[0].AppliedIndex;
+        cluster.RunUntil(() => slow.AppliedIndex >= index);
+
+        slow.StallSnapshotWriting();
+        slow.Call("BGSAVE");
+        Assert.That(client.Call("WAITAOF 1 2 200"), Is.EqualTo("[1, 1]"));
+
+        slow.StallSnapshotWriting(false);
+        Assert.That(client.Call("WAITAOF 1 2 200"), Is.EqualTo("[1, 2]"));
+        Assert.That(slow.OpenFiles!.Log!.Durable.Index, Is.LessThan(index));
+
+        // Without its peers, the node can have the write only from its own disk.
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.Crash(CrashKind.Lost);
+
+        slow.Start();
+        cluster.RunUntil(() => slow.IsLoaded);
+        Assert.That(slow.AppliedIndex, Is.AtLeast(index));
+    }
+
+    [Test]
     public void TheLeadersKeyspaceSection_CountsTheWrite()
     {
         using SimulatedCluster cluster = StartApart();

@@ -443,8 +443,10 @@ internal sealed class GeneratedRun : IDisposable
             _fatalEntries.OnCommitted();
         }
 
+        // A node can apply entries before its log has synced them, so its snapshot may make them durable first.
+        long durable = Math.Max(host.Startup.Files?.Log?.Durable.Index ?? 0, host.Replica.Snapshots.Latest.Last.Index);
         List<TimeSpan> synced = CollectionsMarshal.GetValueRefOrAddDefault(_history.SyncTimes, node, out _) ??= [];
-        while (synced.Count < (host.Startup.Files?.Log?.Durable.Index ?? 0))
+        while (synced.Count < durable)
             synced.Add(_cluster.Now);
 
         if (node is { IsLoaded: true, Damage.HasOccurred: false }
