@@ -106,13 +106,14 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public bool InheritsPasswords(string name) => _users.GetValueOrDefault(name) is { InheritsPasswords: true };
 
     /// <summary>
-    /// Whether a login is invalid. Unless the password <paramref name="mustBeStored"/>, the user may inherit it from
-    /// the configuration of the client's node. Thread-safe.
+    /// Whether a login is invalid. A restore can remove a user or make it inherit again, and so revokes the logins that
+    /// the configuration of the client's node refuses. Thread-safe.
     /// </summary>
-    public bool Rejects(string name, string hash, bool mustBeStored = false) => _users.GetValueOrDefault(name) switch
+    public bool Rejects(string name, string hash, LoginNeeds needs) => _users.GetValueOrDefault(name) switch
     {
-        null => false,
-        { Rights.IsEnabled: true, InheritsPasswords: true } when !mustBeStored => false,
+        null => needs.HasFlag(LoginNeeds.StoredUser),
+        { InheritsPasswords: true } when needs.HasFlag(LoginNeeds.OverriddenPasswords) => true,
+        { Rights.IsEnabled: true, InheritsPasswords: true } when !needs.HasFlag(LoginNeeds.StoredPassword) => false,
         { Rights: { } rights } => !rights.Accepts(hash),
         _ => true,
     };

@@ -30,8 +30,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
     /// <summary>The hash of the client's password if its node may have missed a revocation; otherwise empty.</summary>
     public ReadOnlySpan<byte> UnconfirmedPassword { get; init; }
 
-    /// <summary>Whether the client's node does not configure that password, so that only the log can have it.</summary>
-    public bool NeedsStoredPassword { get; init; }
+    /// <summary>What the login with that password needs from the replicated users.</summary>
+    public LoginNeeds Needs { get; init; }
 }
 
 /// <summary>
@@ -42,7 +42,8 @@ internal readonly ref struct RequestUser(long revision, bool isShared, ReadOnlyS
 /// <remarks>
 /// <para>
 /// User, the general layout: kind, revision (8 bytes), flags (1), name length (4), name, inner payload. From
-/// <see cref="GroupVersion.CurrentPasswords"/> on, a flag can announce a password's hash (64) after the name.
+/// <see cref="GroupVersion.CurrentPasswords"/> on, a flag can announce a password's hash (64) after the name. The flags
+/// then include the <see cref="LoginNeeds"/>.
 /// </para>
 /// <para>
 /// DefaultUser: the kind alone. It stands for the default user of a cluster whose users have never changed.
@@ -60,12 +61,11 @@ internal static class UserPayload
     private const int AnonymousSize = 1 + 8 + 8;
     private const int SharedFlag = 1;
     private const int PasswordFlag = 2;
-    private const int StoredPasswordFlag = 4;
 
     private static readonly byte[] DefaultUserHeader = [EntryPayload.DefaultUser];
 
     public static byte[] Header(
-        string user, long revision, bool isShared, string unconfirmedPassword = "", bool needsStoredPassword = false)
+        string user, long revision, bool isShared, string unconfirmedPassword = "", LoginNeeds needs = LoginNeeds.None)
     {
         bool hasPassword = unconfirmedPassword.Length > 0;
         if (user == AclUser.DefaultName && revision == 0 && !hasPassword)
@@ -73,10 +73,7 @@ internal static class UserPayload
 
         byte[] text = AclText.Bytes(user + unconfirmedPassword);
         byte[] header = new byte[NameAt + text.Length];
-        int flags = (isShared ? SharedFlag : 0) | (hasPassword ? PasswordFlag : 0);
-        if (hasPassword && needsStoredPassword)
-            flags |= StoredPasswordFlag;
-
+        int flags = (isShared ? SharedFlag : 0) | (hasPassword ? PasswordFlag | (int)needs : 0);
         new ByteWriter(header).Put(EntryPayload.User).Put(revision).Put((byte)flags).Put(user.Length).Put(text);
         return header;
     }
@@ -136,7 +133,7 @@ internal static class UserPayload
         user = new RequestUser(revision, (flags & SharedFlag) != 0, payload.Slice(NameAt, length))
         {
             UnconfirmedPassword = payload.Slice(NameAt + length, passwordLength),
-            NeedsStoredPassword = (flags & StoredPasswordFlag) != 0,
+            Needs = (LoginNeeds)(flags & ~(SharedFlag | PasswordFlag)),
         };
         payload = payload[(NameAt + length + passwordLength)..];
         return true;

@@ -20,7 +20,8 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     /// </summary>
     public UserToCheck? Prepare(in RequestUser user, ref ICaller? caller)
     {
-        bool isLockedOut = _users.LocksOut(user.AdmittedAt) || HasRevokedLogin(user);
+        bool hasRevokedLogin = HasRevokedLogin(user);
+        bool isLockedOut = _users.LocksOut(user.AdmittedAt) || hasRevokedLogin;
         if (user.Revision == _users.Revision && !isLockedOut)
             return null;
 
@@ -30,7 +31,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         // IsShared means that the user was in the replicated state when the request was first checked. If such a user
         // is missing now, it was deleted, which cannot happen to the default user.
         bool mayBeDeleted = user.IsShared && name != AclUser.DefaultName;
-        if (!isReplicated && !mayBeDeleted)
+        if (!isReplicated && !mayBeDeleted && !hasRevokedLogin)
             return null; // the user exists only in one node's configuration, so no entry can have changed its rights
 
         if (rights is not null)
@@ -67,8 +68,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     }
 
     private bool HasRevokedLogin(in RequestUser user) => !user.UnconfirmedPassword.IsEmpty
-        && _users.Rejects(
-            AclText.Decode(user.Name), AclText.Decode(user.UnconfirmedPassword), user.NeedsStoredPassword);
+        && _users.Rejects(AclText.Decode(user.Name), AclText.Decode(user.UnconfirmedPassword), user.Needs);
 
     private string? RefusalOf(CommandArgs args, bool isTransaction, UserToCheck user)
     {

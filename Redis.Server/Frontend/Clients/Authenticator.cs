@@ -40,13 +40,14 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
             session.EarlierLogins = [];
 
         string hash = AclPassword.Hash(password);
-        bool isConfigured = users.ConfiguredPasswordsOf(user.Name).Contains(hash);
+        LoginNeeds needs = users.NeedsOf(user.Name, hash);
+        bool isConfigured = !needs.HasFlag(LoginNeeds.StoredPassword);
         session.IsAuthenticated = true;
         session.AdmittedAt = NoAdmissionTime;
         session.Login = new ClientLogin(user, hash, users.Table) // also sets session.User
         {
             IsUnconfirmed = aclUser is not null && !users.UsesFile,
-            IsConfigured = isConfigured,
+            Needs = needs,
             LacksRequirePass = isRequirePassPending && user == users.Default && !isConfigured && peerUser is null,
         };
         session.PeerUser = peerUser;
@@ -86,7 +87,7 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
             {
                 User = aclUser,
                 IsUnconfirmed = !users.UsesFile,
-                IsConfigured = users.ConfiguredPasswordsOf(aclUser.Name).Contains(passwordHash),
+                Needs = users.NeedsOf(aclUser.Name, passwordHash),
             };
         }
     }

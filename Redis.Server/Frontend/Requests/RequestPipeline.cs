@@ -472,7 +472,7 @@ internal sealed class RequestPipeline
         string user = session.User.Name;
         long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
         _requests.UserHeader =
-            _userHeaders.ForClient(user, admittedAt, _gate.LoginGuard.PasswordForHeader, session.Login.IsConfigured);
+            _userHeaders.ForClient(user, admittedAt, _gate.LoginGuard.PasswordForHeader, session.Login.Needs);
     }
 
     /// <summary>

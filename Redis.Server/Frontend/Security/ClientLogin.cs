@@ -12,8 +12,8 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     /// <summary>Whether the users that accepted the password may have been stale. Thread-safe.</summary>
     public bool IsUnconfirmed { get => _isUnconfirmed; set => _isUnconfirmed = value; }
 
-    /// <summary>Whether this node's configuration had the password at the time of the login.</summary>
-    public bool IsConfigured { get; init; }
+    /// <summary>What this node's configuration did not provide at the time of the login.</summary>
+    public LoginNeeds Needs { get; init; }
 
     /// <summary>Whether it lacks a requirepass that the node did not demand yet. No other node can check it.</summary>
     public bool LacksRequirePass { get; init; }

@@ -140,12 +140,27 @@ internal sealed class UserDirectory
     public bool IsRevoked(ClientLogin login)
     {
         string name = login.User.Name;
-        if (!login.IsUnconfirmed || !IsReplicated(name))
+        if (!login.IsUnconfirmed)
             return false;
-        if (login.LacksRequirePass || ConfiguredPasswordsOf(name).Count == 0)
+        if (IsReplicated(name) && (login.LacksRequirePass || ConfiguredPasswordsOf(name).Count == 0))
             return !login.IsStillValid;
 
-        return Replicated.Rejects(name, login.Password);
+        return Replicated.Rejects(name, login.Password, login.Needs);
+    }
+
+    /// <summary>Compares an accepted login with this node's configuration.</summary>
+    public LoginNeeds NeedsOf(string name, string hash)
+    {
+        LoginNeeds needs = FindLocal(name)?.Accepts(hash) == true ? LoginNeeds.None : LoginNeeds.StoredUser;
+        IReadOnlyList<string> configured = ConfiguredPasswordsOf(name);
+        if (configured.Contains(hash))
+            return needs;
+
+        bool isPasswordPending = name == DefaultName && IsRequirePassPending;
+        if (configured.Count > 0 && !isPasswordPending)
+            needs |= LoginNeeds.OverriddenPasswords;
+
+        return needs | LoginNeeds.StoredPassword;
     }
 
     /// <summary>

@@ -20,7 +20,7 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
     UserDirectory users)
 {
-    private (string? User, long Revision, long AdmittedAt, string? Password, bool IsConfigured) _key;
+    private (string? User, long Revision, long AdmittedAt, string? Password, LoginNeeds Needs) _key;
     private byte[]? _header;
 
     /// <summary>
@@ -33,8 +33,8 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
     /// not logged in, and 0 if there is no time to check.
     /// </param>
     /// <param name="password">The hash of an unconfirmed login's password (<see cref="LoginGuard"/>), or empty.</param>
-    /// <param name="isConfigured">Whether this node's configuration has that password.</param>
-    public byte[]? ForClient(string user, long admittedAt = 0, string password = "", bool isConfigured = false)
+    /// <param name="needs">What that login needs from the replicated users.</param>
+    public byte[]? ForClient(string user, long admittedAt = 0, string password = "", LoginNeeds needs = LoginNeeds.None)
     {
         if (group.AppliedVersion < GroupVersion.OrderedRights || !users.AreReplicated(nodeStatus))
             return null;
@@ -47,11 +47,11 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
             admittedAt = 0;
 
         long revision = users.Replicated.Revision;
-        if (_key != (user, revision, admittedAt, password, isConfigured))
+        if (_key != (user, revision, admittedAt, password, needs))
         {
-            _key = (user, revision, admittedAt, password, isConfigured);
+            _key = (user, revision, admittedAt, password, needs);
             _header = admittedAt > 0 ? UserPayload.AnonymousHeader(revision, admittedAt)
-                : UserPayload.Header(user, revision, users.Replicated.TryFind(user, out _), password, !isConfigured);
+                : UserPayload.Header(user, revision, users.Replicated.TryFind(user, out _), password, needs);
         }
 
         return _header;

@@ -1,0 +1,166 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Security;
+
+/// <summary>A restore returns a user to its configured passwords, while one node still has the later ones.</summary>
+[TestFixture(GroupVersion.CurrentPasswords - 1)]
+[TestFixture(GroupVersion.CurrentPasswords)]
+internal sealed class RestoredPasswordTests(int version) : FreshSimulation
+{
+    private const string Rights = "~* &* +@all";
+
+    [TestCase("app", "on >old", "", "new", false)]
+    [TestCase("app", "on >old", "-flushall", "new", false)]
+    [TestCase("app", "on >old", "-flushall", "old", true)]
+    [TestCase("app", "on >old", ">new", "new", true)]
+    [TestCase("default", "on >old", "", "new", false)]
+    [TestCase("default", "on >old", "", "old", true)]
+    [TestCase("default", "off >old", "", "old", false)]
+    [TestCase("default", "on nopass", "", "new", true)]
+    public void ALogin_WritesAndStays_OnlyIfTheRestoredUserAcceptsIt(
+        string user, string configured, string ruleInBackup, string password, bool isValid)
+    {
+        Start($"--user {user} {configured} {Rights}");
+        RestoreWithoutNode3(user, ruleInBackup);
+
+        AssertAccess(user, password, isValid);
+    }
+
+    /// <summary>Before group version 11, the stored "nopass" overrides requirepass.</summary>
+    [Test]
+    public void AStoredNoPass_AdmitsNobody_WhereRequirePassApplies([Values("old", "new")] string password)
+    {
+        Start($"--user default on nopass {Rights} --requirepass old");
+        RestoreWithoutNode3("default", "-flushall");
+
+        AssertAccess("default", password, isValid: password == "old" || version < GroupVersion.CurrentPasswords);
+    }
+
+    [Test]
+    public void AMonitor_IsClosed_OnlyIfTheRestoreRevokedItsPassword([Values] bool getsSnapshot)
+    {
+        Start($"--user app on >old {Rights}");
+        RestoreWithoutNode3("app", "");
+        SimulatedClient valid = Monitor("old"), revoked = Monitor("new");
+        Heal(getsSnapshot);
+
+        Assert.That((valid.IsClosed, revoked.IsClosed), Is.EqualTo((false, true)));
+    }
+
+    [Test]
+    public void AStoredPassword_StaysValid_WhileItsNodeLoadsASnapshot()
+    {
+        Start($"--user app on >old {Rights}");
+        Administer("ACL SETUSER app >new");
+        CutOffNode3();
+        Administer("SET k v");
+        SimulatedClient client = Monitor("new");
+        Heal(getsSnapshot: true);
+
+        Assert.That(client.IsClosed, Is.False);
+    }
+
+    [Test]
+    public void AClientThatLoggedInBeforeTheRestore_StaysLoggedIn()
+    {
+        Start($"--user app on >old {Rights}");
+        byte[] backup = BackUp();
+        Administer("ACL SETUSER app >new");
+        SimulatedClient client = Cluster[3].Connect();
+        Assert.That(client.Call("AUTH app new"), Is.EqualTo("OK"));
+        Restore(backup);
+        Cluster.RunFor(500);
+
+        Assert.That(client.Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    private void AssertAccess(string user, string password, bool isValid)
+    {
+        SimulatedClient idle = LogIn(user, password), writer = LogIn(user, password);
+        Cluster[3].WithholdEntries();
+        Cluster.Network.Heal();
+        Cluster.RunUntil(() => Cluster[3].KnowsLeader);
+        writer.Send("SET k v");
+        Cluster.RunFor(200);
+        Cluster[3].WithholdEntries(false);
+        Cluster.RunFor(1000);
+
+        Assert.That((Administer("GET k"), idle.IsClosed, writer.IsClosed),
+            Is.EqualTo((isValid ? "v" : "nil", !isValid, !isValid)));
+    }
+
+    private void Start(string users)
+    {
+        string options = $"{users} --user admin on >admin {Rights} --raft.cluster-user nodes --raft.cluster-password n";
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = options }) { VersionLimit = version };
+        Cluster.Form();
+    }
+
+    /// <summary>Without a rule, the backup lacks the user. Node 3 is left with the additional password "new".</summary>
+    private void RestoreWithoutNode3(string user, string ruleInBackup)
+    {
+        if (ruleInBackup.Length > 0)
+            Administer($"ACL SETUSER {user} {ruleInBackup}");
+
+        byte[] backup = BackUp();
+        Administer($"ACL SETUSER {user} on >old >new");
+        CutOffNode3();
+        Restore(backup);
+    }
+
+    private void CutOffNode3()
+    {
+        Cluster.Converge();
+        Cluster.Network.Partition(3);
+        Cluster.RunUntil(() => !Cluster[3].KnowsLeader);
+    }
+
+    private void Heal(bool getsSnapshot)
+    {
+        if (getsSnapshot)
+            Cluster[1].Compact();
+
+        Cluster.Network.Heal();
+        Cluster.Converge();
+        Cluster.RunFor(1000);
+    }
+
+    private byte[] BackUp()
+    {
+        Cluster.Converge();
+        Cluster[1].Compact();
+        return Cluster[1].ReadSnapshot();
+    }
+
+    private void Restore(byte[] backup)
+    {
+        string id = Administer("RAFT.RESTORE BEGIN REPLACE");
+        Administer($"RAFT.RESTORE PIECE {id} 0 \"{string.Concat(backup.Select(octet => $"\\x{octet:x2}"))}\"");
+        Administer($"RAFT.RESTORE CHECK {id}");
+        Administer($"RAFT.RESTORE END {id}");
+    }
+
+    private SimulatedClient LogIn(string user, string password)
+    {
+        SimulatedClient client = Cluster[3].Connect();
+        Assert.That(client.Call($"AUTH {user} {password}"), Is.EqualTo("OK"));
+        return client;
+    }
+
+    private SimulatedClient Monitor(string password)
+    {
+        SimulatedClient client = LogIn("app", password);
+        Assert.That(client.Call("MONITOR"), Is.EqualTo("OK"));
+        return client;
+    }
+
+    private string Administer(string request)
+    {
+        using SimulatedClient admin = Cluster[1].Connect();
+        string reply = admin.Pipeline("AUTH admin admin", request)[1];
+        Assert.That(reply, Does.Not.StartWith("-"));
+        return reply;
+    }
+}
