@@ -76,6 +76,37 @@ internal sealed class RestoredPasswordTests(int version) : FreshSimulation
         Assert.That(client.Call("SET k v"), Is.EqualTo("OK"));
     }
 
+    [TestCase("on >old", true)]
+    [TestCase("off nopass", true)]
+    [TestCase("on nopass", false)]
+    public void AnAnonymousClient_IsClosed_OnlyIfItCameAfterTheRestoreLockedItOut(string configured, bool isLocked)
+    {
+        Start($"--user default {configured} {Rights}");
+        byte[] backup = BackUp();
+        Administer("ACL SETUSER default on nopass");
+        CutOffNode3();
+        SimulatedClient[] earlier = [Cluster[1].Connect(), Cluster[3].Connect()];
+        Cluster.RunFor(100);
+        Restore(backup);
+        Cluster.RunFor(100);
+        SimulatedClient later = Cluster[3].Connect();
+        Assert.That(later.Call("SELECT 0"), Is.EqualTo("OK"));
+        Heal(getsSnapshot: false);
+
+        Assert.That(later.IsClosed, Is.EqualTo(isLocked));
+        Assert.That(Array.ConvertAll(earlier, client => client.Call("SET k v")), Is.All.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AnAnonymousClient_StaysLoggedIn_WhenConfigSetAddsAPassword()
+    {
+        Start("");
+        Restore(BackUp());
+        Cluster.RunFor(100);
+
+        Assert.That(Cluster[3].Connect().Pipeline("CONFIG SET requirepass new", "SET k v"), Is.All.EqualTo("OK"));
+    }
+
     private void AssertAccess(string user, string password, bool isValid)
     {
         SimulatedClient idle = LogIn(user, password), writer = LogIn(user, password);

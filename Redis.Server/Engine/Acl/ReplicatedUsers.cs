@@ -38,7 +38,6 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     private long _revision;
     private long _lockedAt;
-    private bool _isReplacing;
 
     public bool IsUserData => true;
 
@@ -63,8 +62,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// </summary>
     public long LockedAt => Volatile.Read(ref _lockedAt);
 
-    /// <summary>The time of the change that is being reported; 0 for a snapshot, which does not record it.</summary>
-    public long TimeOfChange => _isReplacing ? 0 : EntryTime();
+    /// <summary>
+    /// The time of the change that is being reported, or null if there is none. It is 0 for a snapshot, which does not
+    /// record it.
+    /// </summary>
+    public long? TimeOfChange { get; private set; }
 
     public static ReplicatedUsers Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ReplicatedUsers(owner.Table, static _ => { }));
@@ -212,12 +214,12 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         RdbExtras extras = [];
         SaveUsers(extras);
-        ReplaceAllUsers(extras, GroupVersion.Newest, narrowed: []);
+        ReplaceAllUsers(extras, GroupVersion.Newest, narrowed: [], time: 0);
     }
 
     public void Restore(RdbExtras extras)
     {
-        ReplaceAllUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)]);
+        ReplaceAllUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)], time: 0);
         Volatile.Write(ref _lockedAt, Number(LockedAtField));
         Revision = Number(RevisionField);
 
@@ -226,7 +228,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public void RestoreBackup(RdbExtras extras)
     {
-        ReplaceAllUsers(extras, Version(), narrowed: []); // earlier releases apply this entry too
+        ReplaceAllUsers(extras, Version(), narrowed: [], EntryTime()); // earlier releases apply this entry too
         UpdateLockedAtAndRevision();
     }
 
@@ -237,8 +239,15 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     private void PublishChange(string name)
     {
-        changed(name);
+        ReportChange(name, EntryTime());
         UpdateLockedAtAndRevision(); // last, see Revision
+    }
+
+    private void ReportChange(string name, long time)
+    {
+        TimeOfChange = time;
+        changed(name);
+        TimeOfChange = null;
     }
 
     private void UpdateLockedAtAndRevision()
@@ -296,7 +305,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             extras.Add(NarrowedField, AclText.Bytes(text));
     }
 
-    private void ReplaceAllUsers(RdbExtras extras, int groupVersion, HashSet<string> narrowed)
+    private void ReplaceAllUsers(RdbExtras extras, int groupVersion, HashSet<string> narrowed, long time)
     {
         AclRules rules = AclRules.ForSerialized(table, groupVersion);
         HashSet<string> names = [.. _users.Keys];
@@ -315,11 +324,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         }
 
         _users = users.ToImmutable();
-        _isReplacing = true;
         foreach (string name in names)
-            changed(name);
-
-        _isReplacing = false;
+            ReportChange(name, time);
     }
 
     /// <param name="Rights">Null for a tombstone.</param>

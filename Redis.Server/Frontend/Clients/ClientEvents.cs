@@ -114,18 +114,21 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     }
 
     /// <summary>
-    /// Beside "user default nopass", requirepass applies only once the node has loaded the replicated user. No entry
-    /// has set that password, so nothing else would end the clients that came while the node started, joined or lagged.
+    /// An entry can make a configured password apply: a restore does, and so does the first change of the default user
+    /// if requirepass stands beside "user default nopass". The log does not have that password, so nothing else would
+    /// end the clients that came while the node started, joined or lagged.
     /// </summary>
     private void DisconnectIfAdmittedWhileBehind(AclUser user, AclRights before)
     {
-        bool hasGainedPassword = before.NeedsNoPassword && !user.Rights.NeedsNoPassword;
-        if (!hasGainedPassword || !users.Replicated.InheritsPasswords(user.Name))
+        if (!before.NeedsNoPassword || user.Rights is { NeedsNoPassword: true, IsEnabled: true })
             return;
-        if (users.FindLocal(user.Name) is not { NeedsNoPassword: true })
-            return; // CONFIG SET has set it
-        if (users.ConfiguredPasswordsOf(user.Name).Count == 0)
-            return; // an entry has set it
+        if (users.Replicated.TimeOfChange is not { } changedAt)
+            return; // the configuration has changed, for example by CONFIG SET
+
+        bool inheritsPassword =
+            users.Replicated.InheritsPasswords(user.Name) && users.ConfiguredPasswordsOf(user.Name).Count > 0;
+        if (users.IsReplicated(user.Name) && !inheritsPassword)
+            return; // the stored user refuses these clients
 
         foreach (ClientConnection client in clients.InAnyOrder)
         {
@@ -138,7 +141,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             if (one.Login.User != user || one.Login.IsStillValid)
                 return false;
 
-            return group.IsReplayingLog || one.Login.IsUnconfirmed || one.AdmittedAt > users.Replicated.TimeOfChange;
+            return group.IsReplayingLog || one.Login.IsUnconfirmed || one.AdmittedAt > changedAt;
         }
     }
 
