@@ -168,7 +168,7 @@ internal sealed class RestoredPasswordTests(int version) : FreshSimulation
     private void Restore(byte[] backup)
     {
         string id = Administer("RAFT.RESTORE BEGIN REPLACE");
-        Administer($"RAFT.RESTORE PIECE {id} 0 \"{string.Concat(backup.Select(octet => $"\\x{octet:x2}"))}\"");
+        Administer($"RAFT.RESTORE PIECE {id} 0 {Request.Quote(backup)}");
         Administer($"RAFT.RESTORE CHECK {id}");
         Administer($"RAFT.RESTORE END {id}");
     }

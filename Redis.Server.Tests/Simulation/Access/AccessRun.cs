@@ -163,8 +163,7 @@ internal sealed class AccessRun : IDisposable
         }
 
         string id = Administer("RAFT.RESTORE BEGIN REPLACE");
-        string escaped = string.Concat(file.Select(octet => $"\\x{octet:x2}"));
-        Administer($"RAFT.RESTORE PIECE {id} 0 \"{escaped}\"");
+        Administer($"RAFT.RESTORE PIECE {id} 0 {Request.Quote(file)}");
         Administer($"RAFT.RESTORE CHECK {id}");
         _model.Change(users, () =>
         {
