@@ -18,7 +18,7 @@ internal static class GroupVersion
     public const int OldestPeer = 4;
 
     /// <summary>The highest version that this release supports.</summary>
-    public const int Newest = 11;
+    public const int Newest = 12;
 
     /// <summary>
     /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="Rdb.HashFieldExpiries"/>).
@@ -392,4 +392,13 @@ internal static class GroupVersion
 
     /// <summary>A small hash with expiring fields counts no table (<see cref="Store.KeySize"/>).</summary>
     public const int PackedFieldExpiries = 11;
+
+    /// <summary>A client can release the stored replies of its tokens.</summary>
+    public const int ReleasedTokens = 12;
+
+    /// <summary>A password that all members have stopped demanding is not stored.</summary>
+    public const int RetiredPasswords = 12;
+
+    /// <summary>RESTORE accepts a newer RDB version for the types whose encoding is known.</summary>
+    public const int FuturePayloads = 12;
 }
