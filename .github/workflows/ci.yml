@@ -59,7 +59,7 @@ jobs:
         with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       # The tests of the manual make machines of user namespaces, and those of full disks mount file systems as root.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -68,12 +68,12 @@ jobs:
         run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run --full
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SCALE=10 .ci/run --nightly
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         if: failure()
         with: {name: test-results, path: artifacts/test-results}
       - if: ${{ !cancelled() && hashFiles('artifacts/benchmarks/allocations.md') != '' }}
         run: cat artifacts/benchmarks/allocations.md >> "$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore, overwrite: true}
 
@@ -106,12 +106,12 @@ jobs:
         with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo git config --system --add safe.directory '*'
       - run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run --release ${{ matrix.part }}
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         if: failure()
         with: {name: "part-${{ matrix.part }}", path: artifacts/parts}
 
@@ -153,7 +153,7 @@ jobs:
       - run: dotnet tool restore
       - run: dotnet cake --target=PackageCheck --target=ApiCompatibility
       - run: dotnet cake --target=ApiReference
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         with: {name: api-reference, path: artifacts/api, overwrite: true}
 
   publish:
@@ -170,7 +170,7 @@ jobs:
       - run: dotnet tool restore
       - run: dotnet cake --target=PublishCheck
       - run: dotnet cake --target=Release
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         with: {name: release, path: artifacts/release, overwrite: true}
 
   # Each archive on its platform. The release leaves out a platform that fails here, and needs only linux-x64.
@@ -194,7 +194,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: release, path: artifacts/release}
       - run: .ci/publish.sh start artifacts ${{ matrix.platform }} 6379
         timeout-minutes: 5
@@ -209,7 +209,7 @@ jobs:
           sudo buildah pull docker.io/library/debian:bookworm-slim
           sudo env BUILDAH_ISOLATION=chroot "PUBLISH_PROJECT_URL=$PUBLISH_PROJECT_URL" \
             .ci/publish.sh images artifacts ${{ matrix.platform }}
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         if: startsWith(github.ref, 'refs/tags/v')
         with: {name: "started-${{ matrix.platform }}", path: artifacts/started, overwrite: true}
 
@@ -222,7 +222,7 @@ jobs:
       run: {shell: bash}
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: release, path: downloaded}
       - name: Compose, from source
         env: {COMPOSE_FILE: docs/deploy/compose.yml}
@@ -302,11 +302,11 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: release, path: artifacts/release}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {pattern: "started-*", path: artifacts/started, merge-multiple: true}
       # Without root, buildah needs a user namespace.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -314,7 +314,7 @@ jobs:
       # Trusted publishing: the feed gives this job a short-lived key.
       - id: feed
         if: vars.NUGET_USER != ''
-        uses: NuGet/login@v1
+        uses: NuGet/login@v1.2.0
         with: {user: "${{ vars.NUGET_USER }}"}
       - run: PATH="$RUNNER_TEMP/tools/helm/bin:$PATH" .ci/publish.sh release artifacts "$GITHUB_REF_NAME"
         env:
@@ -350,14 +350,14 @@ jobs:
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server redis-tools && sudo service redis-server stop
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: |
           micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8.0
           echo "REDIS8_SERVER=$RUNNER_TEMP/redis8/bin/redis-server" >> "$GITHUB_ENV"
       - run: dotnet tool restore
       - run: ${{ matrix.command }}
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         if: failure()
         with: {name: "failed-${{ strategy.job-index }}", path: artifacts/chaos, if-no-files-found: ignore}
 
@@ -373,22 +373,22 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server && sudo service etcd stop
       - run: micromamba create -y -p "$RUNNER_TEMP/redis8" -c conda-forge redis-server=8.8.0
       - run: dotnet build benchmarks -c Release
       - run: dotnet build benchmarks/LibraryBenchmark -c Release --artifacts-path "$RUNNER_TEMP/library"
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v5
         with: {path: history, key: "${{ env.HISTORY_KEY }}", restore-keys: benchmark-}
       - id: measure
         run: |
           PATH="$RUNNER_TEMP/redis8/bin:$PATH" python3 .ci/benchmarks.py history "$(date -u +%F-%H%M)-${GITHUB_SHA::8}" \
             benchmarks/bin/Release/net10.0/benchmarks "$RUNNER_TEMP/library/bin/LibraryBenchmark/release/LibraryBenchmark" \
             >> "$GITHUB_STEP_SUMMARY"
-      - uses: actions/cache/save@v4
+      - uses: actions/cache/save@v5
         if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}
         with: {path: history, key: "${{ env.HISTORY_KEY }}"}
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}
         with: {name: benchmark-history, path: history, retention-days: 90, overwrite: true}
