@@ -13,18 +13,16 @@ internal static class Program
     {
         switch (arguments)
         {
-            case ["simulate", string seconds, .. string[] rest] when rest.Length <= 2:
+            case ["simulate", string length, .. string[] rest] when rest.Length <= 2:
                 int first = rest.Length > 0 ? Number(rest[0]) : Random.Shared.Next(1_000_000_000);
                 int mostFailures = rest.Length > 1 ? Number(rest[1]) : 1;
-                return ServerSoak.Run(first, TimeSpan.FromSeconds(Number(seconds)), mostFailures, Console.Out) ? 0 : 1;
-            case ["simulate-groups", string seconds, string seed]:
-                return ShardedScheduleTests.Soak(
-                    Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
-            case ["generate-logs", string seconds, string seed]:
-                return GeneratedLogProperties.Soak(
-                    Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
-            case ["simulate-access", string seconds, string seed]:
-                return AccessRun.Soak(Number(seed), TimeSpan.FromSeconds(Number(seconds)), Console.Out) ? 0 : 1;
+                return ServerSoak.Run(first, SoakLength.Parse(length), mostFailures, Console.Out) ? 0 : 1;
+            case ["simulate-groups", string length, string seed]:
+                return ShardedScheduleTests.Soak(Number(seed), SoakLength.Parse(length), Console.Out) ? 0 : 1;
+            case ["generate-logs", string length, string seed]:
+                return GeneratedLogProperties.Soak(Number(seed), SoakLength.Parse(length), Console.Out) ? 0 : 1;
+            case ["simulate-access", string length, string seed]:
+                return AccessRun.Soak(Number(seed), SoakLength.Parse(length), Console.Out) ? 0 : 1;
             case ["print", string seed]:
                 Console.WriteLine(ScheduleOf(seed));
                 return 0;
@@ -43,9 +41,10 @@ internal static class Program
                 return 0;
             default:
                 Console.Error.WriteLine(
-                    "usage: simulate SECONDS [FIRST-SEED [FAILURES]] | print SEED | shrink SEED|FILE | replay SEED|FILE"
-                    + " | simulate-groups SECONDS FIRST-SEED | replay-groups FILE | build-release COMMIT"
-                    + " | generate-logs SECONDS FIRST-SEED | simulate-access SECONDS FIRST-SEED");
+                    "usage: simulate LENGTH [FIRST-SEED [FAILURES]] | print SEED | shrink SEED|FILE | replay SEED|FILE"
+                    + " | simulate-groups LENGTH FIRST-SEED | replay-groups FILE | build-release COMMIT"
+                    + " | generate-logs LENGTH FIRST-SEED | simulate-access LENGTH FIRST-SEED"
+                    + "\nLENGTH is SECONDS, or SECONDS,SEEDS for a minimum number of seeds");
                 return 2;
         }
     }

@@ -125,8 +125,8 @@ public sealed class GeneratedLogProperties
         Assert.That(UnsavedState.Names.Except(fields), Is.Empty);
     }
 
-    /// <summary>Runs one seed after another until the time is up. Returns false at the first failure.</summary>
-    internal static bool Soak(int firstSeed, TimeSpan duration, TextWriter output)
+    /// <summary>Runs one seed after another until the soak is over. Returns false at the first failure.</summary>
+    internal static bool Soak(int firstSeed, SoakLength length, TextWriter output)
     {
         long began = TimeProvider.System.GetTimestamp();
         int seed = firstSeed;
@@ -138,7 +138,7 @@ public sealed class GeneratedLogProperties
                 RunApplications(seed, new Thresholds());
                 seed++;
             }
-            while (TimeProvider.System.GetElapsedTime(began) < duration);
+            while (!length.IsOver(TimeProvider.System.GetElapsedTime(began), seed - firstSeed));
         }
         catch (SimulationException failure)
         {

@@ -45,19 +45,19 @@ internal sealed class ShardedScheduleTests
     }
 
     /// <summary>
-    /// Runs seeds until the time is up, and returns whether all held. With no time, it traces one seed.
+    /// Runs seeds until the soak is over, and returns whether all held. With no time, it traces one seed.
     /// </summary>
-    public static bool Soak(int first, TimeSpan duration, TextWriter output)
+    public static bool Soak(int first, SoakLength length, TextWriter output)
     {
         Stopwatch watch = Stopwatch.StartNew();
         List<Dictionary<string, int>> runs = [];
         int seed = first;
-        for (; seed == first || watch.Elapsed < duration; seed++)
+        for (; !length.IsOver(watch.Elapsed, seed - first); seed++)
         {
             try
             {
                 ShardedSchedule schedule = ShardedSchedule.Of(seed);
-                runs.Add(ShardedRun.Run(schedule, duration == TimeSpan.Zero ? output.WriteLine : null));
+                runs.Add(ShardedRun.Run(schedule, length.IsTrace ? output.WriteLine : null));
             }
             catch (SimulationException exception)
             {

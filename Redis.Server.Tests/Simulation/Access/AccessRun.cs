@@ -51,8 +51,8 @@ internal sealed class AccessRun : IDisposable
         return (run._clients.Sum(client => client.Served), run._clients.Sum(client => client.Refused));
     }
 
-    /// <summary>Runs seeds until the time is up. With a duration of zero, it traces one seed.</summary>
-    public static bool Soak(int firstSeed, TimeSpan duration, TextWriter output)
+    /// <summary>Runs seeds until the soak is over. With a duration of zero, it traces one seed.</summary>
+    public static bool Soak(int firstSeed, SoakLength length, TextWriter output)
     {
         long began = TimeProvider.System.GetTimestamp();
         (int seed, int failures) = (firstSeed, 0);
@@ -60,7 +60,7 @@ internal sealed class AccessRun : IDisposable
         {
             try
             {
-                Run(seed, duration == TimeSpan.Zero ? output.WriteLine : null);
+                Run(seed, length.IsTrace ? output.WriteLine : null);
             }
             catch (SimulationException failure)
             {
@@ -70,7 +70,7 @@ internal sealed class AccessRun : IDisposable
 
             seed++;
         }
-        while (TimeProvider.System.GetElapsedTime(began) < duration);
+        while (!length.IsOver(TimeProvider.System.GetElapsedTime(began), seed - firstSeed));
         output.WriteLine($"{seed - firstSeed} seeds from {firstSeed}: {failures} failed");
         return failures == 0;
     }

@@ -10,10 +10,10 @@ internal static class ServerSoak
     private const int ShrinkRuns = 400;
 
     /// <summary>
-    /// Runs seeds on all processors until the time is up or so many have failed. The soak passes if none has failed,
+    /// Runs seeds on all processors until the soak is over or so many have failed. The soak passes if none has failed,
     /// and at most one percent were late during a fault.
     /// </summary>
-    public static bool Run(int firstSeed, TimeSpan duration, int mostFailures, TextWriter output)
+    public static bool Run(int firstSeed, SoakLength length, int mostFailures, TextWriter output)
     {
         Stopwatch watch = Stopwatch.StartNew();
         TimeSpan before = Environment.CpuUsage.TotalTime;
@@ -30,7 +30,8 @@ internal static class ServerSoak
 
         void RunSeeds()
         {
-            while (watch.Elapsed < duration && Volatile.Read(ref failures) < mostFailures)
+            while (!length.IsOver(watch.Elapsed, Volatile.Read(ref seeds))
+                && Volatile.Read(ref failures) < mostFailures)
             {
                 int seed = firstSeed + Interlocked.Increment(ref seeds) - 1;
                 ServerSchedule schedule = ServerScheduleGenerator.Generate(seed);
