@@ -2,6 +2,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Replica;
+using Redis.Server.Tests.Engine.Rdb;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Releases;
@@ -24,6 +25,46 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
 
         AssertVersion(GroupVersion.Newest);
         Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Is.EqualTo("OK"));
+    }
+
+    /// <summary>Node 2 replays the raise after a restart, and node 3 receives a later snapshot.</summary>
+    [Test]
+    public void TheRaise_KeepsDataUsersAndTokens_AndTurnsTheNewRulesOn([Range(9, Previous)] int former)
+    {
+        const string once = "RAFT.ONCE token INCR count";
+        string payload = FuturePayloadTests.Stamp([0, 1, (byte)'v', .. new byte[RdbFormat.DumpFooterLength]], 81);
+        string restore = new Request("RESTORE", "restored", "0", payload).ToString();
+        string[] writes =
+        [
+            once, "HSETEX hash EX 9000 FIELDS 2 a 1 b 2", "XADD jobs 1-0 f v", "XADD jobs 2-0 f v",
+            "XGROUP CREATE jobs g 0", "XREADGROUP GROUP g c STREAMS jobs >", "XTRIM jobs MINID 2",
+            "ACL SETUSER app on >secret ~* +@read",
+        ];
+        string[] reads = [once, "HGETALL hash", "HEXPIRETIME hash FIELDS 1 a", "XPENDING jobs g", "ACL GETUSER app"];
+        Form(former);
+        foreach (string write in writes)
+            Assert.That(Cluster[2].Call(write), Does.Not.Contain("ERR"), write);
+
+        Assert.That(Cluster[2].Call(restore), Does.Contain("payload version"));
+        string[] expected = [.. reads.Select(Cluster[2].Call)];
+        Cluster.Converge();
+        Cluster[2].Compact();
+
+        Cluster.VersionLimit = GroupVersion.Newest;
+        Cluster.RunUntil(() => Cluster[2].Server.Host.GroupVersion == GroupVersion.Newest);
+        Cluster[3].Crash();
+        Assert.That(Cluster[2].Call(restore), Is.EqualTo("OK"));
+        Cluster[1].Compact();
+        Cluster[2].Restart();
+        Cluster[3].Start();
+
+        AssertVersion(GroupVersion.Newest);
+        Assert.That(Cluster[3].Call("INFO raft"), Does.Contain("raft_snapshots_received:1"));
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            Assert.That(reads.Select(node.Call), Is.EqualTo(expected));
+            Assert.That(node.Call("MGET count restored"), Is.EqualTo("[1, v]"));
+        }
     }
 
     [Test]

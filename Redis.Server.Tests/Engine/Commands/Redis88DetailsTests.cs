@@ -91,7 +91,7 @@ internal sealed class Redis88DetailsTests
     [TestCase(GroupVersion.Newest, 15, RdbType.String, "+OK")]
     [TestCase(GroupVersion.Newest, 14, RdbType.Array, "an array of Redis 8.8")]
     [TestCase(GroupVersion.Newest, 15, RdbType.FirstHashTemplate, "a hash with a template of Redis 8.10")]
-    [TestCase(GroupVersion.Newest, 16, RdbType.String, "payload version")]
+    [TestCase(GroupVersion.FuturePayloads - 1, 16, RdbType.String, "payload version")]
     [TestCase(Older, 15, RdbType.String, "payload version")]
     public void APayloadOfRdb15_IsRestoredOrRefusedByName(int group, int version, RdbType type, string reply)
     {

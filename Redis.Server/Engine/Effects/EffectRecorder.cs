@@ -187,7 +187,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// True for commands such as PUBLISH, XGROUP and XCFGSET, whose effect OnModified may not report.
     /// </summary>
     private static bool IsRecordedWithoutChangedKey(EffectForm form) =>
-        form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers;
+        form is EffectForm.AlwaysVerbatim or EffectForm.RestoredFunctions or EffectForm.Group or EffectForm.Producers;
 
     /// <summary>
     /// Returns how a command is recorded. All nodes must record the same, so until all support RedisTieOrder, a command
@@ -247,6 +247,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 break;
             case EffectForm.Restored:
                 RecordValue(_context.Keyspace.Number, args[1]);
+                break;
+            case EffectForm.RestoredFunctions when _context.Version < GroupVersion.FuturePayloads:
+                RecordVerbatim(args);
+                break;
+            case EffectForm.RestoredFunctions:
+                RecordRestoredFunctions(args);
                 break;
             case EffectForm.Stored: // such as SORT … STORE, whose changed key is the destination
                 RecordValue(_context.Keyspace.Number, FirstChangedKey);
@@ -446,6 +452,14 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         using DumpPayload payload = new();
         Output.Begin(6, "RESTORE"u8, database).With(key).With(expiry).With(payload.Write(value)).With("REPLACE"u8)
             .With("ABSTTL"u8);
+    }
+
+    private void RecordRestoredFunctions(CommandArgs args)
+    {
+        const int policyAt = 3;
+        using DumpPayload payload = new();
+        Output.Begin(args.Count, "FUNCTION"u8).With("RESTORE"u8).With(payload.WithOwnVersion(args[2]))
+            .With(args, policyAt, args.Count);
     }
 
     /// <summary>Redis 7.0 cannot RESTORE such a hash, so it is rebuilt with HSET.</summary>

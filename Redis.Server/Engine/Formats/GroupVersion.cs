@@ -399,6 +399,9 @@ internal static class GroupVersion
     /// <summary>A password that all members have stopped demanding is not stored.</summary>
     public const int RetiredPasswords = 12;
 
-    /// <summary>RESTORE accepts a newer RDB version for the types whose encoding is known.</summary>
+    /// <summary>
+    /// RESTORE and FUNCTION RESTORE accept any RDB version if they know the encoding. Redis replicas get the payload of
+    /// FUNCTION RESTORE with the version of Redis 7.0.
+    /// </summary>
     public const int FuturePayloads = 12;
 }

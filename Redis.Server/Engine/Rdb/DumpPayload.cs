@@ -22,16 +22,28 @@ internal sealed class DumpPayload : IDisposable
         return _output.Written;
     }
 
-    /// <summary>Whether a payload has a valid checksum and an RDB version that all members can read.</summary>
+    /// <summary>A copy of an intact payload with this server's RDB version, valid until the next call.</summary>
+    public ReadOnlySpan<byte> WithOwnVersion(ReadOnlySpan<byte> payload)
+    {
+        _output.Clear();
+        _output.Raw(payload[..^RdbFormat.DumpFooterLength]);
+        _output.EndPayload();
+        return _output.Written;
+    }
+
+    /// <summary>
+    /// Whether a payload has a valid checksum and an RDB version that all members accept. A new RDB version changes no
+    /// existing encoding, so from <see cref="GroupVersion.FuturePayloads"/> on only the value's type must be known.
+    /// </summary>
     public static bool IsIntact(ReadOnlySpan<byte> payload, DataOptions options, int groupVersion)
     {
         if (payload.Length < RdbFormat.DumpFooterLength)
             return false;
         ulong checksum = BinaryPrimitives.ReadUInt64LittleEndian(payload[^8..]);
         int version = VersionOf(payload);
-        bool isKnown = version <= RdbFormat.NewestCommonPayloadVersion
+        bool isAccepted = groupVersion >= GroupVersion.FuturePayloads || version <= RdbFormat.NewestCommonPayloadVersion
             || (groupVersion >= GroupVersion.NewerPayloads && RdbFormat.IsKnown(version, groupVersion));
-        return isKnown && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
+        return isAccepted && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
     }
 
     /// <summary>

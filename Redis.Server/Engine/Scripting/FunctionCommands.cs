@@ -32,7 +32,7 @@ internal static class FunctionCommands
             new("load", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Load)
             { Effect = EffectForm.AlwaysVerbatim, IsForAllGroups = true },
             new("restore", -3, WriteFlags | CommandFlags.DenyOom, AclCategories.Scripting, Restore)
-                { Effect = EffectForm.AlwaysVerbatim, IsForAllGroups = true },
+                { Effect = EffectForm.RestoredFunctions, IsForAllGroups = true },
             new("stats", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Stats),
         ]),
     ];

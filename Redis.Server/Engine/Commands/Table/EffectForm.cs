@@ -61,6 +61,12 @@ internal enum EffectForm
     Restored,
 
     /// <summary>
+    /// FUNCTION RESTORE is sent with an RDB version that Redis 7.0 accepts. It is sent as it is before
+    /// <see cref="GroupVersion.FuturePayloads"/>.
+    /// </summary>
+    RestoredFunctions,
+
+    /// <summary>
     /// SORT … STORE or GEOSEARCHSTORE becomes RESTORE or DEL of the destination. It is sent as it is until all members
     /// support <see cref="GroupVersion.RedisTieOrder"/>.
     /// </summary>
