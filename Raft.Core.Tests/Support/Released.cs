@@ -17,7 +17,8 @@ internal static class Released
     public const string V080 = "8ba5686f";
     public const string V090 = "52c898eb";
     public const string V0100 = "42944ab6";
+    public const string V0110 = "74a18ce1";
 
-    public const string Previous = V0100;
-    public const int PreviousGroupVersion = 10;
+    public const string Previous = V0110;
+    public const int PreviousGroupVersion = 11;
 }

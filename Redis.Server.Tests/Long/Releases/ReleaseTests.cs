@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Releases;
@@ -21,6 +22,8 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf080 = "+0281f4b2dcc443d0c2648c99542bb00788eff3d7";
     private const string DigestOf090 = "+c055729614ab358f2953a82ec7364162d39d74ed";
     private const string DigestOf0100 = "+51f52b570fb8998cc2dfba085695d1fa592d4876";
+    private const string DigestOf0110 = "+292a815e41ca54023fa3b966ab5c57edea9603ef";
+    private const string SeenBy0110 = "$3/49c1e4 64/5c4f16 62/dd0b08 200/5c4f16 600/5c4f16 64/5c4f16 1/148 4098 2";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -164,6 +167,18 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE ten-log INCR v10:visits", ":3"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf0110 =
+    [
+        ("DBSIZE", ":1005"),
+        ("GET v11:ten:seen", SeenBy0110),
+        ("GET v11:snap:seen", SeenBy0110),
+        ("GET v11:log:seen", SeenBy0110),
+        ("HLEN v11:log:hash:600", ":600"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE eleven-ten incr v11:visits", ":1"),
+        ("RAFT.ONCE eleven-log incr v11:visits", ":3"),
+    ];
+
     [TestCase(Released.V010, "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase(Released.V010Later, "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase(Released.V020, "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -254,9 +269,24 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. One node replays the raise to group version 10, which repairs streams.</summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease0100_ReplaysToTheSameResults() =>
         AssertReplayAsync(Released.V0100, DigestOf0100, ReadsOf0100, "v10:none");
+
+    /// <summary>Upgraded once more. One node replays the raise to group version 11, which packs expiries.</summary>
+    [Test]
+    [Category("Smoke")]
+    public async Task TheLogOfRelease0110_ReplaysToTheSameResults()
+    {
+        await AssertReplayAsync(Released.V0110, DigestOf0110, ReadsOf0110, "v11:none");
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            foreach (string user in (string[])["v11-ten", "v11-snap", "v11-log"])
+            {
+                Assert.That(await node.AskAsync("AUTH", user, "old"), Does.StartWith("-WRONGPASS"), user);
+                Assert.That(await node.AskAsync("AUTH", user, "secret"), Is.EqualTo("+OK"), user);
+            }
+        }
+    }
 
     [Test]
     public Task TheArchiveOfRelease080_IsRestored_WithAResetInItsStreamOfChanges() =>
@@ -269,6 +299,10 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     [Test]
     public Task TheArchiveOfRelease0100_IsRestored_WithAResetInItsStreamOfChanges() =>
         AssertRestoredWithResetAsync(Released.V0100, ReadsOf0100);
+
+    [Test]
+    public Task TheArchiveOfRelease0110_IsRestored_WithAResetInItsStreamOfChanges() =>
+        AssertRestoredWithResetAsync(Released.V0110, ReadsOf0110);
 
     [TestCase(Released.V040, DigestOf040, "630", 61, "v5:last")]
     [TestCase(Released.V050, DigestOf050, "857", 78, "v6:last")]
@@ -308,6 +342,8 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private async Task AssertReplayAsync(string commit, string digest, (string, string)[] reads, string awaitedKey)
     {
         await StartUpgradedAsync(commit);
+        await Eventually.TrueAsync("the new version",
+            async () => await RollingUpgrade.VersionAsync(Cluster.Nodes[0]) == GroupVersion.Newest);
         Assert.That(await Cluster.AssertAlikeAsync(), Is.EqualTo(digest));
         foreach (TestNode node in Cluster.Nodes)
         {
