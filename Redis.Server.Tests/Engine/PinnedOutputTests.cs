@@ -95,7 +95,7 @@ internal sealed class PinnedOutputTests
     [Test]
     public void Lists_KeepTheirNodes()
     {
-        // Later versions give back spare capacity. Their scripts get MEMORY USAGE from the leader, so it may change.
+        // Later versions give back spare capacity. Their scripts never see the nominal size, so it may change.
         using LocalExecutor old = new() { Version = GroupVersion.MemoryBudget - 1 };
         using LocalExecutor executor = new();
         old.Options = executor.Options = executor.Options with { QuickListPackedThreshold = 5000 };
@@ -114,7 +114,7 @@ internal sealed class PinnedOutputTests
             };
             executor.Run(command);
             old.Run(command);
-            return [.. executor.Run("DUMP", "l").Raw, .. BitConverter.GetBytes(old.Keyspace.MemoryOf("l"u8))];
+            return [.. executor.Run("DUMP", "l").Raw, .. BitConverter.GetBytes(old.Keyspace.NominalMemoryOf("l"u8))];
         });
     }
 

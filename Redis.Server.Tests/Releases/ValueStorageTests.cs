@@ -1,9 +1,11 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using NUnit.Framework;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
+using Redis.Server.Frontend.Commands;
 
 namespace Redis.Server.Tests.Releases;
 
@@ -24,9 +26,18 @@ internal sealed class ValueStorageTests
     public void SeededCommands_GiveTheResultsOfRelease030(int version, int names, string expected) =>
         Assert.That(HashOfResults(version, names, steps: 6000), Is.EqualTo(expected));
 
-    private static string HashOfResults(int version, int names, int steps)
+    /// <summary>The cases above run without the command MEMORY. These hashes come from release 0.11.0.</summary>
+    [TestCase(3, 12, "E47D47513BFC5AE1")]
+    [TestCase(1, 20, "56B8CE7D9440405D")]
+    [TestCase(3, 90, "9D442184D7DB265A")]
+    [TestCase(3, 3000, "BF07405C9F70B3D5")]
+    [LongInGate(DefaultCases = 1)]
+    public void ScriptsInTheOldestLogs_SeeTheSameSizes(int version, int names, string expected) =>
+        Assert.That(HashOfResults(version, names, steps: 6000, [.. MemoryCommands.Rows]), Is.EqualTo(expected));
+
+    private static string HashOfResults(int version, int names, int steps, params Command[] more)
     {
-        using LocalExecutor node = new() { Version = version, Now = 1_000_000 };
+        using LocalExecutor node = new(more) { Version = version, Now = 1_000_000 };
         node.Writer.UsesRedis70Format = version == GroupVersion.Oldest;
         using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         Random random = new(names);

@@ -396,7 +396,7 @@ internal sealed class MemoryBudgetTests
         node.Loop(1000, add);
         node.Loop(999, remove);
 
-        Assert.That(node.Context.Keyspace.MemoryOf("key"u8), Is.LessThan(1000));
+        Assert.That(node.Context.Keyspace.NominalMemoryOf("key"u8), Is.LessThan(1000));
     }
 
     [Test]

@@ -10,30 +10,31 @@ namespace Redis.Server.Tests.Engine.Types;
 
 /// <summary>
 /// Hashes all that seeded commands on hashes with expiring fields make visible. The expected results come from the
-/// engine of release 0.10.0, which keeps all expiries in tables.
+/// engine of release 0.11.0. Nominal sizes are visible only below group version 4.
 /// </summary>
 internal sealed class PinnedFieldExpiryTests
 {
     [TestCase(1, 12, 70, "8dbac3a310833aca")]
-    [TestCase(10, 4, 10, "d09609654655c1f0")]
-    [TestCase(10, 6, 100, "9c9d8fe62852d29e")]
-    [TestCase(10, 12, 400, "d42543120203adab")]
-    [TestCase(5, 12, 1500, "4977f09216dee8e7")]
-    [TestCase(10, 90, 64, "d6a36a21689105e7")]
-    [TestCase(10, 110, 66, "9e5eafd79f4c8879")]
-    [TestCase(10, 900, 10, "6695bd081064fad0")]
+    [TestCase(10, 4, 10, "dba92ac572a6a31e")]
+    [TestCase(3, 6, 100, "e83a15bfa34bbd49")]
+    [TestCase(3, 4, 10, "d09609654655c1f0")]
+    [TestCase(3, 12, 400, "db934ea410af2780")]
+    [TestCase(3, 12, 1500, "c64a8d05eb132ba7")]
     [TestCase(3, 80, 70, "74711e0409e0aa5a")]
+    [TestCase(3, 90, 64, "7ea0919e25fc514d")]
+    [TestCase(3, 900, 10, "e51d70155cb526db")]
+    [TestCase(5, 12, 1500, "474590b26f1d4f6d")]
+    [TestCase(10, 6, 100, "067a4d9fb28aed58")]
+    [TestCase(10, 12, 400, "64219881b8a8f1eb")]
+    [TestCase(10, 12, 1500, "474590b26f1d4f6d")]
+    [TestCase(10, 90, 64, "c057cb473f7970f3")]
+    [TestCase(10, 110, 66, "9913d6adf57b27f7")]
+    [TestCase(10, 900, 10, "b2ee93c54e62f752")]
+    [TestCase(11, 12, 400, "36675d1828a1aab6")]
+    [TestCase(11, 110, 66, "90fe705d274bc16a")]
     [LongInGate(DefaultCases = 3)]
     public void RepliesEventsSizesAndDigests_StayTheSame(int version, int fields, int maxLength, string expected) =>
-        Assert.That(Run(version, fields, maxLength, hasMemoryUsage: true), Is.EqualTo(expected));
-
-    /// <summary>
-    /// When a table of over 8 KB shrinks, the layout of its blocks decides whether it is rebuilt, which MEMORY USAGE
-    /// shows. Neither a packed hash nor a snapshot keeps that layout.
-    /// </summary>
-    [Test]
-    public void HashesThatShrinkFromSeveralBlocks_DifferOnlyInMemoryUsage() =>
-        Assert.That(Run(10, fields: 12, maxLength: 1500, hasMemoryUsage: false), Is.EqualTo("474590b26f1d4f6d"));
+        Assert.That(Run(version, fields, maxLength), Is.EqualTo(expected));
 
     [Test]
     public void ANodeWithoutObservers_ExpiresTheSameFields([Values(2, 4, 12)] int fields)
@@ -60,12 +61,12 @@ internal sealed class PinnedFieldExpiryTests
                 node.Databases.Now = node.Now;
                 node.Databases.RemoveExpired(budget: random.Next(5));
                 node.Databases.EndEntry();
-                transcript.AddStateOf(node.Keyspace, hasMemoryUsage: true);
+                transcript.AddStateOf(node.Keyspace, hasNominalSize: true);
             }
         }
     }
 
-    private static string Run(int version, int fields, int maxLength, bool hasMemoryUsage)
+    private static string Run(int version, int fields, int maxLength)
     {
         OracleRelease release = version == GroupVersion.Oldest ? OracleRelease.Redis70 : OracleRelease.Redis88;
         using LocalExecutor node = new(release) { Version = version, Now = 1_800_000_000_000 };
@@ -80,7 +81,7 @@ internal sealed class PinnedFieldExpiryTests
                 "return {redis.pcall(unpack(ARGV, 2, ARGV[1])), redis.pcall(unpack(ARGV, ARGV[1] + 1))}";
             string[] request = step % 4 == 0 ? ["EVAL", both, "0", $"{first.Length + 1}", .. first, .. second] : first;
             transcript.Add(node.Run(request).Raw);
-            transcript.AddStateOf(node.Keyspace, hasMemoryUsage);
+            transcript.AddStateOf(node.Keyspace, hasNominalSize: version < GroupVersion.AgreedLocalReplies);
         }
 
         Assert.That(node.Keyspace.ExpiredFields, Is.GreaterThan(50));
@@ -127,7 +128,7 @@ internal sealed class PinnedFieldExpiryTests
 
         public void Add(ReadOnlySpan<byte> bytes) => _hash.AppendData(bytes);
 
-        public void AddStateOf(Keyspace keys, bool hasMemoryUsage)
+        public void AddStateOf(Keyspace keys, bool hasNominalSize)
         {
             StringBuilder state = new($"{keys.UsedMemory} {keys.EarliestExpiry} {keys.HashesWithExpiry}");
             for (int index = 0; index < keys.Count; index++)
@@ -136,7 +137,7 @@ internal sealed class PinnedFieldExpiryTests
                 Digest digest = default;
                 value.AddTo(ref digest);
                 Add(System.Runtime.InteropServices.MemoryMarshal.AsBytes([digest]));
-                long usage = hasMemoryUsage ? keys.MemoryOf(keys.KeyAt(index)) : 0;
+                long usage = hasNominalSize ? keys.NominalMemoryOf(keys.KeyAt(index)) : 0;
                 state.AppendJoin(' ', value.Encoding, usage, WorkCost.OfCopy(value));
 
                 // Snapshots have the times in this order.

@@ -22,8 +22,7 @@ internal sealed class FastPathRequests(int seed)
             'z' => (SortedSetWrite(key, a, b), Pick($"ZSCAN {key} 0", $"Z{Algebra()} 2 {key} {a} WITHSCORES")),
             _ => (HashWrite(key, a), Pick($"HGETALL {key}", $"HSCAN {key} 0", $"HPEXPIRETIME {key} {Fields()}")),
         };
-        return (Below(12) == 0 ? $"DEL {key}" : write,
-            [read, $"DUMP {key}", $"MEMORY USAGE {key}", $"OBJECT ENCODING {key}"]);
+        return (Below(12) == 0 ? $"DEL {key}" : write, [read, $"DUMP {key}", $"OBJECT ENCODING {key}"]);
 
         string Text() => _random.GetHexString(Below(600) + 1);
     }

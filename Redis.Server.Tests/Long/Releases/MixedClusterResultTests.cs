@@ -13,6 +13,9 @@ internal sealed class MixedClusterResultTests
     // The counter shows how often the command ran before the script had used up its instructions.
     private const string Repeat = "while true do redis.call(unpack(ARGV)) redis.call('incr', 'calls') end";
 
+    // The releases report different sizes, so all nodes must store that of the leader.
+    private const string StoreSize = "redis.call('set', 'size', redis.call('memory', 'usage', KEYS[1]) or 0)";
+
     [Test]
     public async Task AllNodes_GiveTheSameReplies_StoreTheSameBytes_AndChargeScriptsAlike()
     {
@@ -37,7 +40,11 @@ internal sealed class MixedClusterResultTests
 
             if (write.Contains(" PX 1 ", StringComparison.Ordinal))
                 await AwaitExpiryAsync(old);
-            await AssertSameRepliesAsync(step, [.. reads, "GET calls"], old, wide, narrow, scalar);
+
+            string key = reads[^1].Split(' ')[^1];
+            Assert.That(await wide.AskAsync("EVAL", StoreSize, "1", key), Is.EqualTo("(nil)"));
+            await AssertSameRepliesAsync(step, [.. reads, "GET calls", "GET size"], old, wide, narrow, scalar);
+            await AssertSameRepliesAsync(step, [$"MEMORY USAGE {key}"], wide, narrow, scalar);
         }
 
         await cluster.AssertAlikeAsync();

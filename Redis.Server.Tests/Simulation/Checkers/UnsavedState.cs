@@ -51,7 +51,7 @@ internal static class UnsavedState
             "StoredReplyBlock Bytes Count ExpiresAt Length _slots", "KeySize Bytes Discount",
             "PackedExpiries _array _count _digits _hash _lastFound _start", "LongKeyHashes _blocks",
         ]),
-        ("Allocators and capacities within that layout, which decide only where bytes lie and what MEMORY USAGE shows",
+        ("Allocators and capacities within that layout, which decide only where bytes lie and the nominal sizes",
         [
             "Block Bytes FreedBytes Length Next", "TableShape _bits",
             "NodeBlocks ReusesNodes SavesMemory UnusedBytes _currentBlock _nextOffset _spareBlock _spareNode nodes",
@@ -64,7 +64,7 @@ internal static class UnsavedState
     /// <summary>These reasons also hold for everything below the field.</summary>
     private static readonly (string Reason, string[] Lines)[] ByName =
     [
-        ("Capacity, which only MEMORY USAGE and INFO show. A script gets the leader's reply to those",
+        ("Capacity, which only INFO and the nominal sizes show. A script gets the leader's reply to INFO",
         [
             "KeyTable _keepsBuffersTight _countAtLastRepack", "QuickList _totalCapacity",
             "QuickListNode AccountedCapacity", "StreamValue _nodeBytes _unfreeableExcess", "MemoryCounter Bytes",

@@ -33,7 +33,8 @@ internal sealed class CommandContext
     public DataOptions Options { get; set; } = new();
 
     /// <summary>
-    /// The group version. A node begins by setting it to the oldest version, and log entries raise it.
+    /// The group version. A node begins by setting it to the oldest version, and log entries raise it. Setting it also
+    /// changes what the keys count (<see cref="Databases.CountMemoryAsIn"/>).
     /// </summary>
     public int Version
     {
@@ -41,7 +42,7 @@ internal sealed class CommandContext
         set
         {
             field = value;
-            Databases.DiscountsSmallHashes = value >= GroupVersion.PackedFieldExpiries;
+            Databases.CountMemoryAsIn(value);
         }
     } = GroupVersion.Newest;
 

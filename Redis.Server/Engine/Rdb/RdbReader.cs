@@ -404,8 +404,8 @@ internal sealed class RdbReader
 
         Extras.Add(new(name, value));
 
-        // From this group version on, values release their spare capacity, which shows in MEMORY USAGE. That must
-        // already apply to the values that follow in the file.
+        // From this group version on, values release their spare capacity. That must already apply to the values
+        // that follow in the file.
         if (GroupVersionPart.IsAtLeast(name, value, Formats.GroupVersion.MemoryBudget))
             _target?.ShrinksValues = true;
     }

@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Values;
 
@@ -163,22 +164,13 @@ internal sealed class Databases
     public bool IsNoTouch { get; set; }
 
     /// <summary>
-    /// Whether EndEntry trims the unused capacity of modified values. Scripts can see that in MEMORY USAGE, so it is on
-    /// only from GroupVersion.MemoryBudget on.
+    /// Whether EndEntry trims the unused capacity of modified values. It is on from GroupVersion.MemoryBudget on.
+    /// It must stay off in the oldest logs, whose scripts can see the capacity in MEMORY USAGE.
     /// </summary>
     public bool ShrinksValues { get; set; }
 
-    /// <summary>Whether <see cref="KeySize.Discount"/> applies, also to the keys that exist already.</summary>
-    public bool DiscountsSmallHashes
-    {
-        get;
-        set
-        {
-            field = value;
-            foreach (Keyspace keyspace in _keyspaces)
-                UpdateTotals(keyspace);
-        }
-    } = true;
+    /// <summary>Whether <see cref="KeySize.Discount"/> applies.</summary>
+    public bool DiscountsSmallHashes { get; private set; } = true;
 
     public IKeyspaceObserver? Observer { get; private set; }
 
@@ -274,6 +266,14 @@ internal sealed class Databases
             RefreshExpiryTree();
             return Math.Min(_expiryTree.Earliest, StoredReplies.EarliestExpiry);
         }
+    }
+
+    /// <summary>Counts all keys by the rules of a group version, including those that exist already.</summary>
+    public void CountMemoryAsIn(int groupVersion)
+    {
+        DiscountsSmallHashes = groupVersion >= GroupVersion.PackedFieldExpiries;
+        foreach (Keyspace keyspace in _keyspaces)
+            UpdateTotals(keyspace);
     }
 
     /// <summary>What a size counts at the present group version.</summary>

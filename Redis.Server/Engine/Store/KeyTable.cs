@@ -20,14 +20,15 @@ namespace Redis.Server.Engine.Store;
 /// After each log entry, call RepackModified and then EndEntry.
 /// </para>
 /// <para>
-/// A key has two sizes. Its "counted" size is for the memory limits, and is the same in all three forms. Its "nominal"
-/// size is what MEMORY USAGE reports for a slot or a long record. In a slot, it is updated only when the log entry
-/// ends.
+/// A key has two sizes. Its "counted" size is for the memory limits and MEMORY USAGE, and is the same in all three
+/// forms. Its "nominal" size is what MEMORY USAGE reports below <see cref="GroupVersion.AgreedLocalReplies"/>. In a
+/// slot, that size is updated only when the log entry ends.
 /// </para>
 /// <para>
-/// Scripts can read MEMORY USAGE, so it must agree with releases up to 0.3.0, which use slots instead of long records.
-/// A long record therefore reports the size that it would have in a slot. And if a log entry resizes its value, the
-/// value gets a slot, which keeps the old nominal size until the entry ends.
+/// Scripts in those old logs can store the nominal size, so it must agree with releases up to 0.3.0, which use slots
+/// instead of long records. A long record therefore has the nominal size of a slot. And if a log entry resizes its
+/// value, the value gets a slot, which keeps the old nominal size until the entry ends. What happens only at later
+/// group versions, such as the trimming of values, need not imitate anything.
 /// </para>
 /// </remarks>
 internal sealed class KeyTable : HashTable<KeyEntry>
@@ -39,7 +40,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // which is not reused during defragmentation. This pace releases it as fast as new records need space.
     public const int DefragmentPace = 4;
 
-    // The size of an out-of-line slot in MEMORY USAGE.
+    // The nominal size of an out-of-line slot.
     private const int NominalSlotBytes = 40;
 
     // A small value that is unpacked for a change leaves about this much garbage when it is packed again.
@@ -332,8 +333,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return link - 1;
     }
 
-    /// <summary>MEMORY USAGE: the table entry, plus the nominal size or the real size of a short record.</summary>
-    public long MemoryUsageAt(int index)
+    /// <summary>The table entry, plus the nominal size or the real size of a short record.</summary>
+    public long NominalMemoryAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
         if (entry.IsOutOfLine || _records.HeaderAt(entry.Record).IsLong)

@@ -609,9 +609,21 @@ internal sealed class Keyspace : IFieldExpiryObserver
             _keys.Find(key, out _).Usage = (int)((_databases.AccessSeconds - idleSeconds) & usageMask);
     }
 
-    /// <summary>Estimates the bytes used by an existing key, its value and its table entries (MEMORY USAGE).</summary>
-    public long MemoryOf(ReadOnlySpan<byte> key) =>
-        _keys.IndexOf(key) is >= 0 and int index ? _keys.MemoryUsageAt(index) : 0;
+    /// <summary>A key's part of <see cref="UsedMemory"/>, or 0 if it is absent.</summary>
+    public long MemoryOf(ReadOnlySpan<byte> key)
+    {
+        int index = _keys.IndexOf(key);
+        if (index < 0)
+            return 0;
+
+        // The table's own count lags behind a value that the running entry has changed in place.
+        KeySize size = KeySize.Of(key.Length, _keys.ValueAt(index));
+        return _databases.CountedBytesOf(size) + KeyTable.BytesPerEntry + (ExpiryAt(index) < 0 ? 0 : ExpiryBytes);
+    }
+
+    /// <summary>A key's nominal size (see <see cref="KeyTable"/>), or 0 if it is absent.</summary>
+    public long NominalMemoryOf(ReadOnlySpan<byte> key) =>
+        _keys.IndexOf(key) is >= 0 and int index ? _keys.NominalMemoryAt(index) : 0;
 
     /// <summary>CONFIG RESETSTAT.</summary>
     public void ResetStatistics()

@@ -25,7 +25,7 @@ internal struct OutOfLineValue
     /// <summary>The key's size for the memory limits (<see cref="CountedSize"/>), as last measured.</summary>
     public KeySize Counted;
 
-    /// <summary>The size for MEMORY USAGE, as of the end of the last log entry.</summary>
+    /// <summary>The nominal size, as of the end of the last log entry.</summary>
     public long NominalBytes;
 
     public readonly bool IsFree => KeyIndex < 0;

@@ -10,9 +10,9 @@ namespace Redis.Server.Engine.Values;
 /// grows in short steps, and each step leaves a copy of the last page as a gap in the heap.
 /// </summary>
 /// <remarks>
-/// MEMORY USAGE reports a "nominal" capacity, in chunks, and not the allocated one. Its rules must not change. Before
-/// GroupVersion.AgreedLocalReplies, a script could store its own node's reply in a key. A node that replays such a log
-/// entry runs the script again, and would store another number if the rules had changed.
+/// Below GroupVersion.AgreedLocalReplies, MEMORY USAGE reports a "nominal" capacity, in chunks, and a script can store
+/// its own node's reply in a key. The rules of that capacity must not change. A node that replays such a log entry runs
+/// the script again, and would otherwise store another number.
 /// <code>
 /// allocated                 4, 12, 20, ...   (see GrowthStep)
 /// nominal, one chunk        4, 8, 16, ...
@@ -120,7 +120,7 @@ internal abstract class ChunkedEntries<TItem>
         _chunkSlots = 1 + spareChunkSlots;
     }
 
-    /// <summary>The size that MEMORY USAGE reports for the chunks. Any thread may call this.</summary>
+    /// <summary>The nominal size of the chunks. Any thread may call this.</summary>
     protected long NominalChunkBytes(int entryBytes)
     {
         int count = _chunkCount;

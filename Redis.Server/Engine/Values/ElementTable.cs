@@ -51,7 +51,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     /// </summary>
     public bool IsSparse => Count <= MaxSparseCount && Blocks.IsSparse;
 
-    /// <summary>The size that MEMORY USAGE reports for the entries and buckets, without keys and texts.</summary>
+    /// <summary>The nominal size of the entries and buckets, without keys and texts.</summary>
     public long NominalBytes => TableBytesFor(TableShape.NominalEntryBytes);
 
     // The bytes of removed elements that Compact may leave in the blocks. The last term allows more in a table with

@@ -37,8 +37,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
     private int _migratedBuckets;
 
     /// <summary>
-    /// The size that MEMORY USAGE reports, excluding keys and values. Readable from any thread, but approximate while
-    /// the table grows.
+    /// The nominal size, excluding keys and values. Readable from any thread, but approximate while the table grows.
     /// </summary>
     public long TableBytes => TableBytesFor(Unsafe.SizeOf<Entry>());
 

@@ -21,7 +21,7 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
 
     /// <summary>
     /// Stored before the bytes, in place of a tag, by the "long" kinds, which may exceed 1,023 bytes. For LongText,
-    /// it is the string's length. For a hash, it holds the sizes for MEMORY USAGE.
+    /// it is the string's length. For a hash, it holds the nominal sizes.
     /// </summary>
     public long Prefix { get; init; }
 

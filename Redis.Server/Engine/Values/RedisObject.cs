@@ -25,8 +25,8 @@ internal abstract class RedisObject
     public virtual int FreeEffort => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
 
     /// <summary>
-    /// The size that MEMORY USAGE reports. It must be cheap to read. Its formula must stay the same even if the real
-    /// layout changes, because scripts in the logs of release 0.2.0 compute it on each node, and may store it.
+    /// The nominal size, which MEMORY USAGE reports below group version 4. It must be cheap to read. Its formula must
+    /// stay the same even if the real layout changes, because the scripts in those logs may store it.
     /// </summary>
     public abstract long MemoryBytes { get; }
 

@@ -299,7 +299,7 @@ internal readonly struct RedisValue
         _ => this,
     };
 
-    /// <summary>The size that MEMORY USAGE reports (see <see cref="RedisObject.MemoryBytes"/>).</summary>
+    /// <summary>The nominal size (see <see cref="RedisObject.MemoryBytes"/>).</summary>
     public long MemoryBytes => _data switch
     {
         byte[] when IsInShortRecord => Length,

@@ -4,12 +4,12 @@ namespace Redis.Server.Engine.Values;
 
 /// <summary>
 /// The array sizes (the shape) that a <see cref="HashTable{TItem}"/> of at most 512 entries has after a series of
-/// changes. MEMORY USAGE depends on them, and the number of entries alone does not determine them. A small hash that is
-/// stored without a table therefore keeps these four bytes, and updates them as the table would grow and shrink.
+/// changes. The nominal size depends on them, and the number of entries alone does not determine them. A small hash
+/// without a table therefore keeps these four bytes, and updates them as the table would grow and shrink.
 /// </summary>
 internal readonly struct TableShape
 {
-    /// <summary>The size of one table entry. A nominal size is the one that MEMORY USAGE reports.</summary>
+    /// <summary>The size of one table entry in <see cref="RedisObject.MemoryBytes"/>.</summary>
     public const int NominalEntryBytes = 24;
 
     public const int MinBuckets = 4;

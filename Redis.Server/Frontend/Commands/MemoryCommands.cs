@@ -46,8 +46,12 @@ internal sealed class MemoryCommands(Databases databases, Scripts scripts, Memor
             }
         }
 
+        // In the oldest logs, each node runs a script's call itself, and the script may have stored the result. Later
+        // logs have the leader's reply, so the members may differ in the size that they report.
         if (context.Keyspace.Peek(args[2]).IsNone)
             context.Reply.Null();
+        else if (context.Version < GroupVersion.AgreedLocalReplies)
+            context.Reply.Integer(context.Keyspace.NominalMemoryOf(args[2]));
         else
             context.Reply.Integer(context.Keyspace.MemoryOf(args[2]));
     }

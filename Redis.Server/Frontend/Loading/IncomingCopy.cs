@@ -29,7 +29,7 @@ internal sealed class IncomingCopy : IDisposable
     {
         Databases = new Databases { Now = now };
         Version = groupVersion;
-        Databases.DiscountsSmallHashes = groupVersion >= GroupVersion.PackedFieldExpiries;
+        Databases.CountMemoryAsIn(groupVersion);
         _reader = new RdbReader(_chunks, options)
         {
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),

@@ -73,8 +73,8 @@ internal enum CommandTraits
     MayGrow = 1 << 19,
 
     /// <summary>
-    /// The reply differs from node to node (MEMORY USAGE, OBJECT IDLETIME). A script that stored its own node's reply
-    /// would make the replicas diverge, so scripts get the leader's reply instead.
+    /// The reply differs between nodes (OBJECT IDLETIME) or releases (MEMORY USAGE). A script that stored its own
+    /// node's reply would make the replicas diverge, so scripts get the leader's reply instead.
     /// </summary>
     NodeLocalReply = 1 << 20,
 }

@@ -11,7 +11,7 @@ internal abstract class FieldExpiries
     /// <summary>The soonest expiry; long.MaxValue when there is none.</summary>
     public abstract long Earliest { get; }
 
-    /// <summary>The size that MEMORY USAGE reports, which assumes 40 bytes for each name.</summary>
+    /// <summary>The nominal size, which assumes 40 bytes for each name.</summary>
     public long MemoryBytes => NominalTableBytes + ScoreTree.MemoryBytesOf(Count) + (Count * 40L);
 
     /// <summary>The counted size as a table, before <see cref="HashValue.DiscountFor"/>.</summary>

@@ -14,10 +14,10 @@ namespace Redis.Server.Engine.Values;
 /// table      _table      hashtable         otherwise
 /// </code>
 /// The flat form saves memory, because it fits in the key's record. But commands must not be able to tell it from a
-/// table, so it imitates a table's order of fields and its MEMORY USAGE.
+/// table, so it imitates a table's order of fields, and the nominal size that scripts see in the oldest logs.
 /// <para>
 /// In the same way, the first two forms keep expiry times as <see cref="PackedExpiries"/>, which imitate an
-/// <see cref="ExpiryTable"/>. Such a hash reports the MEMORY USAGE that it would have outside a record.
+/// <see cref="ExpiryTable"/>. Such a hash has the nominal size that it would have outside a record.
 /// </para>
 /// </remarks>
 internal sealed class HashValue : RedisObject
@@ -41,11 +41,11 @@ internal sealed class HashValue : RedisObject
     private ElementTable<byte>? _table;
     private FieldExpiries? _expiry;
 
-    // The size that MEMORY USAGE reports for the elements of a flat hash or a table: an array for each field and value.
+    // The nominal size of the elements of a flat hash or a table: an array for each field and value.
     private long _reportedBytes;
 
     // For a flat hash, the numbers of entry slots and buckets that a real table would have after the same changes.
-    // MEMORY USAGE counts them. In the other forms, all are 0.
+    // The nominal size counts them. In the other forms, all are 0.
     private TableShape _imitatedTable;
 
     // While a listpack lies in an ExpiringHash record, the capacity that its own array had; otherwise 0.

@@ -23,7 +23,7 @@ internal sealed class QuickList : RedisObject
     // A node's object and the header of its array.
     private const int CountedBytesPerNode = 96;
 
-    // The sizes that MEMORY USAGE reports for the objects.
+    // The nominal sizes of the objects.
     private const long ListObjectBytes = 72;
     private const long NodeObjectBytes = 56;
 

@@ -17,7 +17,7 @@ internal sealed class SetValue : RedisObject
     private MemberPack _listPack;
     private ElementTable<byte>? _table;
 
-    // The size that MEMORY USAGE reports for the members in _table.
+    // The nominal size of the members in _table.
     private long _memberBytes;
 
     /// <summary>An empty set with the encoding that its first members need (Redis's setTypeCreate).</summary>
@@ -54,7 +54,7 @@ internal sealed class SetValue : RedisObject
 
     public override int Count => _table?.Count ?? (IsListPack ? _listPack.Count : _integers.Count);
 
-    /// <summary>The size that MEMORY USAGE reports, in which 96 bytes stand for this object itself.</summary>
+    /// <summary>The nominal size, in which 96 bytes stand for this object itself.</summary>
     public override long MemoryBytes =>
         96 + (_table == null ? HeapSize.Array(CompactCapacity) : _table.NominalBytes + _memberBytes);
 

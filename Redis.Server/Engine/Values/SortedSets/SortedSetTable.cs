@@ -27,7 +27,7 @@ internal sealed class SortedSetTable
 
     public int Count => _scores.Count;
 
-    /// <summary>The size that MEMORY USAGE reports, including 40 bytes for this object.</summary>
+    /// <summary>The nominal size, including 40 bytes for this object.</summary>
     public long MemoryBytes => 40 + _scores.NominalBytes + _order.MemoryBytes + _memberBytes;
 
     public ScoreTree Order => _order;

@@ -24,7 +24,7 @@ internal sealed class SortedSetValue : RedisObject
 
     public override int Count => _table?.Count ?? _pack.Count;
 
-    // The size that MEMORY USAGE reports, in which 40 bytes stand for this object itself.
+    // The nominal size, in which 40 bytes stand for this object itself.
     public override long MemoryBytes => 40 + (_table?.MemoryBytes ?? HeapSize.Array(_pack.Pack.Capacity));
 
     public override long CountedBytes => _table == null

@@ -5,7 +5,7 @@ namespace Redis.Server.Engine.Values;
 /// </summary>
 internal sealed class MemoryCounter
 {
-    /// <summary>The size that MEMORY USAGE reports.</summary>
+    /// <summary>The nominal size.</summary>
     public long Bytes { get; set; }
 
     /// <summary>The size that counts towards maxmemory.</summary>

@@ -222,7 +222,7 @@ internal sealed class StreamProducers
         AddMemory(-MemoryBytesOf(evicted), -CountedBytesOf(evicted));
     }
 
-    /// <summary>Adds to the size that MEMORY USAGE reports, and to the size that counts towards maxmemory.</summary>
+    /// <summary>Adds to the nominal size, and to the size that counts towards maxmemory.</summary>
     private void AddMemory(long bytes, long countedBytes)
     {
         _countedBytes += countedBytes;

@@ -19,7 +19,7 @@ internal sealed class StreamValue : RedisObject
     public const long MaxEntryBytes = 1 << 30;
 
     // A stream has three sizes:
-    // - MemoryBytes is what MEMORY USAGE reports.
+    // - MemoryBytes is the nominal size, which MEMORY USAGE reports in the oldest logs.
     // - CountedBytes is what counts towards maxmemory.
     // - EstimatedHeapBytes approximates the real allocation, which TrimExcess keeps close to CountedBytes.
     // The first two each add up an overhead, the nodes, and what tables and groups have recorded in _memory.
