@@ -23,7 +23,7 @@ internal sealed class PackedExpiriesTests
     public void AHash_EqualsAPlainOneWithATableOfTimes(int fields, int length, int maxListpackValue, long epoch)
     {
         DataOptions options = new() { HashMaxListpackEntries = 1000, HashMaxListpackValue = maxListpackValue };
-        for (int seed = 0; seed <= 200 / fields; seed++)
+        for (int seed = 0; seed <= Math.Max(1, 200 / fields); seed++)
         {
             Random random = new(seed);
             Twins twins = new(options, shrinks: seed % 2 == 0);
@@ -242,17 +242,16 @@ internal sealed class PackedExpiriesTests
         {
             _keys.RepackModified(_shrinks);
             _keys.EndEntry();
-            if (_shrinks)
-            {
-                _plain.TrimExcess();
-                _times.TrimExcess();
-            }
 
             HashValue hash = (HashValue)_keys.ValueAt(0).Object!;
             Assert.That(Describe(hash, hash.Expiry!).AsSpan().SequenceEqual(Describe(_plain, _times)));
-            Assert.That((hash.MemoryBytes, hash.Expiry!.CountedBytes, _keys.EarliestFieldExpiryAt(0)),
-                Is.EqualTo((_plain.MemoryBytes + _times.MemoryBytes, _times.CountedBytes, _times.Earliest)));
+            Assert.That((hash.Expiry!.CountedBytes, _keys.EarliestFieldExpiryAt(0)),
+                Is.EqualTo((_times.CountedBytes, _times.Earliest)));
             Assert.That(_keys.DiscountBytes, Is.EqualTo(hash.DiscountFor("key".Length)));
+
+            // Only the oldest logs show the nominal size, and their values do not shrink.
+            if (!_shrinks)
+                Assert.That(hash.MemoryBytes, Is.EqualTo(_plain.MemoryBytes + _times.MemoryBytes));
         }
     }
 }

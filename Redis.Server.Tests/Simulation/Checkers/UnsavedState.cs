@@ -134,7 +134,7 @@ internal static class UnsavedState
             "ChangeStream _isInEntry _needsReopen", "PendingChanges HasReset _end _readAt",
             "Databases Clock IsNoTouch RerunCutoff", "KeyTable _measuredCount _modifiedSlots",
             "RecentChanges _isInRecordedEntry", "ReplicatedWatches _changed", "DataReplacement IsApplyingUpstream",
-            "HashValue _hasLostExpiries", "ElementBlocks Recycled", "ReplicatedUsers TimeOfChange",
+            "ElementBlocks Recycled", "ReplicatedUsers TimeOfChange",
         ]),
         ("Varies only in objects outside the state: frozen views, removed scripts and dropped or local watches",
         [

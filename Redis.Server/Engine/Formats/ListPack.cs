@@ -310,12 +310,9 @@ internal struct ListPack
     /// </summary>
     public void TrimExcess()
     {
-        if (!IsSlice && IsExcessive(_capacity))
+        if (!IsSlice && _capacity > MaxUntrimmedBytes && _capacity - Size > Size / 5)
             MoveToOwnArray(Size + (Size / 16));
     }
-
-    /// <summary>Whether <see cref="TrimExcess"/> would reduce this capacity.</summary>
-    public readonly bool IsExcessive(int capacity) => capacity > MaxUntrimmedBytes && capacity - Size > Size / 5;
 
     /// <summary>
     /// Shrinks the slice to the bytes in use, and returns the array offset at which the freed space begins.

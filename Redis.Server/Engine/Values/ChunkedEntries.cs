@@ -55,9 +55,6 @@ internal abstract class ChunkedEntries<TItem>
 
     protected int NominalCapacity => _nominalCapacity;
 
-    /// <inheritdoc cref="TableShape.SpareChunkSlots"/>
-    protected int SpareChunkSlots => Math.Max(0, _chunkSlots - 1);
-
     private int PageSize => 1 << _pageBits;
 
     private int LastPageStart => (_pageCount - 1) << _pageBits;
@@ -113,11 +110,10 @@ internal abstract class ChunkedEntries<TItem>
         }
     }
 
-    protected void SetNominalCapacity(int capacity, int spareChunkSlots)
+    protected void SetNominalCapacity(int capacity)
     {
         EnsureNominalCapacity(index: 0); // creates the first chunk if there is none
         _nominalCapacity = capacity;
-        _chunkSlots = 1 + spareChunkSlots;
     }
 
     /// <summary>The nominal size of the chunks. Any thread may call this.</summary>

@@ -54,7 +54,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
 
     /// <summary>The sizes of a small table's arrays, which <see cref="Reshape"/> restores.</summary>
     public TableShape Shape =>
-        new(NominalCapacity, _buckets.Length, NewBuckets.Length, IsRehashing ? _migratedBuckets : 0, SpareChunkSlots);
+        new(NominalCapacity, _buckets.Length, NewBuckets.Length, IsRehashing ? _migratedBuckets : 0);
 
     public int LinkAfter(int link) => At(link - 1).Next;
 
@@ -150,7 +150,8 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
         if (canFinishAtOnce || IsShrinking)
             MigrateBuckets(MaxBucketsPerTrim);
 
-        if (!IsRehashing && TableShape.HasExcessBuckets(Count, _buckets.Length))
+        // A table shrinks a little below half full, so that it does not do so just after doubling.
+        if (!IsRehashing && Count < _buckets.Length / 16 * 7)
         {
             StartRehash((int)CountAsPowerOfTwo);
             MigrateBuckets(MaxBucketsPerTrim);
@@ -172,7 +173,7 @@ internal abstract class HashTable<TItem> : ChunkedEntries<TItem>
     public void Reshape(TableShape shape)
     {
         if (shape.Capacity > 0)
-            SetNominalCapacity(shape.Capacity, shape.SpareChunkSlots);
+            SetNominalCapacity(shape.Capacity);
 
         // Avoid relinking if possible, because it changes the order within each chain.
         bool hasSameSizes = shape.Buckets == _buckets.Length && shape.NewBuckets == NewBuckets.Length;

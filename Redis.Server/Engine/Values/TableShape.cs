@@ -23,17 +23,17 @@ internal readonly struct TableShape
     public const int OverheadBytes = 72 + 2 * ArrayHeader;
     public const int ArrayHeader = 24;
 
-    // Bits 0-11 hold three powers of two as exponents, bits 12-15 SpareChunkSlots, and the rest Migrated.
-    private const int BucketsShift = 4, NewBucketsShift = 8, SlotsShift = 12, MigratedShift = 16;
+    // Bits 0-11 hold three powers of two as exponents, and the rest Migrated.
+    private const int BucketsShift = 4, NewBucketsShift = 8, MigratedShift = 12;
     private const int FieldMask = 15;
 
     private readonly int _bits;
 
-    public TableShape(int capacity, int buckets, int newBuckets, int migrated, int spareChunkSlots) =>
+    public TableShape(int capacity, int buckets, int newBuckets, int migrated) =>
         _bits = ExponentOf(capacity) | ExponentOf(buckets) << BucketsShift | ExponentOf(newBuckets) << NewBucketsShift
-            | spareChunkSlots << SlotsShift | migrated << MigratedShift;
+            | migrated << MigratedShift;
 
-    public static TableShape Empty => new(0, MinBuckets, 0, 0, 0);
+    public static TableShape Empty => new(0, MinBuckets, 0, 0);
 
     /// <summary>Whether this is the default value, which no table has.</summary>
     public bool IsNone => _bits == 0;
@@ -49,15 +49,11 @@ internal readonly struct TableShape
     /// <summary>The number of migrated buckets during a rehash; otherwise 0.</summary>
     public int Migrated => _bits >> MigratedShift;
 
-    /// <summary>The unused references to chunks, which a table that was once large has kept.</summary>
-    public int SpareChunkSlots => (_bits >> SlotsShift) & FieldMask;
-
     /// <inheritdoc cref="ElementTable{TValue}.NominalBytes"/>
     public long NominalBytes => OverheadBytes + (sizeof(int) * (Buckets + NewBuckets)) + ChunkBytes;
 
-    // The array of entries, and the 8-byte references to chunks.
-    private int ChunkBytes =>
-        Capacity == 0 ? 0 : (8 * (1 + SpareChunkSlots)) + ArrayHeader + (Capacity * NominalEntryBytes);
+    // The array of entries, and the 8-byte reference to it.
+    private int ChunkBytes => Capacity == 0 ? 0 : 8 + ArrayHeader + (Capacity * NominalEntryBytes);
 
     /// <summary>The shape after an addition that has made <paramref name="count"/> entries.</summary>
     public TableShape AfterAdd(int count)
@@ -73,18 +69,6 @@ internal readonly struct TableShape
         return AfterRehashStep(Capacity, startsRehash ? SizeFor(count) : NewBuckets);
     }
 
-    /// <summary>The shape after <see cref="HashTable{TItem}.TrimExcess"/>.</summary>
-    public TableShape AfterTrim(int count)
-    {
-        int buckets = NewBuckets == 0 ? Buckets : NewBuckets;
-        if (HasExcessBuckets(count, buckets))
-            buckets = SizeFor(count);
-        return new(count < Capacity / 2 ? SizeFor(count) : Capacity, buckets, 0, 0, SpareChunkSlots);
-    }
-
-    /// <summary>A table shrinks a little below half full, so that it does not do so just after doubling.</summary>
-    public static bool HasExcessBuckets(int count, int buckets) => count < buckets / 16 * 7;
-
     private static int SizeFor(int count) => (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(count, MinBuckets));
 
     // No size is 1, so the exponent 0 stands for the size 0.
@@ -95,10 +79,10 @@ internal readonly struct TableShape
     private TableShape AfterRehashStep(int capacity, int newBuckets)
     {
         if (newBuckets == 0)
-            return new(capacity, Buckets, 0, 0, SpareChunkSlots);
+            return new(capacity, Buckets, 0, 0);
         int migrated = Migrated + (newBuckets > Buckets ? GrowingStep : ShrinkingStep);
         return migrated < Buckets
-            ? new(capacity, Buckets, newBuckets, migrated, SpareChunkSlots)
-            : new(capacity, newBuckets, 0, 0, SpareChunkSlots);
+            ? new(capacity, Buckets, newBuckets, migrated)
+            : new(capacity, newBuckets, 0, 0);
     }
 }

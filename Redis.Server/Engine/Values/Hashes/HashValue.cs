@@ -51,9 +51,6 @@ internal sealed class HashValue : RedisObject
     // While a listpack lies in an ExpiringHash record, the capacity that its own array had; otherwise 0.
     private ushort _imitatedCapacity;
 
-    // Whether a flat hash has lost its last expiry during this log entry.
-    private bool _hasLostExpiries;
-
     public HashValue()
         : this(ListPack.Create())
     {
@@ -286,11 +283,7 @@ internal sealed class HashValue : RedisObject
         if (_expiry == null || !_expiry.Remove(field))
             return false;
         if (_expiry.Count == 0)
-        {
             _expiry = null;
-            _hasLostExpiries = IsFlat;
-        }
-
         return true;
     }
 
@@ -426,10 +419,6 @@ internal sealed class HashValue : RedisObject
     {
         _table?.TrimExcess();
         _expiry?.TrimExcess();
-        if (IsFlat && _expiry != null)
-            _imitatedTable = _imitatedTable.AfterTrim(Count);
-        if (_pack.IsExcessive(_imitatedCapacity))
-            RestoreCapacity();
         if (HasExpiriesToPack)
             PackExpiries();
         _pack.TrimExcess();
@@ -437,11 +426,8 @@ internal sealed class HashValue : RedisObject
 
     public override RedisObject PrepareToPack(bool shrinks)
     {
-        // With expiries, a flat hash imitates a table that is trimmed, and that only IsSparse makes flat again.
-        if (_hasLostExpiries && _expiry == null)
-            Unflatten();
-        _hasLostExpiries = false;
-
+        // Trim a small hash with expiries before it is packed, because only that turns its tables back into bytes. For
+        // example, HSETEX of 100 long fields makes tables, and after HDEL of 90 the hash fits its key's record again.
         HashValue hash = (HashValue)base.PrepareToPack(shrinks);
         if (shrinks && (hash._expiry is PackedExpiries || hash.HasExpiriesToPack))
             hash.TrimExcess();

@@ -237,7 +237,6 @@ internal sealed class PackedExpiries : FieldExpiries
 
     public override void TrimExcess()
     {
-        Imitated.Shape = Imitated.Shape.AfterTrim(_count);
         int size = Bytes.Length;
         if (!IsInRecord && _array.Length > size + (size / 5) + (2 * FirstCapacity))
             MoveToOwnArray(size);
