@@ -144,7 +144,7 @@ internal sealed class DocumentedCommands(Random random, OracleEngine engine)
         "db" or "destination-db" or "index1" or "index2" => Pick("0", "1"),
         "value" when _command == "setbit" => Pick("0", "1"),
         "encoding" => Pick("u8", "i5"),
-        "subcommand" => "TODENSE",
+        "subcommand" => Pick("TODENSE", "GETREG"), // both convert, but only GETREG succeeds for a dense value
         "longitude" or "latitude" => $"13.{random.Next(100)}",
         "radius" or "width" or "height" => Pick("50", "500000"),
         "min" => _isLexical ? Pick("-", "[m2") : Pick("0", "1"),

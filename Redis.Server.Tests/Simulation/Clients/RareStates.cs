@@ -11,6 +11,10 @@ internal static class RareStates
 {
     public static IEnumerable<byte[]> Payloads()
     {
+        // The waiter is entry 2, because the group begins with the raise of its version.
+        yield return FrameOf("BLPOP refused 0");
+        yield return UnblockPayload.BuildRefusal(new EntryPosition(1, 2), "NOPERM no");
+
         DataOptions options = new() { ChangeStream = new("changes", Patterns: "a*"), QuickListPackedThreshold = 9 };
         yield return [EntryPayload.Options, .. DataOptionsCodec.Encode(options)];
         yield return FrameOf("RPUSH a short too-long-to-be-packed");
