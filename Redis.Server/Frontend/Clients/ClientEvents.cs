@@ -22,16 +22,12 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private bool _isSweepPosted;
 
     public static bool IsObserver(ClientConnection client) => client.ApplySide.ReceivesPushes
-        || client.ApplySide.IsRevoked || client.IsReplica || client.Requests.Tracking is not null;
+        || client.Session.Logins.IsSilenced || client.IsReplica || client.Requests.Tracking is not null;
 
     public void Subscribe()
     {
-        users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
-        users.Changed += (user, _) => RevokeObserversOf(user);
-        users.Changed += DisconnectIfAdmittedWhileBehind;
-        users.Deleted += DisconnectEarlierLoginsOf;
-        users.Changed += (user, _) => DisconnectEarlierLoginsOf(user);
-        users.Changed += (user, _) => applyLoop.Post(() => DisconnectObserversOf(user));
+        users.Deleted += user => OnUserChanged(user, before: user.Rights);
+        users.Changed += OnUserChanged;
 
         // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
         applyLoop.ScriptAnswers.Overdue += what =>
@@ -64,89 +60,55 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         });
     }
 
-    /// <summary>
-    /// The ACL is not checked for each message, so this runs within the change of the user: the very next entry may
-    /// publish one. Other unconfirmed logins are left to their barrier, because a later entry may make them valid.
-    /// </summary>
-    private void RevokeObserversOf(AclUser user)
+    /// <summary>The ACL is not checked for each push, so this runs within the change of the user.</summary>
+    private void OnUserChanged(AclUser user, AclRights before)
     {
-        foreach (ClientConnection client in ObserversOf(user))
+        long? protectedSince = ProtectedSince(user, before);
+        foreach (ClientConnection client in clients.All)
         {
-            if (users.IsRevoked(client.Session.Login))
+            ConnectionLogins logins = client.Session.Logins;
+            if (logins.IsEndedBy(user, IsObserver(client), protectedSince))
                 client.End(ConnectionState.Killed);
-            else if (HasForbiddenSubscription(client, user))
-                client.ApplySide.IsRevoked = true;
+            else if (client.Session.User == user && HasForbiddenSubscription(client, user))
+                logins.IsSilenced = true;
         }
+
+        // The time of a lock-out is set after this event, and a client may be owed the reply to its own ACL DELUSER.
+        applyLoop.Post(() => DisconnectClientsOf(user));
     }
 
-    /// <summary>A lagging node may also have admitted a client without the password that was required.</summary>
-    private void DisconnectObserversOf(AclUser user)
+    private void DisconnectClientsOf(AclUser user)
     {
-        foreach (ClientConnection client in ObserversOf(user))
+        foreach (ClientConnection client in clients.All)
         {
-            if (client.ApplySide.IsRevoked || users.Replicated.LocksOut(client.Session.AdmittedAt))
+            ConnectionLogins logins = client.Session.Logins;
+            bool isCurrent = client.Session.User == user;
+            bool hasObserved = (isCurrent && IsObserver(client)) || logins.Earlier.Any(one => one.User == user);
+            if (isCurrent && user.IsDeleted)
+                client.OnUserDeleted();
+            else if (hasObserved && logins.Refuses(LoginUse.Push))
                 client.End(ConnectionState.Killed);
         }
-    }
-
-    /// <summary>Checks the observers that have since logged in as another user.</summary>
-    private void DisconnectEarlierLoginsOf(AclUser user)
-    {
-        foreach (ClientConnection client in clients.InAnyOrder)
-        {
-            foreach ((ClientLogin login, long admittedAt) in client.Session.EarlierLogins)
-            {
-                if (login.User != user)
-                    continue;
-
-                if (user.IsDeleted ? login.IsUnconfirmed : users.IsRevoked(login))
-                    client.End(ConnectionState.Killed);
-                else if (admittedAt > 0)
-                    applyLoop.Post(() => DisconnectIfLockedOut(client, admittedAt)); // LockedAt is set after this event
-            }
-        }
-    }
-
-    private void DisconnectIfLockedOut(ClientConnection client, long admittedAt)
-    {
-        if (users.Replicated.LocksOut(admittedAt))
-            client.End(ConnectionState.Killed);
     }
 
     /// <summary>
-    /// An entry can make a configured password apply: a restore does, and so does the first change of the default user
-    /// if requirepass stands beside "user default nopass". The log does not have that password, so nothing else would
-    /// end the clients that came while the node started, joined or lagged.
+    /// The time of the entry that has just made a configured password apply, or null. A restore can do that, and so
+    /// does the first change of the default user if requirepass stands beside "user default nopass".
     /// </summary>
-    private void DisconnectIfAdmittedWhileBehind(AclUser user, AclRights before)
+    private long? ProtectedSince(AclUser user, AclRights before)
     {
-        if (!before.NeedsNoPassword || user.Rights is { NeedsNoPassword: true, IsEnabled: true })
-            return;
+        if (!before.NeedsNoPassword || user.IsDeleted || user.Rights is { NeedsNoPassword: true, IsEnabled: true })
+            return null;
         if (users.Replicated.TimeOfChange is not { } changedAt)
-            return; // the configuration has changed, for example by CONFIG SET
+            return null; // the configuration has changed, for example by CONFIG SET
 
         bool inheritsPassword =
             users.Replicated.InheritsPasswords(user.Name) && users.ConfiguredPasswordsOf(user.Name).Count > 0;
         if (users.IsReplicated(user.Name) && !inheritsPassword)
-            return; // the stored user refuses these clients
+            return null; // the stored user refuses these clients
 
-        foreach (ClientConnection client in clients.InAnyOrder)
-        {
-            if (client.Session is { IsAuthenticated: true, PeerUser: null } session && session.Logins.Any(HasEvaded))
-                client.End(ConnectionState.Killed);
-        }
-
-        bool HasEvaded((ClientLogin Login, long AdmittedAt) one)
-        {
-            if (one.Login.User != user || one.Login.IsStillValid)
-                return false;
-
-            return group.IsReplayingLog || one.Login.IsUnconfirmed || one.AdmittedAt > changedAt;
-        }
+        return group.IsReplayingLog ? long.MinValue : changedAt;
     }
-
-    private IEnumerable<ClientConnection> ObserversOf(AclUser user) =>
-        clients.All.Where(client => client.Session.User == user && IsObserver(client));
 
     private static bool HasForbiddenSubscription(ClientConnection client, AclUser user)
     {
@@ -158,16 +120,6 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         }
 
         return false;
-    }
-
-    /// <summary>
-    /// Disconnects the clients of a deleted user. Each client first gets its pending reply, because one of them may be
-    /// waiting for the reply to its own ACL DELUSER.
-    /// </summary>
-    private void DisconnectClientsOf(AclUser user)
-    {
-        foreach (ClientConnection client in clients.All.Where(client => client.Session.User == user))
-            client.OnUserDeleted();
     }
 
     /// <summary>

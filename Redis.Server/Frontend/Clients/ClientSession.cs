@@ -45,38 +45,13 @@ internal sealed class ClientSession
 
     public string LastCommand { get; set; } = "NULL";
 
-    /// <summary>The credentials with which the client authenticated.</summary>
-    public required ClientLogin Login { get; set; }
-
-    /// <summary>
-    /// The logins as other users under which the client may have begun to observe, and which may yet prove invalid.
-    /// There is at most one for each user. The array is replaced, never changed.
-    /// </summary>
-    public (ClientLogin Login, long AdmittedAt)[] EarlierLogins { get; set; } = [];
-
-    /// <summary>The earlier logins and the present one.</summary>
-    public IEnumerable<(ClientLogin Login, long AdmittedAt)> Logins => EarlierLogins.Append((Login, AdmittedAt));
+    public required ConnectionLogins Logins { get; init; }
 
     /// <summary>The user whose permissions apply.</summary>
-    public AclUser User => Login.User;
+    public AclUser User => Logins.Current.User;
 
-    /// <summary>
-    /// The user with which another node of the cluster authenticated on this connection (raft.cluster-user and its
-    /// password); null for an ordinary client. A node's connection may also send the commands that nodes use among
-    /// themselves.
-    /// </summary>
-    public AclUser? PeerUser { get; set; }
-
-    /// <summary>AUTH succeeded, or no password was needed when the client connected.</summary>
-    public bool IsAuthenticated { get; set; }
-
-    /// <summary>
-    /// The time, by the leader's clock, at which the client was admitted without a password; 0 if it was not. A lagging
-    /// node may admit a client although the cluster already requires a password. Once the node has applied the entry
-    /// that set the password, the node uses this time to decide whether to reject the client
-    /// (<see cref="ReplicatedUsers.LocksOut"/>).
-    /// </summary>
-    public long AdmittedAt { get; set; }
+    /// <inheritdoc cref="ConnectionLogins.PeerUser"/>
+    public AclUser? PeerUser => Logins.PeerUser;
 
     /// <summary>
     /// The password rules of the client's last ACL SETUSER. Passwords are hashed before they enter the log, so this

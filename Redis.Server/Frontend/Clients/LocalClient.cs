@@ -19,7 +19,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     public string UserName => connection.Session.User.Name;
 
-    public ClientLogin? Login => connection.Session.Login;
+    public ClientLogin? Login => connection.Session.Logins.Current;
 
     public bool IsProxied => false;
 
@@ -43,9 +43,6 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// Whether the client is a subscriber or a monitor, and so receives unsolicited messages. Thread-safe.
     /// </summary>
     public bool ReceivesPushes => Subscriptions.Total > 0 || IsMonitor;
-
-    /// <summary>Whether a change of its user ends the connection. It then gets no further message.</summary>
-    public bool IsRevoked { get; set; }
 
     /// <summary>The length of the request being executed, or 0.</summary>
     public int RequestBytes { get; private set; }
@@ -102,11 +99,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>The error for a command whose barrier has brought a change of its user; otherwise null.</summary>
     private byte[]? RecheckAccess(Command command, CommandArgs args)
     {
-        ClientSession session = connection.Session;
-        if (node.Users.Replicated.LocksOut(session.AdmittedAt) || !session.IsAuthenticated || session.User.IsDeleted)
+        if (connection.Session.Logins.Refuses(LoginUse.Subscription))
             return [.. "-NOAUTH Authentication required.\r\n"u8];
 
-        AclDenial denial = session.CheckRights(command, args);
+        AclDenial denial = connection.Session.CheckRights(command, args);
         if (!denial.IsDenied)
             return null;
 
@@ -310,16 +306,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (IsRevoked || connection.Session.User.IsDeleted)
+        if (connection.Session.Logins.Refuses(LoginUse.Push))
             return;
-        if (node.Users.Replicated.LocksOut(connection.Session.AdmittedAt))
-            return;
-
-        foreach ((_, long admittedAt) in connection.Session.EarlierLogins)
-        {
-            if (node.Users.Replicated.LocksOut(admittedAt))
-                return;
-        }
 
         node.ApplyLoop.Responder.Push(Requests, message, beforeReply);
         KillIfTooSlow();

@@ -8,29 +8,19 @@ namespace Redis.Server.Frontend.Clients;
 /// Checks an unconfirmed login again once this node has caught up, and closes its connection if the password was
 /// revoked. No request waits for this, and an idle connection is checked too. Thread-safe.
 /// </summary>
-internal sealed class LoginVerifier(
-    IReadBarrier readBarrier, NodeStatus nodeStatus, UserDirectory users, ClientRegistry clients)
+internal sealed class LoginVerifier(IReadBarrier readBarrier, NodeStatus nodeStatus, ClientRegistry clients)
 {
     private bool _isDue;
 
     /// <summary>Begins the barriers that decide the client's logins, if any are needed.</summary>
     public void Verify(ClientConnection client)
     {
-        Verify(client, client.Session.Login);
-        foreach ((ClientLogin earlier, _) in client.Session.EarlierLogins)
+        Verify(client, client.Session.Logins.Current);
+        foreach (ClientLogin earlier in client.Session.Logins.Earlier)
             Verify(client, earlier);
     }
 
     public void VerifyAtNextTick() => Volatile.Write(ref _isDue, true);
-
-    /// <summary>Requires that a barrier has passed which began after the login was sent.</summary>
-    public void Decide(ClientConnection client, ClientLogin login)
-    {
-        if (!users.IsRevoked(login))
-            login.IsUnconfirmed = false;
-        else if (client.Session.Logins.Any(one => ReferenceEquals(one.Login, login)))
-            client.End(ConnectionState.Killed);
-    }
 
     public void OnTick()
     {
@@ -55,13 +45,14 @@ internal sealed class LoginVerifier(
     private void BeginBarrier(ClientConnection client, ClientLogin login) =>
         readBarrier.BeginAcrossElections(hasPassed =>
         {
-            if (hasPassed && nodeStatus.State == NodeState.Up)
+            if (!hasPassed || nodeStatus.State != NodeState.Up)
             {
-                Decide(client, login);
-                return;
+                login.OnBarrierFailed();
+                VerifyAtNextTick();
             }
-
-            login.OnBarrierFailed();
-            VerifyAtNextTick();
+            else if (!client.Session.Logins.TryConfirm(login))
+            {
+                client.End(ConnectionState.Killed);
+            }
         });
 }

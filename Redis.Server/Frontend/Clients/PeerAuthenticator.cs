@@ -62,7 +62,7 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
     /// </summary>
     public ClientLogin? UnverifiedLoginOf(ClientConnection client)
     {
-        if (!users.AreReplicated(nodeStatus) || client.Session.Login is not { Password.Length: > 0 } login)
+        if (!users.AreReplicated(nodeStatus) || client.Session.Logins.Current is not { Password.Length: > 0 } login)
             return null;
         return IsHashOfOwnPassword(login.Password) ? null : login;
     }

@@ -178,8 +178,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             return;
 
         // A module's own port, such as Sentinel's, may allow HELLO without a login.
-        if (!client.Session.IsAuthenticated && !users.AllowsAnonymous
-            && client.Session.ModulePort?.IsPublic("hello") != true)
+        if (client.Session.Logins.Refuses(LoginUse.Request) && client.Session.ModulePort?.IsPublic("hello") != true)
         {
             reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
             return;
@@ -321,10 +320,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         client.Session.IsExemptFromEviction = false;
         client.Requests.IsNoTouch = false;
         client.Session.Name = "";
-        client.Session.Login = users.Anonymous;
-        client.Session.EarlierLogins = [];
-        client.Session.PeerUser = null;
-        logins.AdmitIfAnonymousAllowed(client.Session);
+        client.Session.Logins.Admit(group.ReadTime());
         client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Commands;
 /// </summary>
 /// <remarks>Pipelined requests wait together, as one SubscriptionChange.</remarks>
 internal sealed class SubscribeCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
-    UserDirectory users, SubscriptionBarrier barrier)
+    SubscriptionBarrier barrier)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -176,9 +176,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     private string? RecheckPermissions(ClientConnection client)
     {
         // This node may have admitted the client only because it had not yet applied a change of passwords.
-        ClientSession session = client.Session;
-        bool isLoggedOut = session.User.IsDeleted || !(session.IsAuthenticated || users.AllowsAnonymous);
-        if (isLoggedOut || users.Replicated.LocksOut(session.AdmittedAt) || users.IsRevoked(session.Login))
+        if (client.Session.Logins.Refuses(LoginUse.Subscription))
             return "NOAUTH Authentication required.";
 
         AclRights rights = client.Session.User.Rights;

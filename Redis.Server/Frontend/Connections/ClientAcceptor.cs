@@ -142,14 +142,14 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
             Id = node.Clients.NextId(),
             Address = isTcp ? $"{transport.Remote}" : $"{node.Options.UnixSocket}:0",
             LocalAddress = isTcp ? $"{transport.Local}" : $"{node.Options.UnixSocket}:0",
-            Login = node.Users.Anonymous,
+            Logins = new ConnectionLogins(node.Users),
             IsOnUnixSocket = !isTcp,
             ModulePort = node.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
         });
         if (transport.IsEncrypted && memory is not null && !isOverLimit)
             client.Socket.MayGrow = () => AllowGrowthOrCountEviction(client, memory);
 
-        node.Logins.AdmitIfAnonymousAllowed(client.Session);
+        client.Session.Logins.Admit(node.Group.ReadTime());
         node.Clients.Add(client);
         _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
     }

@@ -62,7 +62,7 @@ internal sealed class NodeFrontend : IDisposable
         _tls = tls;
         _health = node.Health;
         _accessWarnings = new AccessWarnings(node, _logger);
-        _loginVerifier = new LoginVerifier(readBarrier, nodeStatus, users, clients);
+        _loginVerifier = new LoginVerifier(readBarrier, nodeStatus, clients);
         Authenticator logins = new(group, users, _loginVerifier, new NodeLogin(options.Raft, users), _access,
             new PeerRefusalLog(options, () => Platform.TickCount, _logger));
         PeerAuthenticator peerLogins = new(options, readBarrier, applyLoop, nodeStatus, users, logins, meter);
@@ -124,7 +124,7 @@ internal sealed class NodeFrontend : IDisposable
             new ConnectionCommands(options, context, scripts, group, applyLoop, users, logins, hooks, role,
                 subscriptions),
             new TrackingCommands(options, invalidations, clients, hooks, groupClients, _relay),
-            new SubscribeCommands(context, group, nodeStatus, users, subscriptions),
+            new SubscribeCommands(context, group, nodeStatus, subscriptions),
             new MonitorCommands(meter),
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, clock, requestShutdown),

@@ -45,9 +45,6 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
     /// <summary>Whether the request needs the current state, and must wait for a new barrier to get it.</summary>
     public bool MustWait(Command command, CommandArgs args, AccessVerdict access)
     {
-        if (access == AccessVerdict.Allowed && gate.LoginGuard.MustWait(command, args))
-            return true;
-
         if (!NeedsCurrentState(command, args, access))
             return false;
 

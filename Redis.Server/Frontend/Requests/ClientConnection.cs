@@ -326,9 +326,8 @@ internal sealed class ClientConnection
     {
         Affinity.Require(ThreadRole.Apply);
         Lifecycle.TryBecome(ConnectionState.Closing); // first, or a request could begin as the default user
-        ApplySide.IsRevoked = true;
-        Session.Login = _node.Users.Anonymous;
-        Session.IsAuthenticated = false;
+        Session.Logins.IsSilenced = true;
+        Session.Logins.LogOut();
         _ = KillAfterGraceAsync(Task.CompletedTask);
         Lifecycle.EndStream(ConnectionState.Closing);
     }

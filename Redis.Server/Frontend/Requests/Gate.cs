@@ -3,6 +3,7 @@ using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Loading;
 using Redis.Server.Frontend.Peers;
+using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
 
@@ -62,7 +63,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private BarrierRules BarrierRules => new(node, client, Barrier, this);
 
-    private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
+    public bool IsLoggedIn => !client.Session.Logins.Refuses(LoginUse.Request);
 
     // This node's memory does not matter for a request that goes to another shard group.
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
@@ -204,7 +205,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Session.LastCommand = command.FullName;
 
         AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
-        needsReadIndex = BarrierRules.MustWait(command, args, access);
+        bool waitsForLogin = access == AccessVerdict.Allowed && LoginGuard.TryBeginWait(command, args);
+        needsReadIndex = waitsForLogin || BarrierRules.MustWait(command, args, access);
         if (needsReadIndex && !MayWaitInFlight(command, access))
         {
             client.WaitsFor = WaitReason.Barrier;

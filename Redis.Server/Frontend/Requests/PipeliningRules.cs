@@ -47,7 +47,7 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
     /// </summary>
     public bool MayShareReadIndex(Command command, bool hasLaterInput)
     {
-        if (command is not LocalCommand local || !AllowsPipelining(command) || !client.Session.IsAuthenticated)
+        if (command is not LocalCommand local || !AllowsPipelining(command) || !client.Session.Logins.IsLoggedIn)
             return false;
 
         // Only a barrier ends the replay early, and fetches other nodes' invalidations.

@@ -30,9 +30,6 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     private long _coveredBytes;
     private long _requestEnd;
 
-    // Like _coveredBytes, for the last barrier that has passed; -1 if none has.
-    private long _passedBytes = -1;
-
     /// <summary>Whether the next barrier waits for a new leader, instead of failing with the old one.</summary>
     public bool SurvivesElection { get; set; }
 
@@ -56,8 +53,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// </summary>
     public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
 
-    /// <summary>Whether a barrier has passed that began after the input had reached this position.</summary>
-    public bool HasPassedFor(long position) => position <= _passedBytes;
+    /// <summary>How much input had arrived when the last barrier that has passed began; -1 if none has.</summary>
+    public long PassedBytes { get; private set; } = -1;
 
     /// <summary>Whether an accepted local command must be checked against the latest users.</summary>
     public bool NeedsCurrentUsers(LocalCommand command, CommandArgs args, ClientSession session)
@@ -92,7 +89,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             return false;
 
         if (nodeStatus.State == NodeState.Up)
-            _passedBytes = received;
+            PassedBytes = received;
 
         return true;
     }

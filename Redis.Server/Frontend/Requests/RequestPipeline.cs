@@ -287,8 +287,8 @@ internal sealed class RequestPipeline
     {
         _gate.LoginGuard.OnBatchStarting(_bytesParsed);
         SetUserHeader();
-        LogOutIfAdmittedByMistake();
-        _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
+        _client.Session.Logins.LogOutIfLockedOut();
+        _parser.IsAuthenticated = _gate.IsLoggedIn;
         _route = _node.Hooks.Router?.RouteOf(_client);
         _gate.ForgetCachedChecks();
     }
@@ -466,26 +466,7 @@ internal sealed class RequestPipeline
             return;
         }
 
-        // AdmittedAt is when the client was let in without a password, or 0 if there is no such time to check. A
-        // request is rejected if a password was required by then. A client that is not logged in gets the latest
-        // possible time, so that its requests are rejected as soon as a password is required.
-        string user = session.User.Name;
-        long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
-        _requests.UserHeader =
-            _userHeaders.ForClient(user, admittedAt, _gate.LoginGuard.PasswordForHeader, session.Login.Needs);
-    }
-
-    /// <summary>
-    /// Logs out a client that got in without a password only because this node had not yet applied the entry that
-    /// requires one.
-    /// </summary>
-    private void LogOutIfAdmittedByMistake()
-    {
-        ClientSession session = _client.Session;
-        if (_node.Users.Replicated.LocksOut(session.AdmittedAt))
-        {
-            session.IsAuthenticated = false;
-            session.AdmittedAt = 0;
-        }
+        _requests.UserHeader = _userHeaders.ForClient(session.User.Name, session.Logins.AdmissionTime,
+            _gate.LoginGuard.PasswordForHeader, session.Logins.Current.Needs);
     }
 }

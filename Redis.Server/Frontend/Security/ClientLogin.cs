@@ -1,16 +1,35 @@
 namespace Redis.Server.Frontend.Security;
 
+internal enum LoginState
+{
+    /// <summary>The client has no login, or has lost it.</summary>
+    LoggedOut,
+
+    /// <summary>The default user needed no password when the client connected.</summary>
+    Admitted,
+
+    /// <summary>The users that accepted the password may have been stale.</summary>
+    Unconfirmed,
+
+    Confirmed,
+}
+
 /// <summary>The user and credentials with which a client authenticated.</summary>
 /// <param name="User">The authenticated user.</param>
 /// <param name="Password">The hash of the password that the client sent; empty if it sent none.</param>
 /// <param name="Commands">The command table that the user's permissions refer to.</param>
 internal sealed record ClientLogin(AclUser User, string Password, CommandTable Commands)
 {
-    private volatile bool _isUnconfirmed;
+    private volatile LoginState _state;
     private bool _awaitsBarrier;
 
-    /// <summary>Whether the users that accepted the password may have been stale. Thread-safe.</summary>
-    public bool IsUnconfirmed { get => _isUnconfirmed; set => _isUnconfirmed = value; }
+    /// <summary>Changed only by <see cref="ConnectionLogins"/>. Thread-safe.</summary>
+    public LoginState State { get => _state; set => _state = value; }
+
+    public bool IsUnconfirmed => State == LoginState.Unconfirmed;
+
+    /// <summary>When the client was admitted without a password, by the leader's clock; 0 if it was not.</summary>
+    public long AdmittedAt { get; init; }
 
     /// <summary>What this node's configuration did not provide at the time of the login.</summary>
     public LoginNeeds Needs { get; init; }
@@ -19,6 +38,8 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     public bool LacksRequirePass { get; init; }
 
     public bool IsStillValid => User.Rights.Accepts(Password);
+
+    public void Confirm() => Interlocked.CompareExchange(ref _state, LoginState.Confirmed, LoginState.Unconfirmed);
 
     /// <summary>False if a barrier that will decide this login has already begun. Thread-safe.</summary>
     public bool TryAwaitBarrier() => !Interlocked.Exchange(ref _awaitsBarrier, true);

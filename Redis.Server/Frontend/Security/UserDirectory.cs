@@ -136,18 +136,6 @@ internal sealed class UserDirectory
     /// <summary>Whether the log overrides the user's configured passwords.</summary>
     public bool HasReplicatedPasswords(string name) => IsReplicated(name) && !Replicated.InheritsPasswords(name);
 
-    /// <summary>Whether the log, as far as it is applied, invalidates an unconfirmed login.</summary>
-    public bool IsRevoked(ClientLogin login)
-    {
-        string name = login.User.Name;
-        if (!login.IsUnconfirmed)
-            return false;
-        if (IsReplicated(name) && (login.LacksRequirePass || ConfiguredPasswordsOf(name).Count == 0))
-            return !login.IsStillValid;
-
-        return Replicated.Rejects(name, login.Password, login.Needs);
-    }
-
     /// <summary>Compares an accepted login with this node's configuration.</summary>
     public LoginNeeds NeedsOf(string name, string hash)
     {

@@ -22,9 +22,8 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class LoginGuard(PipelineContext node, ClientConnection client, RequestBarrier barrier)
 {
-    // The login as long as it is unconfirmed, and where its request ends in the client's input.
+    // The login as long as it is unconfirmed.
     private ClientLogin? _login;
-    private long _loginEnd;
 
     // Which barriers this login has already waited for.
     private long _termOfWeakRead;
@@ -36,6 +35,8 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     // A restarted leader accepts requests before it has applied its log. They have no header until it knows its
     // group version.
     private bool _lacksHeaders;
+
+    private enum Wait { None, Barrier, WeakRead, Leader, Outage }
 
     /// <summary>Whether any request of this batch may have to wait.</summary>
     public bool IsActive => _login is not null || _lacksHeaders;
@@ -49,16 +50,22 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         ? client.Requests.AllowsFollowerReads && node.Options.Raft.FollowerReads == FollowerReads.Stale
         : node.Options.Raft.QuorumReads == QuorumReads.No;
 
-    /// <summary>A login ends its batch, so it is first seen here.</summary>
     public void OnBatchStarting(long bytesParsed)
     {
-        node.Logins.UpgradePeerToAclUser(client.Session);
-        ClientLogin login = client.Session.Login;
-        if (login.IsUnconfirmed)
-            DecideIfCaughtUp(login, bytesParsed);
+        ConnectionLogins logins = client.Session.Logins;
+        if (!logins.TryBeginBatch(bytesParsed, barrier.PassedBytes))
+            client.End(ConnectionState.Killed);
+
+        ClientLogin login = logins.Current;
+        if (!ReferenceEquals(login, _login))
+        {
+            _termOfWeakRead = 0;
+            _hasWaitedForLeader = false;
+            _waitingSince = null;
+        }
 
         int version = node.Group.AppliedVersion;
-        _login = login.IsUnconfirmed ? login : null;
+        _login = logins.VerdictFor(LoginUse.Request) == LoginVerdict.NeedsCheck ? login : null;
         _lacksHeaders = version < GroupVersion.OrderedRights && node.Logins.MayLackUsers;
         bool isCheckedInLog = _login is { LacksRequirePass: false } && version >= GroupVersion.CurrentPasswords;
         PasswordForHeader = isCheckedInLog ? login.Password : "";
@@ -81,27 +88,47 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
             node.Logins.Verifier.VerifyAtNextTick();
     }
 
-    /// <summary>Whether an allowed request waits for the connection's barrier.</summary>
-    public bool MustWait(Command command, CommandArgs args)
+    /// <summary>Returns whether an allowed request waits for the connection's barrier, and records it.</summary>
+    public bool TryBeginWait(Command command, CommandArgs args)
+    {
+        Wait wait = WaitOf(command, args);
+        if (wait == Wait.WeakRead)
+            _termOfWeakRead = node.Group.State.Term;
+        if (wait == Wait.Outage)
+            _waitingSince ??= Platform.TickCount;
+
+        if (wait is Wait.Leader or Wait.Outage)
+        {
+            _hasWaitedForLeader = true;
+            barrier.SurvivesElection = wait == Wait.Outage || node.Group.ForwardsRequests;
+        }
+
+        return wait != Wait.None;
+    }
+
+    private Wait WaitOf(Command command, CommandArgs args)
     {
         if (!IsActive || !barrier.CanPassWithALeader)
-            return false;
+            return Wait.None;
         if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))
-            return false;
+            return Wait.None;
 
         if (command is LocalCommand { Role: not (LocalRole.SetUser or LocalRole.DeleteUser or LocalRole.Unblock) } own)
-            return barrier.IsDue && _login is not null && ReachesData(own, args);
+            return barrier.IsDue && _login is not null && ReachesData(own, args) ? Wait.Barrier : Wait.None;
         if (barrier.IsDue && _lacksHeaders && !node.Group.IsFollower)
-            return true;
+            return Wait.Barrier;
+
+        // A node that cannot catch up serves these reads anyway, so it must not delay each of them.
         if (_login is not null && MayReadStale && IsRead(command, args))
-            return TryWaitForWeakRead();
+            return _termOfWeakRead != node.Group.State.Term && barrier.IsDue ? Wait.WeakRead : Wait.None;
 
         if (!IsUnchecked)
-            return false;
-        if (OutlastsTimeout(command, args) && TryWaitThroughOutage())
-            return true;
+            return Wait.None;
+        if (OutlastsTimeout(command, args) && MayWaitThroughOutage())
+            return Wait.Outage;
 
-        return barrier.CanPass && TryWaitForLeader();
+        // The login's own barrier may cover the request, but an election may have made that one fail.
+        return barrier.CanPass && (!_hasWaitedForLeader || barrier.IsDue) ? Wait.Leader : Wait.None;
     }
 
     private static bool OutlastsTimeout(Command command, CommandArgs args) => TransactionControl.IsExec(command)
@@ -109,39 +136,11 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         || OutageRules.Waits(OutageEvent.Timeout, OutageRules.PolicyOf(command, args));
 
     /// <summary>A refusal would close the connection, so the barrier is repeated until the outage expires.</summary>
-    private bool TryWaitThroughOutage()
+    private bool MayWaitThroughOutage()
     {
-        _waitingSince ??= Platform.TickCount;
-        TimeSpan waited = TimeSpan.FromMilliseconds(Platform.TickCount - _waitingSince.Value);
-        bool hasExpired = waited >= OutageRules.TimeoutsUntilExpiry * node.Options.Raft.ProxyResponseTimeout;
-        if (hasExpired || !OutageRules.MayRepeatRead(client.Requests, node.Group))
-            return false;
-
-        _hasWaitedForLeader = true;
-        barrier.SurvivesElection = true;
-        return true;
-    }
-
-    /// <summary>A node that cannot catch up serves these reads anyway, so it must not delay each of them.</summary>
-    private bool TryWaitForWeakRead()
-    {
-        long term = node.Group.State.Term;
-        if (_termOfWeakRead == term || !barrier.IsDue)
-            return false;
-
-        _termOfWeakRead = term;
-        return true;
-    }
-
-    /// <summary>The login's own barrier may cover the request, but an election may have made that one fail.</summary>
-    private bool TryWaitForLeader()
-    {
-        if (_hasWaitedForLeader && !barrier.IsDue)
-            return false;
-
-        _hasWaitedForLeader = true;
-        barrier.SurvivesElection = node.Group.ForwardsRequests;
-        return true;
+        TimeSpan waited = TimeSpan.FromMilliseconds((Platform.TickCount - _waitingSince) ?? 0);
+        return waited < OutageRules.TimeoutsUntilExpiry * node.Options.Raft.ProxyResponseTimeout
+            && OutageRules.MayRepeatRead(client.Requests, node.Group);
     }
 
     private bool IsRead(Command command, CommandArgs args) => command switch
@@ -172,22 +171,5 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         bool showsData = command.Role == LocalRole.Observe
             || (command.WaitsAtFollowers && command.NeedsAllWrites(args));
         return command.IsWrite || (showsData && command.Has(CommandFlags.Admin));
-    }
-
-    private void DecideIfCaughtUp(ClientLogin login, long bytesParsed)
-    {
-        if (!ReferenceEquals(login, _login))
-        {
-            _loginEnd = bytesParsed;
-            _termOfWeakRead = 0;
-            _hasWaitedForLeader = false;
-            _waitingSince = null;
-            if (barrier.HasPassedFor(_loginEnd))
-                login.IsUnconfirmed = false;
-        }
-        else if (barrier.HasPassedFor(_loginEnd))
-        {
-            node.Logins.Verifier.Decide(client, login);
-        }
     }
 }
