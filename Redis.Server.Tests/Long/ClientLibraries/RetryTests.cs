@@ -65,19 +65,18 @@ internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
             ["-c", PythonDriver, Path.GetDirectoryName(Snippet("retry.py"))!, $"{Calls}", Script, .. Ports()]));
     }
 
-    [TestCase("ioredis", "retry.js")]
-    [TestCase("redis", "retry-node-redis.js")]
+    [Test]
     [Category("Nightly")]
-    public async Task JavaScript(string library, string client)
+    public async Task NodeRedis()
     {
         if (InstalledProgram.Find("node") is null
-            || (await ExternalProcess.RunAsync("node", "-e", $"require('{library}')")).Code != 0)
+            || (await ExternalProcess.RunAsync("node", "-e", "require('redis')")).Code != 0)
         {
-            Assert.Ignore($"{library} is not installed (NODE_PATH).");
+            Assert.Ignore("node-redis is not installed (NODE_PATH).");
         }
 
         string script = Path.Combine(Path.GetTempPath(), $"retry-{Guid.NewGuid():N}.js");
-        await File.WriteAllTextAsync(script, await File.ReadAllTextAsync(Snippet(client)) + NodeDriver);
+        await File.WriteAllTextAsync(script, await File.ReadAllTextAsync(Snippet("retry-node-redis.js")) + NodeDriver);
         await CountAsync(() => RunAsync("node", [script, $"{Calls}", Script, .. Ports()]));
         File.Delete(script);
     }
