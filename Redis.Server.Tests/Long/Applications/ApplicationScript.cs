@@ -15,21 +15,9 @@ internal static class ApplicationScript
     public static async Task<Application> StartAsync(string name, string interpreter, string script,
         params string[] arguments)
     {
-        if (Interpreter(interpreter) is not { } program)
-            throw new MissingDependencyException($"{interpreter} is not installed.");
-        string path = Path.Combine(TestContext.CurrentContext.TestDirectory, "Applications", script);
-        Process process = ExternalProcess.StartPiped(new(program, [path, .. arguments]));
+        (Process process, Task<string> errors) = await LaunchAsync(interpreter, script, arguments);
         Application application = new(name);
         application.Owns(process);
-        Task<string> errors = process.StandardError.ReadToEndAsync();
-        string first = await process.StandardOutput.ReadLineAsync() ?? $"nothing: {await errors}";
-        if (first != "ready")
-        {
-            application.Dispose();
-            throw first.StartsWith("missing ", StringComparison.Ordinal) ? new MissingDependencyException(first[8..])
-                : new InvalidOperationException($"{name} said {first}");
-        }
-
         _ = Task.Run(async () =>
         {
             while (await process.StandardOutput.ReadLineAsync() is { } line)
@@ -48,6 +36,26 @@ internal static class ApplicationScript
             }
         });
         return application;
+    }
+
+    /// <summary>Starts a script and waits until it is ready. Also returns what it will have printed as errors.</summary>
+    /// <exception cref="MissingDependencyException">A dependency is not installed.</exception>
+    public static async Task<(Process Process, Task<string> Errors)> LaunchAsync(string interpreter, string script,
+        string[] arguments, string directory = "")
+    {
+        if (Interpreter(interpreter) is not { } program)
+            throw new MissingDependencyException($"{interpreter} is not installed.");
+        string path = Path.Combine(TestContext.CurrentContext.TestDirectory, "Applications", script);
+        Process process = ExternalProcess.StartPiped(
+            new(program, [path, .. arguments]) { WorkingDirectory = directory });
+        Task<string> errors = process.StandardError.ReadToEndAsync();
+        string first = await process.StandardOutput.ReadLineAsync() ?? $"nothing: {await errors}";
+        if (first == "ready")
+            return (process, errors);
+
+        process.Dispose();
+        throw first.StartsWith("missing ", StringComparison.Ordinal) ? new MissingDependencyException(first[8..])
+            : new InvalidOperationException($"{script} {string.Join(' ', arguments)} said {first}");
     }
 
     private static string? Interpreter(string name) =>

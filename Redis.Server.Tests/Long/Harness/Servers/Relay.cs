@@ -17,6 +17,7 @@ internal sealed class Relay : IDisposable
     private long _limit;
     private long _passed;
     private int _connections;
+    private int _mutedConnections;
 
     public Relay(long limit)
     {
@@ -32,6 +33,12 @@ internal sealed class Relay : IDisposable
 
     /// <summary>Whether the limit applies to each connection rather than to their total.</summary>
     public bool LimitsEach { get; init; }
+
+    /// <summary>
+    /// Whether the end of one direction is forwarded, as a balancer does. Otherwise it closes both, which can discard
+    /// replies that the client has not read.
+    /// </summary>
+    public bool ForwardsHalfClose { get; init; }
 
     /// <summary>The number of connections so far.</summary>
     public int Connections => Volatile.Read(ref _connections);
@@ -50,6 +57,9 @@ internal sealed class Relay : IDisposable
             _sockets.Clear();
         }
     }
+
+    /// <summary>From now on, discards the node's replies on the connections that exist.</summary>
+    public void DropReplies() => Volatile.Write(ref _mutedConnections, Connections);
 
     /// <summary>Removes the limit.</summary>
     public void Open() => Volatile.Write(ref _limit, long.MaxValue);
@@ -71,8 +81,7 @@ internal sealed class Relay : IDisposable
                 Socket node = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
                 lock (_sockets)
                     _sockets.AddRange([client, node]);
-                Interlocked.Increment(ref _connections);
-                _ = ConnectAsync(client, node);
+                _ = ConnectAsync(client, node, Interlocked.Increment(ref _connections));
             }
         }
         catch (Exception exception) when (exception is OperationCanceledException or SocketException
@@ -82,7 +91,7 @@ internal sealed class Relay : IDisposable
         }
     }
 
-    private async Task ConnectAsync(Socket client, Socket node)
+    private async Task ConnectAsync(Socket client, Socket node, int number)
     {
         using (client)
         using (node)
@@ -90,7 +99,17 @@ internal sealed class Relay : IDisposable
             try
             {
                 await node.ConnectAsync(IPAddress.Loopback, Target, _stop.Token);
-                await Task.WhenAny(PassAsync(client, node, isLimited: true), PassAsync(node, client, isLimited: false));
+                Task requests = PassAsync(client, node, number, isLimited: true);
+                Task replies = PassAsync(node, client, number, isLimited: false);
+                Task ended = await Task.WhenAny(requests, replies);
+                if (ForwardsHalfClose)
+                {
+                    if (ended == requests && node.Connected)
+                        node.Shutdown(SocketShutdown.Send);
+                    await replies;
+                    client.Shutdown(SocketShutdown.Send);
+                    await requests;
+                }
             }
             catch (Exception exception) when (exception is OperationCanceledException or SocketException
                 or ObjectDisposedException)
@@ -100,7 +119,7 @@ internal sealed class Relay : IDisposable
         }
     }
 
-    private async Task PassAsync(Socket from, Socket to, bool isLimited)
+    private async Task PassAsync(Socket from, Socket to, int number, bool isLimited)
     {
         byte[] buffer = new byte[16 * 1024];
         long passed = 0;
@@ -108,6 +127,8 @@ internal sealed class Relay : IDisposable
         {
             while (await from.ReceiveAsync(buffer, _stop.Token) is > 0 and int count)
             {
+                if (!isLimited && number <= Volatile.Read(ref _mutedConnections))
+                    continue;
                 while (isLimited && (LimitsEach ? passed >= Volatile.Read(ref _limit) : IsHolding))
                     await Task.Delay(Pause, _stop.Token);
                 passed += count;
