@@ -234,15 +234,44 @@ internal sealed class ReadOrderTests
     }
 
     [Test]
-    public void AScriptThatDoesNotCompile_CostsAReadOnlyTransactionOneEntry()
+    public void AScriptThatDoesNotCompile_CostsAReadOnlyTransactionOneEntry([Values("PING", "READONLY")] string first)
     {
-        using SimulatedCluster cluster = SimulatedCluster.Start();
+        // After READONLY, a node that does not forward writes runs the transaction as a read.
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.follower-proxy no" });
         long before = cluster[1].LastIndex;
 
-        Assert.That(cluster[1].Connect().Pipeline("MULTI", "EVAL_RO \"retrun 1\" 0", "EXEC")[^1],
+        Assert.That(cluster[1].Connect().Pipeline(first, "MULTI", "EVAL_RO \"retrun 1\" 0", "EXEC")[^1],
             Does.StartWith("[-ERR Error compiling script"));
         cluster.RunFor(1000);
         Assert.That(cluster[1].LastIndex, Is.EqualTo(before + 1));
+    }
+
+    [Test]
+    public void AScriptOfAReadOnlyTransaction_IsCachedEverywhere_AndThenNeedsNoEntry(
+        [Values(1, 2)] int node, [Values("PING", "READONLY", "WATCH w")] string first,
+        [Values("GET k", "CLIENT ID")] string beside)
+    {
+        const string byDigest = "EVALSHA_RO 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0";
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        string[] lines = [first, "MULTI", beside, "EVAL_RO \"return 7\" 0", "EXEC", byDigest];
+
+        Assert.That(cluster[node].Connect().Pipeline(lines)[^1], Is.EqualTo("7"));
+        Assert.That(cluster[3].Call(byDigest), Is.EqualTo("7"));
+
+        long before = cluster[1].LastIndex;
+        Assert.That(cluster[node].Connect().Pipeline(lines)[^2], Does.EndWith(", 7]"));
+        Assert.That(cluster[1].LastIndex, Is.EqualTo(before));
+    }
+
+    [Test]
+    public void AFollowerThatDoesNotForward_StillServesAReadOnlyTransactionWithANewScript()
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new ClusterSettings { Options = "--raft.follower-proxy no" });
+
+        Assert.That(cluster[2].Connect().Pipeline("READONLY", "MULTI", "EVAL_RO \"return 7\" 0", "EXEC")[^1],
+            Is.EqualTo("[7]"));
     }
 
     /// <summary>Drops what the leader has sent on its held connections, and compacts its log.</summary>

@@ -230,7 +230,17 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         // have arrived before it.
         bool mayUnsubscribe = ChangesSubscriptions(command) && client.ApplySide.Subscriptions.Total > 0;
         queue.HasWrite |= mayUnsubscribe;
+
+        // Only an entry caches a script, so the first EVAL_RO of one needs an entry, as it does outside a transaction.
+        bool cachesScript = !queue.HasWrite && command is ScriptCommand script
+            && !script.IsRead(Scripts.Of(node.Engine), args);
+        queue.HasWrite |= cachesScript && MayLogReadingTransaction(queue);
     }
+
+    /// <summary>False where a write may be refused although a read is served.</summary>
+    private bool MayLogReadingTransaction(TransactionQueue queue) =>
+        (!client.Requests.AllowsFollowerReads || node.Group is { ForwardsRequests: true, CannotCommit: false })
+        && node.Capacity.HasDiskSpaceFor(int.CreateSaturating(queue.Bytes));
 
     /// <summary>
     /// Whether MULTI must refuse to queue a command for lack of memory. A command that can add data is refused if the
