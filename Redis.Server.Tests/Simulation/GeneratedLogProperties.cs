@@ -45,13 +45,17 @@ public sealed class GeneratedLogProperties
     private static readonly (string Reason, string Names)[] UngeneratedWrites =
     [
         ("A kind of step sends it around other commands", "raft.once"),
+        ("The clients of whole clusters send it, beside a SnapshotTwin", "raft.release"),
         ("Nodes and tools propose it, and the simulators of whole clusters run it beside a SnapshotTwin",
             "raft.answers raft.backup raft.restore raft.unblock"),
     ];
 
     // They create what other commands need.
     private static readonly string[] Suppliers =
-        ["set", "rpush", "hset", "sadd", "zadd", "geoadd", "xadd", "xgroup|create", "xreadgroup", "raft.setuser"];
+    [
+        "set", "rpush", "hset", "sadd", "zadd", "geoadd", "pfadd", "xadd", "xgroup|create", "xreadgroup",
+        "raft.setuser",
+    ];
 
     private static IEnumerable<string> Subjects => AllFamilies.List.Select(family => family.Name).Append("queues");
 

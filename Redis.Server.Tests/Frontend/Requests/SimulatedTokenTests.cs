@@ -139,7 +139,8 @@ internal sealed class SimulatedTokenTests
         cluster.RunFor(50);
         cluster[1].Call($"RPUSH jobs {new string('x', 300_000)} next");
 
-        Assert.That(new[] { worker.Read(), worker.Call(pop) }, Is.All.StartWith("-ERR it was done, but"));
+        Assert.That(worker.Read(), Is.EqualTo($"[jobs, {new string('x', 300_000)}]"));
+        Assert.That(worker.Call(pop), Does.StartWith("-ERR it was done, but"));
         Assert.That(cluster[1].Server.Context.Databases.StoredReplies.Count, Is.EqualTo(1));
     }
 
@@ -158,16 +159,18 @@ internal sealed class SimulatedTokenTests
         Assert.That(client.Call("RAFT.ONCE v GETDEL n"), Is.EqualTo("1"));
     }
 
-    [Test]
-    public void ARequestWhoseReplyIsTooLongToStore_RunsOnce()
+    [TestCase(GroupVersion.TokensAtHardLimit - 1, "-ERR it was done, but")]
+    [TestCase(GroupVersion.TokensAtHardLimit, "[OK, 1, ")]
+    public void ARequestWhoseReplyIsTooLongToStore_RunsOnce(int version, string firstReply)
     {
-        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 8 << 20 });
-        using SimulatedClient client = cluster[1].Connect();
+        using SimulatedCluster cluster = new(new ClusterSettings { Memory = 8 << 20 }) { VersionLimit = version };
+        cluster.Form();
+        using SimulatedClient client = cluster[2].Connect();
         client.Call("SETRANGE k 100000 x");
-        string[] lines = ["MULTI", "RAFT.ONCE t", "INCR n", .. Enumerable.Repeat("GET k", 90), "EXEC"];
+        string[] lines = ["MULTI", "RAFT.ONCE t", "INCR n", .. Enumerable.Repeat("GET k", 9), "EXEC"];
 
-        Assert.That(new[] { client.Pipeline(lines)[^1], client.Pipeline(lines)[^1] },
-            Is.All.StartWith("-ERR it was done, but"));
+        Assert.That(client.Pipeline(lines)[^1], Does.StartWith(firstReply));
+        Assert.That(client.Pipeline(lines)[^1], Does.StartWith("-ERR it was done, but"));
         Assert.That(client.Call("GET n"), Is.EqualTo("1"));
     }
 

@@ -25,7 +25,8 @@ internal sealed class PermissionTableTests() : FreshSimulation("--enable-debug-c
 
     private static readonly Command[] Rows = [.. Workload.Table.Commands
         .SelectMany(command => command.Subcommands.Count > 0 ? command.Subcommands : [command])
-        .Where(row => !row.Has(CommandFlags.NoAuth) && !RefusedCommands.Includes(row))];
+        .Where(row => !row.Has(CommandFlags.NoAuth) && !row.Has(CommandTraits.NeedsNoPermission))
+        .Where(row => !RefusedCommands.Includes(row))];
 
     private int _tokens;
 

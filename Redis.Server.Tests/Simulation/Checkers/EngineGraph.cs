@@ -134,9 +134,9 @@ internal static class EngineGraph
     private static List<byte[]> StoredRepliesOf(Databases databases)
     {
         List<byte[]> records = [];
-        foreach (ReadOnlyMemory<byte> block in databases.StoredReplies.Blocks())
+        foreach (FrozenReplies block in databases.StoredReplies.Blocks())
         {
-            for (ReadOnlySpan<byte> left = block.Span; !left.IsEmpty;)
+            for (ReadOnlySpan<byte> left = block.Read().Span; !left.IsEmpty;)
             {
                 StoredReply stored = StoredReplies.ReadFirst(left);
                 if (stored.ExpiresAt > databases.Now)
@@ -149,7 +149,6 @@ internal static class EngineGraph
     }
 
     private static Dictionary<long, long> BytesByTime(ExpiringBytes bytes) =>
-        Field<PriorityQueue<long, long>>(bytes, "_queue").UnorderedItems.Append(Field<(long, long)>(bytes, "_latest"))
-            .Where(item => item.Item1 > 0).GroupBy(item => item.Item2, item => item.Item1)
-            .ToDictionary(time => time.Key, time => time.Sum());
+        Field<Dictionary<long, long>>(bytes, "_bytesByTime").Where(time => time.Value != 0)
+            .OrderBy(time => time.Key).ToDictionary();
 }

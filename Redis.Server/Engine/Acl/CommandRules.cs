@@ -32,9 +32,12 @@ internal static class CommandRules
             rules.Add($"{(adds ? '+' : '-')}@{NameOf(best)}");
         }
 
-        AddCommandRules(commands, described, table.Commands, rules);
+        AddCommandRules(commands, described, CommandsOf(table), rules);
         return rules;
     }
+
+    private static IEnumerable<Command> CommandsOf(CommandTable table) =>
+        table.Commands.Where(static command => !command.Has(CommandTraits.NeedsNoPermission));
 
     // Nodes of earlier releases compare the rules too, and these subcommands are never relayed.
     private static IEnumerable<Command> SubcommandsOf(Command command) =>
@@ -59,7 +62,7 @@ internal static class CommandRules
             if (used.Contains(category))
                 continue;
 
-            (int on, int off) = Count(remaining, table.Commands, category);
+            (int on, int off) = Count(remaining, CommandsOf(table), category);
             int wanted = adds ? on : off;
             int unwanted = adds ? off : on;
             if (wanted > unwanted

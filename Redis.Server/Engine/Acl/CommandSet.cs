@@ -81,7 +81,7 @@ internal sealed class CommandSet
 
     public bool Allows(Command command, CommandArgs args)
     {
-        if (IsAll || Has(command) || command.Has(CommandFlags.NoAuth))
+        if (IsAll || Has(command) || command.Has(CommandFlags.NoAuth) || command.Has(CommandTraits.NeedsNoPermission))
             return true;
 
         if (_firstArguments.Count == 0 || args.Count < 2

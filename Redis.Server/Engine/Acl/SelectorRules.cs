@@ -65,6 +65,10 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         if (RuleVersions.Of(rule) > groupVersion)
             return AclRuleError.UnknownCommand;
 
+        // Such a rule has no effect. It is not recorded, because other shard groups may not know its command.
+        if (Find(rule[1..].Split('|')[0]) is { } named && named.Has(CommandTraits.NeedsNoPermission))
+            return named.Since > groupVersion ? AclRuleError.UnknownCommand : AclRuleError.None;
+
         AclRuleError error = rule switch
         {
             [_, '@', ..] => ChangeCategory(selector, rule),

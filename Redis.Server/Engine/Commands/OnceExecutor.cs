@@ -19,6 +19,10 @@ namespace Redis.Server.Engine.Commands;
 /// such as MOVED or OOM and had no effect, its reply is not stored, so that a retry can succeed. A retry of a command
 /// that is still blocked takes the place of the earlier attempt.
 /// </para>
+/// <para>
+/// At the hard limit, only requests that add no data succeed. They must not be refused, because they free the memory.
+/// Their replies therefore get a reserve, and once that is used up, they run without the protection of their tokens.
+/// </para>
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
 {
@@ -33,6 +37,8 @@ internal sealed class OnceExecutor(CommandContext context)
     private long _bufferLimit; // the same on all nodes; unlimited while the group has no memory budget
     private long _changedKeysAtBegin;
     private bool _hasScriptWritten;
+    private bool _hadSpaceAtBegin;
+    private bool _hasOutgrownLimit; // only the client's node may still have the captured reply
 
     /// <summary>Whether the reply being written is captured, to be stored on all nodes.</summary>
     public bool IsRecording => _clientReply is not null;
@@ -47,11 +53,17 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             if (!IsRecording)
                 return 0;
-            if (CapturedReply.IsDropped)
-                return _bufferLimit;
-            return Math.Min(CapturedReply.Length, _bufferLimit);
+            return IsTooLongToStore ? _bufferLimit : CapturedReply.Length;
         }
     }
+
+    private bool IsTooLongToStore =>
+        CapturedReply.IsDropped || _hasOutgrownLimit || CapturedReply.Length > _bufferLimit;
+
+    private bool RunsAtHardLimit => context.Version >= GroupVersion.TokensAtHardLimit;
+
+    // Earlier versions have checked the space before they ran the request.
+    private bool HasSpaceForAnyReply => !RunsAtHardLimit || context.Budget.HasSpaceForWrite;
 
     // Captures the reply that will be stored. A short request such as SRANDMEMBER can produce a reply of gigabytes. The
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
@@ -122,6 +134,8 @@ internal sealed class OnceExecutor(CommandContext context)
         context.Request = context.Request with { RepliesToScript = true };
         _changedKeysAtBegin = context.Databases.ChangedKeys;
         _hasScriptWritten = false;
+        _hadSpaceAtBegin = HasSpaceForAnyReply;
+        _hasOutgrownLimit = false;
     }
 
     /// <summary>
@@ -147,11 +161,17 @@ internal sealed class OnceExecutor(CommandContext context)
         context.Reply = reply;
         _clientReply = null;
         context.Request = context.Request with { RepliesToScript = false };
-        if (CapturedReply.IsDropped || CapturedReply.Length > _bufferLimit)
+        if (!_hadSpaceAtBegin)
+            context.Budget.UpdateUsedBytes(); // the request may have made space for its reply
+
+        if (IsTooLongToStore)
         {
             // An empty reply records that the request has run, but that its reply was too long to store.
-            Replies.Add(request, [], RetainedUntil);
-            reply.Error(TooLongError);
+            Store(request, [], _hadSpaceAtBegin);
+            if (RunsAtHardLimit && !CapturedReply.IsDropped)
+                Send(CapturedReply.Written, request.Version, reply);
+            else
+                reply.Error(TooLongError);
         }
         else if (context.State.Waiting.IsWaiting)
         {
@@ -187,7 +207,7 @@ internal sealed class OnceExecutor(CommandContext context)
     public void OnClaimed(Reservation reservation)
     {
         if (reservation is { Waiter.Once: { } once, TokenReply.Length: > 0 })
-            Store(once.Request, reservation.TokenReply);
+            Store(once.Request, reservation.TokenReply, HasSpaceForAnyReply);
     }
 
     /// <summary>
@@ -196,7 +216,7 @@ internal sealed class OnceExecutor(CommandContext context)
     public void OnWaitTimedOut(BlockedClient client)
     {
         if (client.Once is { } once)
-            Store(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
+            Store(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8, HasSpaceForAnyReply);
     }
 
     /// <summary>An earlier attempt has no stored reply while it is blocked, or has only reserved elements.</summary>
@@ -236,12 +256,20 @@ internal sealed class OnceExecutor(CommandContext context)
     private bool MayGrowCapturedReply(long length)
     {
         if (!context.Budget.TryAnnounceBuffer(length - SpareBytes, _bufferLimit))
-            return false;
+        {
+            _hasOutgrownLimit = true;
+            return RunsAtHardLimit && CanDeliver(length);
+        }
 
         // This bound holds even without a memory budget. It may differ between nodes, but they store the same, because
         // a reply that exceeds it is too long to store anyway.
         return !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory;
     }
+
+    /// <summary>Whether the client is connected here, and both it and this node's heap can take such a reply.</summary>
+    private bool CanDeliver(long length) => _clientReply is { IsMuted: false } reply && length <= MaxStoredReplyBytes
+        && reply.MayGrowTo?.Invoke(length) != false
+        && reply.HasMemoryFor?.Invoke(MemoryRules.BufferCopies * length) != false;
 
     private void StoreNowOrOnClaim(in OnceRequest request)
     {
@@ -249,14 +277,22 @@ internal sealed class OnceExecutor(CommandContext context)
         if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
             reservation.TokenReply = CapturedReply.Written.ToArray();
         else
-            Store(request, CapturedReply.Written);
+            Store(request, CapturedReply.Written, _hadSpaceAtBegin);
     }
 
-    private void Store(in OnceRequest request, ReadOnlySpan<byte> answer)
+    private void Store(in OnceRequest request, ReadOnlySpan<byte> answer, bool hasSpace)
     {
-        if (!IsTransientError(answer))
-            Replies.Add(request, answer.Length > MaxStoredReplyBytes ? [] : answer, RetainedUntil);
+        if (IsTransientError(answer))
+            return;
+
+        if (answer.Length <= MaxStoredReplyBytes && (hasSpace || FitsInReserve(request, answer.Length)))
+            Replies.Add(request, answer, RetainedUntil);
+        else if (hasSpace || FitsInReserve(request, replyLength: 0))
+            Replies.Add(request, [], RetainedUntil);
     }
+
+    private bool FitsInReserve(in OnceRequest request, int replyLength) =>
+        context.Budget.HasReserveForReply(StoredReplies.CountedSizeOf(request.Token.Length, replyLength));
 
     /// <summary>
     /// Whether the reply is a transient error of a request that had no effect. The error code alone is not enough,

@@ -290,7 +290,7 @@ internal sealed class CommandRunner
 
         int errors = _context.Reply.ErrorCount;
         // MONITOR must show a script command, which has the flag SkipMonitor, before the commands that it calls.
-        if (command.Has(CommandFlags.SkipMonitor) && client is not null)
+        if (client is not null && command is ScriptCommand)
             Observers.CallObserver = _meter?.OnScriptStarting(command, args, client);
 
         long started = _meter?.Start() ?? 0;

@@ -44,6 +44,7 @@ internal static class DataCommands
         .. DumpCommands.Rows,
         .. WatchCommands.Rows,
         OnceCommand.Row,
+        ReleaseCommand.Row,
         ImportRepliesCommand.Row,
     ];
 }

@@ -1,5 +1,6 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
@@ -83,6 +84,7 @@ internal sealed class RequestMemoryCheck(CommandContext context, PayloadCommands
         if (isOrWasFull && IsRefusedWhenFull(request))
             return true;
 
-        return !context.Budget.HasSpaceForWrite; // for the stored reply
+        // The stored reply needs space. In later versions, the request runs even if its reply cannot be stored.
+        return context.Version < GroupVersion.TokensAtHardLimit && !context.Budget.HasSpaceForWrite;
     }
 }

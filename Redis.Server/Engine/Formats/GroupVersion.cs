@@ -393,8 +393,14 @@ internal static class GroupVersion
     /// <summary>A small hash with expiring fields counts no table (<see cref="Store.KeySize"/>).</summary>
     public const int PackedFieldExpiries = 11;
 
-    /// <summary>A client can release the stored replies of its tokens.</summary>
+    /// <summary>A client can release the stored replies of its tokens (RAFT.RELEASE).</summary>
     public const int ReleasedTokens = 12;
+
+    /// <summary>
+    /// A token makes no request fail for lack of memory: the request runs at the hard limit, and its client gets a
+    /// reply that is too long to store.
+    /// </summary>
+    public const int TokensAtHardLimit = 12;
 
     /// <summary>A password that all members have stopped demanding is not stored.</summary>
     public const int RetiredPasswords = 12;

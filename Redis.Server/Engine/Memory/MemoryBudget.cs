@@ -165,6 +165,14 @@ internal sealed class MemoryBudget(CommandContext context)
     public bool HasSpaceForWrite => UsedBytes + MemoryRules.BytesPerWrite <= HardLimit;
 
     /// <summary>
+    /// Whether a reply of this size may be stored for RAFT.ONCE although the data has reached the hard limit. Only the
+    /// replies above that limit use up their reserve, so a pop's reply can take the place of the data that it removed.
+    /// </summary>
+    public bool HasReserveForReply(long bytes) =>
+        Math.Min(UsedBytes - HardLimit, _databases.StoredReplies.CountedBytes) + bytes
+            <= MemoryRules.ReplyReserve(HardLimit);
+
+    /// <summary>
     /// Checks that all arguments of a transaction fit before its first command runs, so that it does not fail halfway.
     /// </summary>
     /// <param name="payload">The transaction.</param>
@@ -325,9 +333,11 @@ internal sealed class MemoryBudget(CommandContext context)
         return _allocator.AllocateWithRetry(value, static value => value.Clone());
     }
 
-    // This may also repack values, which invalidates those that were looked up. At older group versions it must not,
-    // because that would change the replies of MEMORY USAGE, which scripts may have stored.
-    private void UpdateUsedBytes() =>
+    /// <summary>
+    /// This may also repack values, which invalidates those that were looked up. At older group versions it must not,
+    /// because that would change the replies of MEMORY USAGE, which scripts may have stored.
+    /// </summary>
+    public void UpdateUsedBytes() =>
         _databases.UpdateUsedMemory(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
     private void Deduct(long bytes, long dataBytes)

@@ -51,6 +51,9 @@ internal class MemoryRules
     // A command that adds no data gets this part of the hard limit, however full the node is.
     private const int WorkingDivisor = 16;
 
+    // The replies to requests with a token may exceed the hard limit by this part of it.
+    private const int ReplyReserveDivisor = 64;
+
     // A cache keeps this part of maxmemory free below the hard limit, for what a short request may build.
     private const int CacheReserveDivisor = 10;
 
@@ -103,6 +106,9 @@ internal class MemoryRules
     /// The memory for a command that adds no data, however full the node is. The limit is as in Space.
     /// </summary>
     public static long WorkingMemory(long limit) => limit / WorkingDivisor;
+
+    /// <summary>The memory above the hard limit for the stored replies of deletes and pops.</summary>
+    public static long ReplyReserve(long hardLimit) => hardLimit / ReplyReserveDivisor;
 
     /// <summary>How far eviction goes below its limit, which is maxmemory or a lower target.</summary>
     public static long EvictionSlack(long limit) => Math.Min(limit / EvictionSlackDivisor, MaxEvictionSlack);

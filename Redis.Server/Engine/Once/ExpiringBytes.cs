@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Redis.Server.Engine.Once;
 
 /// <summary>
@@ -12,10 +14,9 @@ internal sealed class ExpiringBytes
 {
     private const int Resolution = 1000;
 
-    // The byte counts, ordered by the time at which they are subtracted. The newest count is kept in _latest instead,
-    // because the next addition usually has the same time and is merged with it.
-    private readonly PriorityQueue<long, long> _queue = new();
-    private (long Bytes, long Time) _latest;
+    // The byte counts by the time at which they are subtracted, and those times in order.
+    private readonly Dictionary<long, long> _bytesByTime = [];
+    private readonly PriorityQueue<long, long> _times = new();
     private long _total;
 
     /// <summary>Readable from any thread.</summary>
@@ -23,38 +24,37 @@ internal sealed class ExpiringBytes
 
     public void Add(long bytes, long expiresAt)
     {
-        long time = expiresAt / Resolution * Resolution;
-        if (time != _latest.Time)
-            QueueLatest();
-        _latest = (_latest.Bytes + bytes, time);
+        long time = RoundDown(expiresAt);
+        CollectionsMarshal.GetValueRefOrAddDefault(_bytesByTime, time, out bool exists) += bytes;
+        if (!exists)
+            _times.Enqueue(time, time);
         _total += bytes;
+    }
+
+    /// <summary>Undoes an <see cref="Add"/>, unless its bytes have expired already.</summary>
+    public void Subtract(long bytes, long expiresAt)
+    {
+        if (_bytesByTime.ContainsKey(RoundDown(expiresAt)))
+            Add(-bytes, expiresAt);
     }
 
     public void Expire(long now)
     {
-        if (_total == 0)
-            return;
-        if (_latest.Time <= now)
-            QueueLatest();
-        while (_queue.TryPeek(out _, out long time) && time <= now)
-            _total -= _queue.Dequeue();
+        while (_times.TryPeek(out _, out long time) && time <= now)
+        {
+            _bytesByTime.Remove(_times.Dequeue(), out long bytes);
+            _total -= bytes;
+        }
     }
 
     /// <summary>Caps all expiry times.</summary>
     public void ExpireBy(long latest)
     {
-        QueueLatest();
-        (long Bytes, long Time)[] all = [.. _queue.UnorderedItems];
-        _queue.Clear();
-        _total = 0;
-        foreach ((long bytes, long time) in all)
+        KeyValuePair<long, long>[] all = [.. _bytesByTime];
+        Expire(long.MaxValue);
+        foreach ((long time, long bytes) in all)
             Add(bytes, Math.Min(time, latest));
     }
 
-    private void QueueLatest()
-    {
-        if (_latest.Bytes > 0)
-            _queue.Enqueue(_latest.Bytes, _latest.Time);
-        _latest = default;
-    }
+    private static long RoundDown(long time) => time / Resolution * Resolution;
 }

@@ -4,7 +4,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Once;
 
 /// <summary>
-/// Stores the replies to requests that carry a token (RAFT.ONCE). Each reply is kept until its expiry time.
+/// Stores the replies to requests that carry a token (RAFT.ONCE). Each reply is kept until it expires or its
+/// client releases it.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -12,6 +13,11 @@ namespace Redis.Server.Engine.Once;
 /// records have expired. Most tokens are new, which a Bloom filter detects without a search. Any other token is looked
 /// up in the hash index of each block, newest block first. The filter cannot forget expired tokens, so it fills up, and
 /// is then rebuilt from the blocks.
+/// </para>
+/// <para>
+/// A released record is only marked. Its block is freed once all its records are released, and the few records that
+/// keep a block alive are copied out of it (<see cref="Compact"/>). Nodes differ in their blocks, but not in the order
+/// of the records, so compaction must keep that order.
 /// </para>
 /// <para>
 /// Record layout, in memory and in snapshots (little-endian): expiry time (8 bytes), request fingerprint (8), reply
@@ -22,13 +28,13 @@ namespace Redis.Server.Engine.Once;
 internal sealed class StoredReplies
 {
     public const int MaxTokenBytes = byte.MaxValue;
+    public const int HeaderSize = 24;
 
     private const int FingerprintAt = 8;
     private const int ReplyLengthAt = 16;
     private const int SlotAt = 20;
     private const int VersionAt = 22;
     private const int TokenLengthAt = 23;
-    private const int HeaderSize = 24;
     private const int IndexBytesPerReply = 16;
     private const int FirstBlockBytes = 1024;
     private const int MinFilterTokens = 1024;
@@ -39,11 +45,19 @@ internal sealed class StoredReplies
     private const int SlotsPerStep = 64;
     private const int TokensPerStep = 8;
 
+    // Released records may keep a quarter of the memory of the others, or this much if that is more. It exceeds the
+    // size of the newest block, which is never compacted.
+    private const int ReleasedDivisor = 4;
+    private const int ToleratedReleasedBytes = 2 * StoredReplyBlock.MaxBytes;
+
+    // Compaction joins neighboring blocks up to this size, so that a search need not visit many tiny ones.
+    private const int MaxMergedBytes = 64 * 1024;
+
     // Oldest first.
     private readonly List<StoredReplyBlock> _blocks = [];
     private readonly ExpiringBytes _counted = new();
     private StoredReplyBlock? _oldestBlock;
-    private StoredReplyBlock? _newestBlock;
+    private StoredReplyBlock? _newestBlock; // the last block, while it takes new records
     private TokenFilter? _filter; // null only while there are no blocks
 
     // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _rebuiltBlocks blocks,
@@ -51,7 +65,9 @@ internal sealed class StoredReplies
     private TokenFilter? _nextFilter;
     private int _rebuiltBlocks;
     private int _rebuildSlot;
+    private int _tokensSinceStep;
     private long _memoryBytes;
+    private long _releasedBytes; // in all blocks
 
     /// <summary>The number of stored replies, including expired ones that have not been freed yet.</summary>
     public int Count { get; private set; }
@@ -68,6 +84,10 @@ internal sealed class StoredReplies
     /// <summary>When the oldest block expires; long.MaxValue if there are no blocks.</summary>
     public long EarliestExpiry => _oldestBlock?.ExpiresAt ?? long.MaxValue;
 
+    /// <summary>What one reply adds to <see cref="CountedBytes"/>.</summary>
+    public static int CountedSizeOf(int tokenLength, int replyLength) =>
+        LengthOf(tokenLength, replyLength) + IndexBytesPerReply;
+
     /// <summary>Prefetches the filter words and the index slot of a token into the CPU cache.</summary>
     public void Prefetch(ulong hash)
     {
@@ -82,17 +102,48 @@ internal sealed class StoredReplies
     /// </summary>
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, long now, out StoredReply reply)
     {
-        reply = default;
-        if (_filter is null || !_filter.MayContain(hash))
-            return false;
+        (int index, int offset) = Locate(token, hash);
+        reply = index < 0 ? default : _blocks[index].RecordAt(offset);
+        return index >= 0 && reply.ExpiresAt > now;
+    }
 
-        for (int i = _blocks.Count - 1; i >= 0; i--)
+    /// <summary>Forgets the reply that <see cref="TryFind"/> would return, if any.</summary>
+    public void Release(ReadOnlySpan<byte> token, long now)
+    {
+        (int index, int offset) = Locate(token, SipHash.Hash(token));
+        if (index < 0)
+            return;
+
+        // Only some nodes still hold an expired record, so releasing it must change nothing.
+        StoredReplyBlock block = _blocks[index];
+        StoredReply reply = block.RecordAt(offset);
+        if (reply.ExpiresAt <= now)
+            return;
+
+        block.Release(offset);
+        Count--;
+        _releasedBytes += reply.Length;
+        _counted.Subtract(reply.Length + IndexBytesPerReply, reply.ExpiresAt);
+        if (block.LiveCount == 0)
+            RemoveBlock(index);
+    }
+
+    /// <summary>Frees the memory of released records if they hold too much. No request can see a difference.</summary>
+    public void Compact()
+    {
+        while (_releasedBytes > Math.Max(ToleratedReleasedBytes, CountedBytes / ReleasedDivisor))
         {
-            if (_blocks[i].TryFind(token, hash, out reply))
-                return reply.ExpiresAt > now;
-        }
+            int closedBlocks = _newestBlock is null ? _blocks.Count : _blocks.Count - 1;
+            int first = IndexOfMostReleased(closedBlocks);
+            int end = first + 1;
+            int bytes = _blocks[first].LiveBytes;
+            while (first > 0 && _blocks[first - 1].LiveBytes <= MaxMergedBytes - bytes)
+                bytes += _blocks[--first].LiveBytes;
+            while (end < closedBlocks && _blocks[end].LiveBytes <= MaxMergedBytes - bytes)
+                bytes += _blocks[end++].LiveBytes;
 
-        return false;
+            MergeBlocks(first, end - first);
+        }
     }
 
     /// <summary>Stores a reply until the given time. It supersedes any earlier reply for the token.</summary>
@@ -109,7 +160,7 @@ internal sealed class StoredReplies
         _counted.Add(length + IndexBytesPerReply, expiresAt);
         _filter!.Add(request.Hash);
         _nextFilter?.Add(request.Hash);
-        if (_filter.IsFull && Count % TokensPerStep == 0)
+        if (_filter.IsFull && ++_tokensSinceStep == TokensPerStep)
             RebuildFilterStep();
     }
 
@@ -121,20 +172,8 @@ internal sealed class StoredReplies
     /// <summary>Frees the oldest block if all its records have expired.</summary>
     public void ExpireDue(long now)
     {
-        if (EarliestExpiry >= now)
-            return;
-
-        StoredReplyBlock block = _blocks[0];
-        _blocks.RemoveAt(0);
-        _oldestBlock = _blocks.Count == 0 ? null : _blocks[0];
-        if (_newestBlock == block)
-            _newestBlock = null;
-        Count -= block.Count;
-        AddMemoryBytes(-block.MemoryBytes);
-
-        AdjustRebuildForRemovedBlock();
-        if (_oldestBlock is null)
-            DropFilters();
+        if (EarliestExpiry < now)
+            RemoveBlock(0);
     }
 
     /// <summary>Caps the expiry time of all records at <paramref name="time"/>, which must be in the future.</summary>
@@ -158,8 +197,8 @@ internal sealed class StoredReplies
             ExpireDue(long.MaxValue);
     }
 
-    /// <summary>Returns a point-in-time view of all records. Later appends do not affect it.</summary>
-    public Queue<ReadOnlyMemory<byte>> Blocks() => new(_blocks.Select(static block => block.Records));
+    /// <summary>Returns a point-in-time view of all records. Later appends and releases do not affect it.</summary>
+    public Queue<FrozenReplies> Blocks() => new(_blocks.Select(static block => block.Freeze()));
 
     /// <summary>Adds the unexpired replies to the digest.</summary>
     public void AddTo(ref Digest digest, long now)
@@ -168,7 +207,7 @@ internal sealed class StoredReplies
         Dictionary<ulong, Digest> latest = [];
         foreach (StoredReplyBlock block in _blocks)
         {
-            for (ReadOnlySpan<byte> left = block.Records.Span; !left.IsEmpty;)
+            for (ReadOnlySpan<byte> left = block.Freeze().Read().Span; !left.IsEmpty;)
             {
                 StoredReply stored = ReadFirst(left);
                 left = left[stored.Length..];
@@ -279,6 +318,7 @@ internal sealed class StoredReplies
     /// </summary>
     private void RebuildFilterStep()
     {
+        _tokensSinceStep = 0;
         if (_nextFilter is null)
         {
             _nextFilter = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
@@ -302,12 +342,65 @@ internal sealed class StoredReplies
         }
     }
 
-    private void AdjustRebuildForRemovedBlock()
+    /// <summary>The index of the block and the offset of a token's newest record; both are -1 without one.</summary>
+    private (int Index, int Offset) Locate(ReadOnlySpan<byte> token, ulong hash)
     {
-        if (_rebuiltBlocks > 0)
+        if (_filter is null || !_filter.MayContain(hash))
+            return (-1, -1);
+
+        for (int index = _blocks.Count - 1; index >= 0; index--)
+        {
+            if (_blocks[index].Find(token, hash) is >= 0 and int offset)
+                return (index, offset);
+        }
+
+        return (-1, -1);
+    }
+
+    private int IndexOfMostReleased(int blocks)
+    {
+        int most = 0;
+        for (int index = 1; index < blocks; index++)
+        {
+            if (_blocks[index].ReleasedBytes > _blocks[most].ReleasedBytes)
+                most = index;
+        }
+
+        return most;
+    }
+
+    /// <summary>Replaces consecutive blocks by one that has their live records.</summary>
+    private void MergeBlocks(int first, int count)
+    {
+        StoredReplyBlock merged = StoredReplyBlock.Merge(_blocks.GetRange(first, count));
+        _blocks.Insert(first + count, merged);
+        Count += merged.Count;
+        AddMemoryBytes(merged.MemoryBytes);
+        if (_rebuiltBlocks >= first + count)
+            _rebuiltBlocks++; // the next filter has all its tokens already
+
+        for (int removed = 0; removed < count; removed++)
+            RemoveBlock(first);
+    }
+
+    private void RemoveBlock(int index)
+    {
+        StoredReplyBlock block = _blocks[index];
+        _blocks.RemoveAt(index);
+        _oldestBlock = _blocks.Count == 0 ? null : _blocks[0];
+        if (_newestBlock == block)
+            _newestBlock = null;
+        Count -= block.LiveCount;
+        _releasedBytes -= block.ReleasedBytes;
+        AddMemoryBytes(-block.MemoryBytes);
+
+        if (index < _rebuiltBlocks)
             _rebuiltBlocks--;
-        else
+        else if (index == _rebuiltBlocks)
             _rebuildSlot = 0; // the rebuild was within the removed block
+
+        if (_oldestBlock is null)
+            DropFilters();
     }
 
     private void DropFilters()

@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
@@ -49,7 +50,7 @@ internal sealed class SnapshotView : IDisposable
     private readonly FrozenStrings _frozenStrings = new();
 
     // The replies stored for RAFT.ONCE. They are written after the keys.
-    private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
+    private readonly Queue<FrozenReplies> _storedReplies;
     private int _sectionIndex;
     private int _defaultListFill; // list-max-listpack-size; a list that was created with another value records its own
 
@@ -139,9 +140,9 @@ internal sealed class SnapshotView : IDisposable
             {
                 BeginLargeValue(frozen);
             }
-            else if (IsWalkFinished && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
+            else if (IsWalkFinished && _storedReplies.TryDequeue(out FrozenReplies replies))
             {
-                RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, replies.Span);
+                RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, replies.Read().Span);
             }
             else if (IsWalkFinished)
             {

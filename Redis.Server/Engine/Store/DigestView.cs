@@ -159,10 +159,11 @@ internal sealed class DigestView
         }
     }
 
-    private IEnumerator<int> AddStoredRepliesInSteps(Queue<ReadOnlyMemory<byte>> blocks)
+    private IEnumerator<int> AddStoredRepliesInSteps(Queue<FrozenReplies> blocks)
     {
-        while (blocks.TryDequeue(out ReadOnlyMemory<byte> records))
+        while (blocks.TryDequeue(out FrozenReplies block))
         {
+            ReadOnlyMemory<byte> records = block.Read();
             while (!records.IsEmpty)
             {
                 int length = AddStoredReply(records.Span);

@@ -29,9 +29,17 @@ internal sealed class CommandCommands(CommandTable commands, CommandContext cont
         },
     ];
 
-    private CommandTable TableOfScripts => context.Version >= GroupVersion.ValkeyNames ? commands : EarlierTable;
+    // A script must see the same commands on the members of earlier releases.
+    private CommandTable TableOfScripts => context.Version switch
+    {
+        < GroupVersion.ValkeyNames => TableBeforeValkeyNames,
+        < GroupVersion.ReleasedTokens => TableBeforeReleasedTokens,
+        _ => commands,
+    };
 
-    private CommandTable EarlierTable => field ??= commands.WithoutSubcommandsSince(GroupVersion.ValkeyNames);
+    private CommandTable TableBeforeValkeyNames => field ??= commands.Before(GroupVersion.ValkeyNames);
+
+    private CommandTable TableBeforeReleasedTokens => field ??= commands.Before(GroupVersion.ReleasedTokens);
 
     private static LocalCommand<CommandCommands> Row(string name, int arity, Handler handler) =>
         new(name, arity, Flags, AclCategories.Connection, _ => From(handler))

@@ -65,8 +65,13 @@ internal sealed class Responder
     /// Creates a writer for output that is produced while the main reply writer (the command context's) holds another
     /// reply.
     /// </summary>
-    public RespWriter CreateWriter(bool canBeDropped) =>
-        new() { UsesBlocks = true, CanBeDropped = canBeDropped, ErrorWritten = _reply.ErrorWritten };
+    public RespWriter CreateWriter(bool canBeDropped) => new()
+    {
+        UsesBlocks = true,
+        CanBeDropped = canBeDropped,
+        ErrorWritten = _reply.ErrorWritten,
+        HasMemoryFor = bytes => _reply.HasMemoryFor?.Invoke(bytes) != false,
+    };
 
     /// <summary>Answers a client's requests until one has to wait.</summary>
     public void Advance(RequestQueue queue, bool isInline)

@@ -21,9 +21,8 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     /// </summary>
     public bool MustWaitForPause(CommandArgs args)
     {
-        // Skip RedisRaft's optional prefix, as in "RAFT SET key value".
-        args = args.From(Gate.SkipRaftPrefixes(client, args, first: 0));
-        Command? command = client.Commands.Lookup(args);
+        // Skip RedisRaft's optional prefix, as in "RAFT SET key value", and a token.
+        Command? command = Gate.Unwrap(client, client.Commands.Lookup(args), ref args);
 
         if (command is null || IsExemptFromPauses(command, args))
             return false;

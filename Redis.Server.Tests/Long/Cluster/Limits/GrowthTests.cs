@@ -35,6 +35,7 @@ internal sealed class GrowthTests() : FreshSimulation(
         Visit("watches", "WATCH k#", "MULTI", "SET k# v PX 1", "EXEC", "WATCH w#", "MULTI", "GET k#"),
         Visit("blocked clients", "BLPOP q# 0.001", "RPUSH q# job", "BLPOP q# 0"),
         Visit("tokens", "RAFT.ONCE t# INCR counter"),
+        Visit("released tokens", "RAFT.ONCE r# INCR counter", "RAFT.RELEASE r# unknown#"),
         Visit("libraries", "FUNCTION LOAD \"\\x23!lua name=l#\\nredis.register_function('f#', function() end)\"",
             "FCALL f# 0", "FUNCTION DELETE l#"),
         Visit("users", "ACL SETUSER u# on >p# ~k# +get", "ACL DELUSER u#"),

@@ -51,7 +51,9 @@ internal sealed class CommandTable
     public IReadOnlyList<Command> SubcommandsOf(Command command) =>
         _subcommands.GetValueOrDefault(command)?.Commands ?? [];
 
-    public CommandTable WithoutSubcommandsSince(int groupVersion) => new(_rows, row => row.Since < groupVersion);
+    /// <summary>The table without the commands and subcommands of this group version and later ones.</summary>
+    public CommandTable Before(int groupVersion) =>
+        new([.. _rows.Where(row => row.Command.Since < groupVersion)], row => row.Since < groupVersion);
 
     public Command? Find(ReadOnlySpan<byte> name) => _slots[SlotOf(name, out _)].Command;
 

@@ -67,6 +67,9 @@ internal enum CommandTraits
     /// </summary>
     ReportsTarget = 1 << 16,
 
+    /// <summary>Every user who has logged in may run the command, so ACL rules do not describe it.</summary>
+    NeedsNoPermission = 1 << 17,
+
     /// <summary>
     /// The command may add data although Redis allows it above maxmemory. It is refused at the hard limit.
     /// </summary>

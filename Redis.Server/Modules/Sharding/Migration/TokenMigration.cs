@@ -15,12 +15,12 @@ internal sealed class TokenMigration(ServerOptions options, Databases databases,
     {
         using ImportLink link = new(nodeClient, login: null, options.Raft.ConnectionTimeout);
         using MemoryStream batch = new();
-        Queue<ReadOnlyMemory<byte>> blocks =
+        Queue<FrozenReplies> blocks =
             await applyLoop.RunAsync(() => databases.StoredReplies.Blocks())
                 .ConfigureAwait(false);
-        while (blocks.TryDequeue(out ReadOnlyMemory<byte> block))
+        while (blocks.TryDequeue(out FrozenReplies block))
         {
-            Collect(block.Span, slots, batch);
+            Collect(block.Read().Span, slots, batch);
             bool isDue = batch.Length >= MaxBatchBytes || blocks.Count == 0;
             if (batch.Length == 0 || !isDue)
                 continue;
