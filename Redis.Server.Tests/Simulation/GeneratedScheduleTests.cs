@@ -40,6 +40,24 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(ServerScheduleGenerator.Generate(shape)).Failure, Is.Null);
     }
 
+    [Test]
+    [Category("Long")]
+    public void ReleasedTokens_BreakNoRule(
+        [Values("None", "Upgrade", "LittleMemory, RedisReplica", "ChangeStream, ReplicaOf")] string others,
+        [Range(0, 1)] int seed)
+    {
+        ServerSchedule schedule = ServerScheduleGenerator.Generate(ScheduleShape.Of(seed + (2 * others.Length)) with
+        {
+            Features = Features.TokenExpiry | Enum.Parse<Features>(others),
+            Episodes = [Episode.LoseLeader, Episode.InstallSnapshot, Episode.Restart],
+            TrafficPercent = 50,
+        });
+
+        Assert.That(schedule.Steps.SelectMany(step => step.Requests).Select(request => request.Name),
+            Has.Some.EqualTo("raft.release"));
+        Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
+    }
+
     [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed),
         new object[] { "Redis.Server.Tests/Simulation" })]
     [Category("Long")]

@@ -39,7 +39,8 @@ internal sealed class ShardedScheduleTests
         Assert.That(counts.Keys, Is.EquivalentTo([
             "writes", "revocations", "moves", "restores", "handovers", "takeovers", "removals",
             "removals of the coordinator", "removals that the group is told of", "returns with a deleted user",
-            "recoveries", "replies", "retries", "jobs", "times to live", "keys kept by a restore", "pipelines"]));
+            "recoveries", "replies", "retries", "jobs", "times to live", "keys kept by a restore", "pipelines",
+            "releases"]));
         Assert.That(counts["removals"], Is.EqualTo(Seeds));
         Assert.That(counts.Values, Is.All.Positive);
     }

@@ -138,12 +138,35 @@ internal sealed class ShardedWorkload : IDisposable
 
     private Request WithToken(Request request) => new([.. NewToken().Args, .. request.Args]);
 
+    /// <summary>Every second token is released after its reply. The others stay for late retries.</summary>
+    private static string? TokenToRelease(Request[] requests) =>
+        Array.Find(requests, request => request.Name == "raft.once")?.Args[1] is { } token && token[^1] % 2 == 0
+            ? Encoding.Latin1.GetString(token) : null;
+
+    /// <summary>Makes a call, and releases its token unless an attempt may still be on its way.</summary>
+    private void CallAndRelease(int slot, Request[] requests, bool isIdempotent, Action<CallResult> onDone) =>
+        _client.Call(slot, requests, isIdempotent, result =>
+        {
+            if (result is { Reply: not null, HadDoubt: false } && TokenToRelease(requests) is { } token)
+                _client.Call(slot, [new Request("RAFT.RELEASE", token)], isIdempotent: true, OnReleased);
+
+            onDone(result);
+        });
+
+    private void OnReleased(CallResult result)
+    {
+        if (result.Reply is { Kind: '+' })
+            _count("releases");
+        else if (result.Reply is not null)
+            Fail("wrong reply", $"RAFT.RELEASE gets {result.Reply}");
+    }
+
     /// <summary>The callback runs only if there is a reply and all keys are still known.</summary>
     private void Call(Key[] keys, Request[] requests, bool writes, Action next, Action<Reply> onReply)
     {
         Array.ForEach(keys, key => key.Calls++);
         bool isIdempotent = !writes || requests.Any(request => request.Name == "raft.once");
-        _client.Call(keys[0].Slot, requests, isIdempotent, result =>
+        CallAndRelease(keys[0].Slot, requests, isIdempotent, result =>
         {
             bool isKnown = keys.All(key => key.IsKnown) && !Exemptions.UnknownOutcome(result);
             foreach (Key key in keys)
@@ -195,7 +218,7 @@ internal sealed class ShardedWorkload : IDisposable
             }
 
             _count("replies");
-            if (hasToken)
+            if (hasToken && TokenToRelease(requests) is null)
                 answered.Add(new Answered([.. keys], requests, reply, losses, began));
         });
 
@@ -305,7 +328,7 @@ internal sealed class ShardedWorkload : IDisposable
         string job = $"j{++_numbers}";
         jobs.Offered.Add(job);
         key.WrittenAt = TimeSpan.MaxValue; // no restore keeps a queue, which has a consumer at all times
-        _client.Call(key.Slot, [WithToken(new Request("RPUSH", key.Name, job))], isIdempotent: true, result =>
+        CallAndRelease(key.Slot, [WithToken(new Request("RPUSH", key.Name, job))], isIdempotent: true, result =>
         {
             if (result.Reply is { Kind: not ':' })
                 Fail("wrong reply", $"RPUSH {key.Name} gets {result.Reply}");
@@ -326,7 +349,7 @@ internal sealed class ShardedWorkload : IDisposable
         bool hasToken = _random.Next(2) == 0;
         bool isJobDue = jobs.Owed.Count > jobs.InTransit && _cluster.Now > jobs.DoubtfulUntil;
         Request pop = new("BLPOP", key.Name, "2");
-        _client.Call(slot, [hasToken ? WithToken(pop) : pop], hasToken, result =>
+        CallAndRelease(slot, [hasToken ? WithToken(pop) : pop], hasToken, result =>
         {
             jobs.DoubtfulUntil = result.HadDoubt ? _cluster.Now + Recent : jobs.DoubtfulUntil;
             if (result.Reply is null)

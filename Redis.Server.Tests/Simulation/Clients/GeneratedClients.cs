@@ -19,6 +19,10 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     // The marker and the token of the transaction that each connection has begun last.
     private readonly Dictionary<ClientHistory, (string? Marker, string? Token)> _transactions = [];
 
+    // How often each token was sent, and the tokens that must not be sent again.
+    private readonly Dictionary<string, int> _attempts = [];
+    private readonly HashSet<string> _released = [];
+
     public long RequestsSent { get; private set; }
 
     public IEnumerable<ClientHistory> Open => _current.Values.Where(client => !client.Connection.IsClosed);
@@ -75,8 +79,11 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         foreach (Request request in requests.SelectMany(
             one => client.NeedsLogin && one.Name == "reset" ? [one, Login] : (Request[])[one]))
         {
-            if (!StoresLocalReply(client, request) && Record(client, request) is { } operation)
+            if (!StoresLocalReply(client, request) && Record(client, WithSafeTokens(request)) is { } operation)
             {
+                if (operation.Token is { } token)
+                    _attempts[token] = _attempts.GetValueOrDefault(token) + 1;
+
                 client.Operations.Add(operation);
                 operation.Request.WriteTo(_segment);
                 operation.EndOffset = client.Connection.Socket!.BytesSent + _segment.Length;
@@ -92,6 +99,21 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     }
 
     /// <summary>
+    /// A client releases only tokens that it has sent once, so the others in a RAFT.RELEASE are made unknown ones.
+    /// It does not wait for their replies, so releases also meet waiting commands and the copies that nodes resend.
+    /// </summary>
+    private Request WithSafeTokens(Request request)
+    {
+        if (request.Name != "raft.release")
+            return request;
+
+        string[] tokens = [.. request.Args.Skip(1).Select(Encoding.Latin1.GetString)
+            .Select(token => _attempts.GetValueOrDefault(token) == 1 ? token : $"not-{token}")];
+        _released.UnionWith(tokens);
+        return new Request(["RAFT.RELEASE", .. tokens]);
+    }
+
+    /// <summary>
     /// Makes the request one that <see cref="EntryKeys"/> tells from all others that may still enter the log, by the
     /// case of the letters in its name. Null if that is not possible: it is left out.
     /// </summary>
@@ -100,7 +122,10 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         for (int variant = 0; variant < 1 << Math.Min(request.Args[0].Length, 6); variant++)
         {
             Operation operation = Describe(client, variant == 0 ? request : WithCase(request, variant));
-            if (KeyOf(client, operation) is not { } key)
+            string? key = KeyOf(client, operation);
+            if (operation.Token is { } token && _released.Contains(token))
+                return operation.Name == "exec" ? Describe(client, new Request("DISCARD")) : null;
+            if (key is null)
                 return operation;
 
             if (!history.ByEntryKey.TryGetValue(key, out List<Operation>? same))

@@ -59,6 +59,7 @@ internal sealed class Workload
     private readonly Request[][] _families;
     private readonly Func<Request[]>[] _mix;
     private readonly List<Request[]> _withTokens = [];
+    private readonly List<string> _tokensToRelease = [];
     private readonly int _databases;
     private readonly bool _isSharded;
     private readonly string _longScript;
@@ -443,6 +444,13 @@ internal sealed class Workload
             4 => Multi(Lines($"RAFT.ONCE {token}", $"SELECT {Pick("-1", "99", Database())}", "INCR n2")),
             _ => Multi(Lines($"RAFT.ONCE {token}", "INCR n1", $"RPUSH {Queue()} j{_counter}")),
         });
-        return _withTokens[^1];
+        if (_counter % 2 == 0)
+            _tokensToRelease.Add(token);
+
+        // The others stay for retries, and keep their blocks alive.
+        if (_counter % 3 != 0 || _tokensToRelease.Count == 0)
+            return _withTokens[^1];
+
+        return [.. _withTokens[^1], new(["RAFT.RELEASE", .. _tokensToRelease.TakeLast(4)])];
     }
 }
