@@ -344,8 +344,11 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return false;
 
         // Until the outage has lasted that long (Expired), an ordinary (Plain) write fails at its timeout. The others,
-        // such as transactions, scripts and pops, keep waiting. A write in doubt fails the reads before it, and so
-        // waits with a transaction among them. Its error could not be sent any earlier.
+        // such as transactions, scripts and pops, keep waiting.
+        //
+        // So does a plain write that may commit, if it follows a transaction of reads. Take MULTI, GET k, EXEC and then
+        // SET k v. Failing the SET would fail the transaction too, whose GET must not see it (ResolveLostWrite).
+        // Waiting costs the SET nothing, because its error could be sent only after the transaction's reply.
         if (Group.Outage != OutageStage.Expired && waiter.Request!.Action == OutageAction.Wait)
         {
             return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit)

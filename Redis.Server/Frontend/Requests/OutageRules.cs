@@ -175,7 +175,9 @@ internal static class OutageRules
 
     private static bool OwesLaterReply(RequestQueue queue, IGroupView group, bool isLastToRun)
     {
-        // A write waits with the pops after it, but a read expires although they may be in a leader's log.
+        // Suppose that a client has pipelined a transaction and then LPOP, which may be in a leader's log. If the
+        // transaction writes, it waits as long as the LPOP (Consensus.OnClientWriteTimedOut), so both fail or neither
+        // does. If it only reads, it expires alone. Closing would then lose the element that the LPOP may yet return.
         bool hasExpired = isLastToRun || group.Outage == OutageStage.Expired;
         if (hasExpired && queue.Head!.Kind == RequestKind.Read)
             return AnyWaits(OutageEvent.Expiry, queue);
