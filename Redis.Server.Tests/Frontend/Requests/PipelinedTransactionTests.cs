@@ -18,6 +18,9 @@ internal sealed class PipelinedTransactionTests() : FreshSimulation("--raft.prox
     [TestCase("MULTI; INCR n; EXEC; SELECT 1; MULTI; INCR n; EXEC; INCR n", "[1] [1] 2")]
     [TestCase("ACL SETUSER u on >p; MULTI; AUTH u p; EXEC; INCR n", "[OK] -NOPERM")]
     [TestCase("MULTI; ACL SETUSER default -echo; EXEC; ECHO a", "[OK] -NOPERM")]
+    [TestCase("MULTI; SELECT 1; INCR n; EXEC; INCR n; GET n", "[OK, 1] 2 2")]
+    [TestCase("ACL SETUSER u on >p ~* +get; MULTI; AUTH u p; GET n; EXEC; ECHO a", "[OK, nil] -NOPERM")]
+    [TestCase("MULTI; ACL SETUSER default -echo; INCR n; EXEC; ECHO a", "[OK, 1] -NOPERM")]
     [TestCase("WATCH n; INCR n; MULTI; INCR n; EXEC; GET n", "1 nil 1")]
     [TestCase("INCR n; WATCH n; GET n; MULTI; INCR n; EXEC; WATCH n; MULTI; INCR n; EXEC; INCR n", "1 1 [2] [3] 4")]
     [TestCase("WATCH n; UNWATCH; WATCH m; INCR n; MULTI; INCR n; EXEC", "1 [2]")]
@@ -36,6 +39,7 @@ internal sealed class PipelinedTransactionTests() : FreshSimulation("--raft.prox
 
     [TestCase("SCRIPT FLUSH")]
     [TestCase("MULTI; SCRIPT FLUSH; EXEC")]
+    [TestCase("MULTI; SCRIPT FLUSH; INCR n; EXEC")]
     public void AScriptThatReads_IsCachedAgainAfterAFlush(string flush)
     {
         using SimulatedClient client = Cluster[2].Connect();
