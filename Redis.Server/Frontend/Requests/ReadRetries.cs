@@ -9,8 +9,12 @@ namespace Redis.Server.Frontend.Requests;
 /// <remarks>
 /// A read waits only once, even if the entry is lost or cannot be proposed. Its second attempt judges expiry by cluster
 /// time alone. That is still linearizable, because the read index is already confirmed.
+/// <para>
+/// The reads that are pipelined after it share that wait. They arrived before the entry was proposed, so its timestamp
+/// is late enough for them too, and their results are stored with it.
+/// </para>
 /// </remarks>
-internal sealed class ReadRetries(IProposer proposer, Action<RequestQueue> resumeClient)
+internal sealed class ReadRetries(IProposer proposer, WriteBacks writeBacks, Action<RequestQueue> resumeClient)
 {
     // The limit is high enough that a read rarely waits for another read's tick. It bounds the ticks that pile up while
     // nothing is committed.
@@ -25,15 +29,19 @@ internal sealed class ReadRetries(IProposer proposer, Action<RequestQueue> resum
     /// Makes a read wait for a tick, an entry that only advances cluster time, so that keys expire. Returns false if
     /// nothing can be proposed.
     /// </summary>
-    public bool TryWaitForTick(RequestQueue queue, ClientRequest read)
+    public bool TryWaitForTick(RequestQueue queue, ClientRequest read, bool isLeader)
     {
         WaitingRead waiter = PrepareSecondAttempt(queue, read);
+        long last = LastToShareWait(queue);
+        if (isLeader && last > read.Number)
+            ProposeUnawaited(writeBacks.Build(queue, last, includesHead: false));
+
         if (_ticksInFlight >= MaxTicksInFlight)
             _readsForNextTick.Add(waiter);
         else if (!TryProposeTick([waiter]))
             return false;
 
-        read.MarkRepeating();
+        BeginWait(queue, read, last);
         return true;
     }
 
@@ -43,13 +51,44 @@ internal sealed class ReadRetries(IProposer proposer, Action<RequestQueue> resum
     /// </summary>
     public bool TryWaitForWriteBack(RequestQueue queue, ClientRequest read)
     {
-        byte[] entry = read.Payload.ToArray();
         WaitingRead waiter = PrepareSecondAttempt(queue, read);
+        long last = LastToShareWait(queue);
+        List<byte[]> entries = writeBacks.Build(queue, last, includesHead: true);
+        ProposeUnawaited(entries[..^1]);
+
+        byte[] entry = entries[^1];
         bool waits = proposer.ProposeAsLeader(entry, _ => Wake([waiter]));
         if (waits)
-            read.MarkRepeating();
+            BeginWait(queue, read, last);
 
         return waits;
+    }
+
+    /// <summary>
+    /// The last request before the client's next write, which may change what the reads after it need. Call it before
+    /// proposing, so that all these requests have arrived by the entry's timestamp.
+    /// </summary>
+    private static long LastToShareWait(RequestQueue queue)
+    {
+        long last = queue.Head!.Number;
+        while (queue.Find(last + 1) is { Kind: not RequestKind.Write })
+            last++;
+
+        return last;
+    }
+
+    private static void BeginWait(RequestQueue queue, ClientRequest read, long last)
+    {
+        read.MarkRepeating();
+        for (long number = read.Number + 1; number <= last; number++)
+            queue[number].UsesClusterTime = true;
+    }
+
+    /// <summary>These entries precede the awaited one in the log. If they fail, only a cache stays empty.</summary>
+    private void ProposeUnawaited(List<byte[]> entries)
+    {
+        foreach (byte[] entry in entries)
+            proposer.ProposeAsLeader(entry, static _ => { });
     }
 
     private static WaitingRead PrepareSecondAttempt(RequestQueue queue, ClientRequest read)

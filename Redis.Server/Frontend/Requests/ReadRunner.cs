@@ -25,7 +25,7 @@ internal enum ReadOutcome
 /// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
 /// then waits for a tick, an entry that only advances cluster time. Second, the read may have a result to cache (the
 /// estimate of PFCOUNT, the script of EVAL_RO). A leader then proposes the read as an entry ("write-back"). The second
-/// attempt (marked by UsesClusterTime) judges expiry by cluster time alone.
+/// attempt (marked by UsesClusterTime) judges expiry by cluster time alone, and so do the reads that shared its wait.
 /// </remarks>
 internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IGroupView group, ReadRetries retries, IRequestSubmitter submitter)
@@ -67,7 +67,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         // A node-local command, such as CLIENT KILL, may have side effects, so its transaction must not run twice.
         bool runsOnce = read.OriginalCommands is not null;
-        if (NeedsTickFirst(read, runsOnce) && retries.TryWaitForTick(queue, read))
+        if (NeedsTickFirst(read, runsOnce) && retries.TryWaitForTick(queue, read, _isLeader))
             return ReadOutcome.Waiting;
 
         // A reply that grows beyond this length is discarded, which sets ExceedsInlineLimit.
@@ -152,7 +152,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         bool isWaiting = _context.Request.NeedsWriteBack
             ? retries.TryWaitForWriteBack(queue, read)
-            : retries.TryWaitForTick(queue, read);
+            : retries.TryWaitForTick(queue, read, _isLeader);
         return isWaiting ? ReadOutcome.Waiting : ReadOutcome.RunAgain;
     }
 

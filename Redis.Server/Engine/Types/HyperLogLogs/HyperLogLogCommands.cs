@@ -110,6 +110,16 @@ internal static class HyperLogLogCommands
         context.Reply.Integer((long)cardinality);
     }
 
+    /// <summary>Whether a value is a HyperLogLog whose estimate PFCOUNT would store.</summary>
+    public static bool LacksEstimate(RedisValue value)
+    {
+        if (!value.IsString || value.IsInteger)
+            return false;
+
+        ReadOnlySpan<byte> bytes = value.Buffer[..value.Length];
+        return HyperLogLog.IsValid(bytes) && !HyperLogLog.TryGetCached(bytes, out _);
+    }
+
     private static void StoreEstimate(CommandContext context, ReadOnlySpan<byte> key, ulong cardinality)
     {
         if (!TryWrite(context, key, out RedisValue value, out int keyIndex))
