@@ -27,6 +27,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public GroupMembers Members => Replica.Read<GroupMembers?>(MembersOf, otherwise: null)
         ?? new GroupMembers(Self.ClusterId, Self.NodeId, Term: 0, Leader: null, LeaderFirst: []);
 
+    public int VoterCount => Replica.Read(CountVoters, otherwise: 0);
+
     public RaftStatus? Status => Replica.Read<RaftStatus?>(static server => server.Status(), otherwise: null);
 
     public ReplicaStatistics Statistics
@@ -212,6 +214,16 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         // configurations from before that snapshot are gone.
         long applied = Math.Max(AppliedIndex, server.Cursors.Applied);
         return server.ConfigurationAt(applied);
+    }
+
+    private static int CountVoters(RaftServer server)
+    {
+        IReadOnlyList<Raft.Core.Member> members = server.Configuration.Members;
+        int voters = 0;
+        for (int i = 0; i < members.Count; i++)
+            voters += members[i].IsVoter ? 1 : 0;
+
+        return voters;
     }
 
     private GroupMembers MembersOf(RaftServer server)

@@ -169,6 +169,61 @@ internal sealed class ArrivalOrderTests
     }
 
     [Test]
+    public void ASubscriptionAfterAHandshakeThatTracks_KeepsItsPlace(
+        [Values("healthy", "pause", "election", "slow link")] string circumstance, [Values(1, 2)] int node)
+    {
+        Start();
+        SimulatedClient subscriber = _cluster[node].Connect(), publisher = Connect(node);
+        _cluster.RunFor(1);
+        Arrange(circumstance, node);
+        subscriber.Send("HELLO 3 AUTH app secret", "CLIENT TRACKING ON", "INFO", "SUBSCRIBE other", "SUBSCRIBE news");
+        _cluster.RunFor(TimeSpan.FromMicroseconds(1));
+        publisher.Send("PUBLISH news m");
+        Recover(circumstance);
+
+        Assert.That(publisher.Read(), Is.EqualTo("1"));
+    }
+
+    /// <summary>The subscription waits for one round trip that had begun when the message arrived.</summary>
+    [Test]
+    public void ASubscriptionBehindOneRoundTrip_KeepsItsPlace(
+        [Values("GET k", "PING", "SUBSCRIBE second")] string earlier, [Values] bool isOtherQueued)
+    {
+        Start();
+        SimulatedClient subscriber = Connect(2), publisher = Connect(2), other = _cluster[2].Connect();
+        subscriber.Call("SUBSCRIBE first");
+        Arrange("slow link", 2);
+        subscriber.Send(earlier);
+        _cluster.RunFor(10);
+        if (isOtherQueued)
+            other.Send("HELLO 3 AUTH app secret", "SET k v");
+
+        _cluster.RunFor(10);
+        SendInOrder((subscriber, "SUBSCRIBE news"), (publisher, "PUBLISH news m"));
+
+        Assert.That(publisher.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AmongBusyNeighbours_NoSubscriptionAtTheFrontIsOvertaken([Values(1, 2)] int node)
+    {
+        const int pairs = 20;
+        Start();
+        (SimulatedClient Neighbour, SimulatedClient Subscriber, SimulatedClient Publisher)[] clients =
+            [.. Enumerable.Range(0, pairs).Select(_ => (_cluster[node].Connect(), Connect(node), Connect(node)))];
+        _cluster.Network.Delay(node, node == 1 ? 2 : 1, TimeSpan.FromMilliseconds(20));
+        _cluster.Network.Delay(node, 3, TimeSpan.FromMilliseconds(20));
+        for (int i = 0; i < pairs; i++)
+        {
+            clients[i].Neighbour.Send("HELLO 3 AUTH app secret", "SET k v", "SUBSCRIBE c", "PING", "UNSUBSCRIBE c");
+            _cluster.RunFor(7);
+            SendInOrder((clients[i].Subscriber, $"SUBSCRIBE c{i}"), (clients[i].Publisher, $"PUBLISH c{i} m"));
+        }
+
+        Assert.That(clients.Select(pair => pair.Publisher.Read()).ToArray(), Is.All.EqualTo("1"));
+    }
+
+    [Test]
     public void EveryEndOfASubscription_IsOrderedAmongMessages(
         [Values("RESET", "RAFT.ONCE token UNSUBSCRIBE", "MULTI; UNSUBSCRIBE; EXEC")] string end,
         [Values("healthy", "election")] string circumstance)

@@ -24,6 +24,10 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     // Bounds the proposals that pile up while nothing is committed.
     private const int MaxInFlight = 32;
 
+    // The limit for reports that clients wait for, while the node can commit. Subscriptions with writes between them
+    // cannot share a report, and those writes wait for a round trip whenever the limit is reached.
+    private const int MaxAwaitedInFlight = 4096;
+
     // A subscription takes effect only after its report, so reports count such intents in advance. For each topic,
     // these are the clients that wait to subscribe (true) or to unsubscribe (false).
     private readonly Dictionary<Topic, Dictionary<ISubscriber, bool>> _intents = [];
@@ -108,7 +112,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     public bool TryReport(bool isAwaited, Action<ProposalFate> done)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (!IsSupported || _inFlight >= MaxInFlight)
+        int limit = isAwaited && !group.CannotCommit ? MaxAwaitedInFlight : MaxInFlight;
+        if (!IsSupported || _inFlight >= limit)
             return false;
 
         int node = group.Self.NodeId;

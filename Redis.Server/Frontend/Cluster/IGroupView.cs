@@ -47,6 +47,9 @@ internal interface IGroupView
 
     GroupMembers Members { get; }
 
+    /// <summary>The number of voters in the latest configuration, which may be uncommitted.</summary>
+    int VoterCount { get; }
+
     /// <summary>A copy of Raft's state; null unless <see cref="IsStarted"/>.</summary>
     RaftStatus? Status { get; }
 

@@ -17,16 +17,27 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         new LocalCommand<WaitCommands>("wait", 3, CommandFlags.Blocking, AclCategories.Connection, self => self.Wait)
         {
             Role = LocalRole.Wait,
+            AllowsPipeliningIf = self => self.IsMetByCommit,
             InTransaction = self => self.WaitInTransaction,
             InScriptsSince = GroupVersion.BlockingInScripts,
         },
         new LocalCommand<WaitCommands>("waitaof", 4, CommandFlags.Blocking, AclCategories.Connection, self => self.Wait)
         {
             Role = LocalRole.Wait,
+            AllowsPipeliningIf = self => self.IsMetByCommit,
             InTransaction = self => self.WaitInTransaction,
             InScriptsSince = GroupVersion.BlockingInScripts,
         },
     ];
+
+    /// <summary>
+    /// How many other members have every committed entry: one fewer than a majority, which may include this node.
+    /// </summary>
+    /// <remarks>
+    /// It is rounded down, because an entry may have been committed by a configuration with one voter fewer. Of four
+    /// voters, two may have committed it before the fourth was added.
+    /// </remarks>
+    private int ProvenReplicas => (group.VoterCount - 1) / 2;
 
     /// <summary>
     /// CLIENT UNBLOCK: ends a client's WAIT. Returns false if the client has no WAIT. Apply thread only.
@@ -38,7 +49,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         // The WAIT may still be queued behind earlier writes. Create its unblock signal now, so that the WAIT ends as
         // soon as it starts.
         if (client.Blocking.Wait is null
-            && client.Newest is { State: RequestState.Ready, Command: { } command }
+            && client.Newest is { State: RequestState.Ready, IsFollowedByDrain: true, Command: { } command }
             && Rows.Contains(command))
         {
             client.Blocking.Wait = new TaskCompletionSource<UnblockReason>();
@@ -48,16 +59,44 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     }
 
     /// <summary>
+    /// Whether the commit of the earlier writes satisfies a call. It never proves the local copy of WAITAOF, because
+    /// the other voters may commit an entry first.
+    /// </summary>
+    private bool IsMetByCommit(CommandArgs args)
+    {
+        bool wantsLocalCopy = args.Count == 4 && !args.Is(1, "0"u8); // WAITAOF numlocal numreplicas timeout
+        return !wantsLocalCopy && Numbers.TryParseInteger(args[^2], out long replicas) && replicas <= ProvenReplicas;
+    }
+
+    /// <summary>
     /// Handles both commands. End may already have created the client's unblock signal (Blocking.Wait), so every way of
-    /// finishing clears it.
+    /// finishing a call that may wait clears it.
     /// </summary>
     private LocalResult Wait(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        if (!client.Requests.Head!.IsFollowedByDrain)
+        {
+            AnswerMetByCommit(args, reply);
+            return LocalResult.Replied;
+        }
+
         if (TryParse(args, reply, out WaitCondition wanted))
             return Begin(client, wanted, reply);
 
         client.Requests.Blocking.Wait = null;
         return LocalResult.Replied;
+    }
+
+    /// <summary>Answers a call that IsMetByCommit has selected. Writes may follow it, so it cannot wait.</summary>
+    private void AnswerMetByCommit(CommandArgs args, RespWriter reply)
+    {
+        if (!TryParse(args, reply, out WaitCondition wanted))
+            return;
+
+        // If a voter has been removed since the call arrived, ProvenReplicas is lower, but the call's proof stands.
+        int provenOnArrival = (int)Math.Clamp(wanted.Arguments.Replicas, 0, group.VoterCount / 2);
+        Copies copies = CountCopies(wanted);
+        wanted.Reply(reply, copies with { Others = Math.Max(copies.Others, provenOnArrival) });
     }
 
     /// <summary>Inside MULTI the command replies immediately.</summary>
@@ -117,7 +156,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     {
         (bool isLocal, int others) = group.CountCopies(wanted.Index);
         int external = hooks.ExternalReplication?.CountAcknowledged(wanted.Offset, wanted.Arguments.IsAof) ?? 0;
-        return new Copies(isLocal, others + external);
+        return new Copies(isLocal, Math.Max(others, ProvenReplicas) + external);
     }
 
     private bool TryParse(CommandArgs args, RespWriter reply, out WaitCondition wanted)

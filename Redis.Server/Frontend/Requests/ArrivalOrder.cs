@@ -24,6 +24,10 @@ internal enum Ordering : byte
 /// Second, connections that have waited would resume in any order. So they queue here, and later ones queue after them.
 /// </para>
 /// <para>
+/// The waits of different connections must overlap, and not add up. So a connection does not begin a round trip between
+/// nodes at the front of the queue, except as ArrivalPlaceKeeper and BlockWritesForRoundTrip allow.
+/// </para>
+/// <para>
 /// A connection passes its own state, a Place, to these calls:
 /// <code>
 /// 1. TryPass             before a request; if it fails, the connection is queued and its batch ends there
@@ -49,6 +53,7 @@ internal sealed class ArrivalOrder
     private readonly HashSet<Place> _writeBlockers = [];
 
     private int _reportAttempts; // see AwaitReportAttempt
+    private bool _mayDelayQueueOnce; // see BlockWritesForRoundTrip
     private bool _isResuming; // Resume is scheduled or running
     private volatile bool _isBusy;
 
@@ -63,6 +68,9 @@ internal sealed class ArrivalOrder
 
     /// <summary>Whether any connection is queued or blocks writes. If not, no request needs TryPass.</summary>
     public bool IsBusy => _isBusy;
+
+    /// <summary>Whether any connection is queued. It is read without the lock, so it may be outdated.</summary>
+    public bool HasQueue => _queue.Count > 0;
 
     /// <summary>Lets a connection's next request begin, or else queues the connection for its turn.</summary>
     /// <remarks>
@@ -97,6 +105,7 @@ internal sealed class ArrivalOrder
         {
             EnsureTicketUpTo(place, received);
             _queue.Park(place);
+            _mayDelayQueueOnce = true;
             place.HeldSince = null;
             RefreshAndResume();
         }
@@ -173,15 +182,39 @@ internal sealed class ArrivalOrder
     }
 
     /// <summary>
-    /// Blocks writes even without a leader, until the apply loop has tried to propose the report of the subscriptions
-    /// that are submitted. Some writes, such as transactions, are queued for the next leader, and must follow it.
+    /// Like BlockWrites, for a transaction with a command such as UNSUBSCRIBE, which blocks for a whole round trip.
+    /// Each would add that to the wait of the queued connections, so it blocks only if there are none, or if it is the
+    /// first after a pause.
     /// </summary>
+    /// <remarks>
+    /// Later writes follow such a transaction in the log anyway, but a PUBLISH may still count its client.
+    /// </remarks>
+    public void BlockWritesForRoundTrip(Place place, long requestNumber)
+    {
+        lock (_lock)
+        {
+            if (HasQueue && !_mayDelayQueueOnce)
+                return;
+
+            _mayDelayQueueOnce = false;
+            BlockWrites(place, requestNumber);
+        }
+    }
+
+    /// <summary>Blocks writes even without a leader, until the subscriptions just submitted are proposed.</summary>
+    /// <remarks>
+    /// A subscription gets its position in the log from a report, an entry with this node's numbers of subscribers
+    /// (SubscriberReporter). Suppose that in an outage A sends SUBSCRIBE, and then B sends MULTI, PUBLISH and EXEC.
+    /// Both the report and the transaction are queued for the next leader, so the report must be queued first. B waits
+    /// only for that attempt, because a plain write must get its error promptly.
+    /// </remarks>
     public void AwaitReportAttempt(ServerApplyLoop applyLoop)
     {
         lock (_lock)
             _reportAttempts++;
 
-        // The first post follows the requests, and the second follows the report that they have posted.
+        // The apply loop's queue is now [SUBSCRIBE, outer post]. SUBSCRIBE posts the proposal of its report when it
+        // runs, and the outer post then adds the inner one, which gives [report, inner post].
         applyLoop.Post(() => applyLoop.Post(OnReportAttempted));
     }
 
@@ -276,6 +309,7 @@ internal sealed class ArrivalOrder
     private void RefreshAndResume()
     {
         _isBusy = _queue.Count + _writeBlockers.Count > 0;
+        _mayDelayQueueOnce &= HasQueue;
         if (!_isResuming && NextToResume() is not null)
         {
             _isResuming = true;

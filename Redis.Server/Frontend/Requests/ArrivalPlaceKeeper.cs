@@ -7,6 +7,11 @@ namespace Redis.Server.Frontend.Requests;
 /// <remarks>
 /// A connection holds a place only for certain requests. For example, if SUBSCRIBE waits for the reply to HELLO,
 /// another client's later PUBLISH must wait too.
+/// <para>
+/// A place lasts for the handshake, or else for one round trip that begins before the connection's turn. The waits of
+/// all connections then overlap. With SUBSCRIBE a, PING and SUBSCRIBE b, the connection takes a new place at the end of
+/// the queue when it begins to wait for the first reply, and again for the barrier of PING.
+/// </para>
 /// </remarks>
 internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection client, RequestPipeline pipeline)
 {
@@ -17,13 +22,23 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
     // The end of the last request for which a place is held.
     private long _heldInputEnd = NoPosition;
+
+    // What the connection has done since it took its place.
+    private bool _hasAskedForTurn;
+    private bool _hasHeldForRoundTrip;
     private Lookahead? _lookahead;
 
     /// <summary>Whether the latest request is one like BLPOP or WAIT, whose reply may take long.</summary>
     public bool AwaitsSlowReply { get; set; }
 
-    /// <summary>Whether the connection has ever sent a read or a write.</summary>
-    public bool HasUsedData { get; set; }
+    /// <summary>The number of the latest request whose reply needs other nodes, such as a read; 0 if none.</summary>
+    public long LastRemoteRequest { get; set; }
+
+    public bool AwaitsRemoteReply => LastRemoteRequest > client.Requests.LastAnswered;
+
+    private bool IsInHandshake => LastRemoteRequest == 0;
+
+    private bool AwaitsRoundTrip => client.WaitsFor == WaitReason.Barrier || AwaitsRemoteReply;
 
     private bool IsHolding => _heldInputEnd != NoPosition;
 
@@ -34,15 +49,19 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
     {
         order.Park(client.Place, pipeline.BytesReceived);
         _waitingRequestEnd = requestEnd;
+        RenewPlace(); // all paused connections resume together
     }
 
     /// <summary>Returns true if a request may proceed. Otherwise the connection is queued for its turn.</summary>
     public bool TryTakeTurn(Ordering ordering, long requestEnd)
     {
-        // The order is busy while a connection is queued, or a request such as SUBSCRIBE is pending. Reads and most
-        // local commands (Ordering.None) ignore that, unless their own connection is queued.
-        bool needsTurn = order.IsBusy && (ordering != Ordering.None || client.Place.IsQueued);
-        if (!needsTurn || order.TryPass(client.Place, ordering, requestEnd, pipeline.BytesReceived))
+        // Reads and most local commands need no turn even if their connection is queued, so that their round trips
+        // begin at once. The order is busy while a connection is queued, or a request such as SUBSCRIBE is pending.
+        if (ordering == Ordering.None || !order.IsBusy)
+            return true;
+
+        _hasAskedForTurn = true;
+        if (order.TryPass(client.Place, ordering, requestEnd, pipeline.BytesReceived))
             return true;
 
         _waitingRequestEnd = requestEnd;
@@ -86,7 +105,9 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
     private bool TryHoldCurrentPlace()
     {
         bool hasParsedHeldInput = IsHolding && pipeline.BytesParsed >= _heldInputEnd;
-        return client.Place.IsQueued && !hasParsedHeldInput && TryHoldPlace();
+        bool mayBeginRoundTrip = !_hasAskedForTurn && (IsInHandshake || !_hasHeldForRoundTrip);
+        bool wouldAddRoundTrip = AwaitsRoundTrip && !mayBeginRoundTrip;
+        return client.Place.IsQueued && !hasParsedHeldInput && !wouldAddRoundTrip && TryHoldPlace();
     }
 
     /// <summary>Joins the end of the queue, if the unread input has a request that must not be overtaken.</summary>
@@ -96,11 +117,14 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
     {
         order.Leave(client.Place);
         _heldInputEnd = NoPosition;
+        RenewPlace();
 
         // Outside the queue, its turn would never come.
         if (client.WaitsFor == WaitReason.Turn)
             client.WaitsFor = WaitReason.Replies;
     }
+
+    private void RenewPlace() => _hasAskedForTurn = _hasHeldForRoundTrip = false;
 
     private bool TryHoldPlace()
     {
@@ -116,6 +140,7 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
             _heldInputEnd = pipeline.BytesParsed + length;
         }
 
+        _hasHeldForRoundTrip |= AwaitsRoundTrip;
         order.Hold(client.Place, pipeline.BytesReceived);
         return true;
     }
@@ -139,12 +164,12 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
     /// <summary>
     /// The length of the unread input through its last request such as SUBSCRIBE; 0 if it has none. A new connection's
-    /// first writes count too, so that a SET that waits behind HELLO is not overtaken. Once it has used data they do
+    /// first writes count too, so that a SET that waits behind HELLO is not overtaken. After the handshake they do
     /// not, because each pipeline of transactions would delay all clients.
     /// </summary>
     private int MeasureInputToHold()
     {
         _lookahead ??= new Lookahead(client);
-        return _lookahead.Measure(includesWrites: !HasUsedData);
+        return _lookahead.Measure(includesWrites: IsInHandshake);
     }
 }

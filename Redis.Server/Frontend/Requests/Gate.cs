@@ -154,6 +154,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// <summary>Whether CLIENT PAUSE or an election holds the request back.</summary>
     public bool MustWaitForPause(CommandArgs args) => Waits.MustWaitForPause(args);
 
+    /// <summary>Whether Stage would make a local command wait for a barrier.</summary>
+    public bool NeedsBarrier(Command command, CommandArgs args) =>
+        command.Accepts(args.Count) && BarrierRules.MustWait(command, args, CheckAccess(command, args, out _));
+
     /// <summary>How the command that Unwrap returns is ordered among the requests of other connections.</summary>
     public Ordering OrderingOf(Command? command) => Waits.OrderingOf(command);
 
@@ -179,7 +183,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         {
             Dispatch(command, args, frame, token);
             if (needsReadIndex)
-                client.Requests[client.Requests.LastStaged].Barrier = BarrierInFlight.Requested;
+                pipeline.RequestReadIndex();
         }
     }
 
@@ -207,7 +211,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
         bool waitsForLogin = access == AccessVerdict.Allowed && LoginGuard.TryBeginWait(command, args);
         needsReadIndex = waitsForLogin || BarrierRules.MustWait(command, args, access);
-        if (needsReadIndex && !MayWaitInFlight(command, access))
+        if (needsReadIndex && !MayWaitInFlight(command, args, access))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;
@@ -240,9 +244,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return false;
     }
 
-    private bool MayWaitInFlight(Command command, AccessVerdict access) => access == AccessVerdict.Allowed
-        && AllowsFastPath && !pipeline.IsRoutedToOtherGroup
-        && pipeline.Rules.MayShareReadIndex(command, hasLaterInput: pipeline.BytesReceived > Barrier.RequestEnd);
+    private bool MayWaitInFlight(Command command, CommandArgs args, AccessVerdict access) =>
+        access == AccessVerdict.Allowed && AllowsFastPath && !pipeline.IsRoutedToOtherGroup
+        && pipeline.Rules.MayShareReadIndex(command, args, hasLaterInput: pipeline.BytesReceived > Barrier.RequestEnd);
 
     private AccessVerdict CheckAccess(Command command, CommandArgs args, out AclDenial denial)
     {

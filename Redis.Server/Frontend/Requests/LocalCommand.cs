@@ -157,6 +157,9 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
     /// <summary>Selects the calls that wait or are refused while <c>IsReplayingLog</c> is true. Thread-safe.</summary>
     public Func<T, CallPredicate>? NeedsReplayedLogIf { get; init; }
 
+    /// <summary>Selects the calls that allow pipelining, if not all do. Thread-safe.</summary>
+    public Func<T, CallPredicate>? AllowsPipeliningIf { get; init; }
+
     /// <summary>
     /// Runs as soon as the command arrives, for a command that changes how the requests pipelined after it are treated.
     /// Its handler is still called later, in request order.
@@ -179,7 +182,7 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
             ?? throw new InvalidOperationException($"The node has no {typeof(T).Name} to run {FullName}.");
         return new BoundCommand(run(family), InTransaction?.Invoke(family), InScript?.Invoke(family),
             Refusal?.Invoke(family), OnArrival?.Invoke(family), InlineReply?.Invoke(family),
-            NeedsReplayedLogIf?.Invoke(family));
+            NeedsReplayedLogIf?.Invoke(family), AllowsPipeliningIf?.Invoke(family));
     }
 
     private static LocalReplyHandler ForClients(NodeReplyHandler handler) => (_, args, reply) => handler(args, reply);
@@ -189,7 +192,7 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
 internal sealed record BoundCommand(
     LocalHandler Run, LocalReplyHandler? InTransaction, NodeReplyHandler? InScript,
     Func<ClientConnection, string?>? Refusal, Action<ClientConnection, CommandArgs>? OnArrival,
-    Func<byte[]>? InlineReply, CallPredicate? NeedsReplayedLogIf);
+    Func<byte[]>? InlineReply, CallPredicate? NeedsReplayedLogIf, CallPredicate? AllowsPipeliningIf);
 
 /// <summary>The handlers of all local commands on one node.</summary>
 internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> families)
@@ -206,6 +209,9 @@ internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> fa
 
     public bool NeedsReplayedLog(Command command, CommandArgs args) =>
         Find(command)?.NeedsReplayedLogIf?.Invoke(args) == true;
+
+    public bool AllowsPipelining(Command command, CommandArgs args) =>
+        Find(command)?.AllowsPipeliningIf?.Invoke(args) == true;
 }
 
 /// <summary>The usual ways in which a <see cref="LocalHandler"/> ends.</summary>

@@ -39,7 +39,7 @@ internal sealed class Lookahead(ClientConnection client)
     /// The length of the unread input up to the end of the last request that must keep its place; 0 if there is none.
     /// </summary>
     /// <param name="includesWrites">
-    /// Whether writes keep their place too, as they do until the connection's first read or write is staged.
+    /// Whether writes keep their place too, as they do during the connection's handshake.
     /// </param>
     public int Measure(bool includesWrites)
     {

@@ -10,6 +10,7 @@ namespace Redis.Server.Frontend.Requests;
 /// <code>
 /// unanswered request                          what waits                 because it may
 /// a local command without AllowsPipelining    everything                 change the session, or defer its reply
+/// a WAIT that a commit does not satisfy       everything                 defer its reply
 /// a change of users                           everything                 change permissions
 /// a change of metadata, with several groups   everything                 wait for the other groups
 /// SCRIPT FLUSH                                everything                 make an EVAL that reads need an entry
@@ -25,29 +26,32 @@ namespace Redis.Server.Frontend.Requests;
 internal readonly struct PipeliningRules(ConnectionContext node, ClientConnection client)
 {
     /// <summary>Whether requests may be staged after a call that does not block, before it is answered.</summary>
-    public bool AllowsPipelining(Command command) => command switch
+    public bool AllowsPipelining(Command command, CommandArgs args) => command switch
     {
         LocalCommand { Role: LocalRole.SlotQuery } => node.Hooks.Router is not { MayDeferSlotQueries: true },
-        LocalCommand local => local.AllowsPipelining,
+        LocalCommand local => local.AllowsPipelining || node.Handlers.AllowsPipelining(command, args),
         { IsForAllGroups: true } => !command.Has(CommandFlags.Admin) && node.Hooks.Topology is null,
         _ => !command.Has(CommandTraits.FlushesScripts),
     };
 
     /// <summary>
     /// The same for the EXEC of a transaction with this command. There, SELECT cannot take effect on arrival, because
-    /// the transaction may abort.
+    /// the transaction may abort, and WAIT never waits.
     /// </summary>
-    public bool AllowsPipeliningInTransaction(Command command) =>
-        AllowsPipelining(command) && !command.RunsOnReceipt && !command.Has(CommandFlags.Admin);
+    public bool AllowsPipeliningInTransaction(Command command, CommandArgs args) =>
+        command is LocalCommand { Role: LocalRole.Wait }
+        || (AllowsPipelining(command, args) && !command.RunsOnReceipt && !command.Has(CommandFlags.Admin));
 
     /// <summary>
     /// Whether a local command that needs a barrier may wait for its batch's read index, and so hold up no later
     /// request. That wait outlasts an election, so it is only for a command that follows a read or a write anyway, and
     /// for a TIME that begins a pipeline, because applications send it among their writes.
     /// </summary>
-    public bool MayShareReadIndex(Command command, bool hasLaterInput)
+    public bool MayShareReadIndex(Command command, CommandArgs args, bool hasLaterInput)
     {
-        if (command is not LocalCommand local || !AllowsPipelining(command) || !client.Session.Logins.IsLoggedIn)
+        if (command is not LocalCommand local || !AllowsPipelining(command, args))
+            return false;
+        if (!client.Session.Logins.IsLoggedIn)
             return false;
 
         // Only a barrier ends the replay early, and fetches other nodes' invalidations.
@@ -70,7 +74,7 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
         if (command.Has(CommandTraits.EndsTransaction))
             return !queue.HasWrite && !queue.NeedsDrain;
         if (command is LocalCommand)
-            return AllowsPipelining(command);
+            return AllowsPipelining(command, args);
         if (queue.IsOpen)
             return true; // it is only queued
         if (command is ScriptCommand script)

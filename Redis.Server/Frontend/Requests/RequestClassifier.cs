@@ -148,7 +148,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             pipeline.Stage(RequestKind.Local, command, frame);
             if (ChangesSubscriptions(command))
                 pipeline.HoldBackAllButSubscriptions();
-            else if (command is not LocalCommand || !pipeline.Rules.AllowsPipelining(command))
+            else if (command is not LocalCommand || !pipeline.Rules.AllowsPipelining(command, args))
                 pipeline.DrainAfterThis();
         }
         else if (command is ScriptCommand script)
@@ -162,7 +162,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         else
         {
             pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
-            if (!pipeline.Rules.AllowsPipelining(command))
+            if (!pipeline.Rules.AllowsPipelining(command, args))
                 pipeline.DrainAfterThis();
         }
     }
@@ -224,7 +224,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     {
         TransactionQueue queue = client.Transaction;
         queue.Policy = OutageRules.Max(queue.Policy, OutageRules.PolicyOf(command, args));
-        queue.NeedsDrain |= !pipeline.Rules.AllowsPipeliningInTransaction(command);
+        queue.NeedsDrain |= !pipeline.Rules.AllowsPipeliningInTransaction(command, args);
 
         // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that
         // have arrived before it.

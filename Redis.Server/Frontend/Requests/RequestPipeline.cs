@@ -149,7 +149,7 @@ internal sealed class RequestPipeline
         }
 
         // From now on, this connection's unread writes hold no place in the ArrivalOrder.
-        _arrival.HasUsedData = true;
+        _arrival.LastRemoteRequest = _requests.LastStaged + 1;
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
@@ -180,6 +180,13 @@ internal sealed class RequestPipeline
 
         Stage(RequestKind.Write, command, bytes).MayBlock = true;
         DrainAfterThis();
+    }
+
+    /// <summary>Makes the latest staged request, a local command, wait for the read index of its batch.</summary>
+    public void RequestReadIndex()
+    {
+        _requests[_requests.LastStaged].Barrier = BarrierInFlight.Requested;
+        _arrival.LastRemoteRequest = _requests.LastStaged;
     }
 
     /// <summary>Stages a read as a write, which does not count for <see cref="HasUnansweredWrite"/>.</summary>
@@ -392,16 +399,19 @@ internal sealed class RequestPipeline
         CommandArgs innerArgs = args;
         Command? inner = Gate.Unwrap(_client, command, ref innerArgs); // without the prefixes RAFT and RAFT.ONCE
         Ordering ordering = _gate.OrderingOf(inner);
+        _gate.Barrier.RequestEnd = endInInput; // shows the gate whether an earlier barrier covers this request
         WaitReason reason = NeedsEarlierReply(inner, innerArgs)
             ? WaitReason.Replies
-            : Admit(command, args, ordering, endInInput);
+            : Admit(command, args, endInInput);
+        if (reason == WaitReason.None)
+            reason = TakeTurn(inner, innerArgs, ordering, endInInput);
+
         _client.WaitsFor = reason;
         if (reason != WaitReason.None)
             return false;
 
-        // RequestEnd shows the gate whether an earlier barrier covers this request. Stage may change WaitsFor: to
-        // Barrier if this request must wait, or to Replies if the next one must (DrainAfterThis).
-        _gate.Barrier.RequestEnd = endInInput;
+        // Stage may change WaitsFor: to Barrier if this request must wait, or to Replies if the next one must
+        // (DrainAfterThis).
         _gate.Stage(command, args, frame);
         if (_client.WaitsFor == WaitReason.Barrier)
             return false; // the gate has stopped the request instead of staging it
@@ -413,7 +423,7 @@ internal sealed class RequestPipeline
 
         // Later writes of all connections wait for a request such as SUBSCRIBE, so that its client sees them.
         if ((ordering & Ordering.Observer) != 0)
-            _node.Clients.Order.BlockWrites(_client.Place, _requests.LastStaged);
+            BlockLaterWrites(inner!);
 
         // Later requests must not overtake one that may be redirected.
         if (_route is { MustDrainAfter: true })
@@ -431,10 +441,8 @@ internal sealed class RequestPipeline
         return HoldsBackWrites && !Rules.IsKnownNotToWrite(command, args);
     }
 
-    /// <summary>
-    /// Chooses a request's shard group and takes it through the ArrivalOrder. Returns why it must wait, or None.
-    /// </summary>
-    private WaitReason Admit(Command? command, CommandArgs args, Ordering ordering, long endInInput)
+    /// <summary>Chooses a request's shard group, and obeys pauses. Returns why it must wait, or None.</summary>
+    private WaitReason Admit(Command? command, CommandArgs args, long endInInput)
     {
         // While a change of subscriptions is unanswered, only more such changes may follow it.
         if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
@@ -450,7 +458,39 @@ internal sealed class RequestPipeline
             return WaitReason.Pause;
         }
 
+        return WaitReason.None;
+    }
+
+    /// <summary>Takes a request through the ArrivalOrder. Returns why it must wait, or None.</summary>
+    private WaitReason TakeTurn(Command? command, CommandArgs args, Ordering ordering, long endInInput)
+    {
+        // After its turn, a request such as SUBSCRIBE blocks all writes until it has run. If others are queued, it
+        // therefore ends its own round trips first. In an outage, that would delay the errors of those others.
+        if ((ordering & Ordering.Observer) != 0 && _node.Clients.Order.HasQueue && !_node.Group.CannotCommit)
+        {
+            bool joinsStagedSubscription = _lastSubscription > _requests.LastPublished;
+            if (_arrival.AwaitsRemoteReply && !joinsStagedSubscription)
+                return WaitReason.Replies;
+            if (command is LocalCommand { Role: LocalRole.Observe } && _gate.NeedsBarrier(command, args))
+                return WaitReason.Barrier;
+        }
+
         return _arrival.TryTakeTurn(ordering, endInInput) ? WaitReason.None : WaitReason.Turn;
+    }
+
+    private void BlockLaterWrites(Command command)
+    {
+        if (TransactionControl.IsExec(command))
+        {
+            _node.Clients.Order.BlockWritesForRoundTrip(_client.Place, _requests.LastStaged);
+            return;
+        }
+
+        _node.Clients.Order.BlockWrites(_client.Place, _requests.LastStaged);
+
+        // A subscription, or a RESET that ends one, is answered after its entry.
+        if (command is not LocalCommand { Role: LocalRole.Observe })
+            _arrival.LastRemoteRequest = _requests.LastStaged;
     }
 
     /// <summary>
