@@ -4,7 +4,8 @@ records=$PWD/artifacts/parts
 mapfile -t subjects < <(awk '/^[a-z]/ { print $1 }' .ci/subjects.txt)
 parts=(gate "${subjects[@]}" soaks planted-libraries planted-server load newcomer)
 
-# The soaks begin far above the seeds that tests use.
+# The soaks begin far above the seeds that tests use. Those of the server run for SECONDS,SEEDS: until both the
+# time and the number of seeds are reached.
 first_seed=1000000
 
 checks_of_part() {
@@ -14,10 +15,10 @@ checks_of_part() {
             ensure_built
             check "The soak of Raft" library_harness seeds "$first_seed" 3000
             check "The soak of the library's nodes" library_harness nodes "$first_seed" 300
-            check "The soak of the server" server_harness simulate 150 "$first_seed"
-            check "The soak of snapshots" server_harness generate-logs 180 "$first_seed"
-            check "The soak of users" server_harness simulate-access 60 "$first_seed"
-            check "The soak of several groups" server_harness simulate-groups 30 "$first_seed" ;;
+            check "The soak of the server" server_harness simulate 150,100 "$first_seed"
+            check "The soak of snapshots" server_harness generate-logs 180,20 "$first_seed"
+            check "The soak of users" server_harness simulate-access 60,100 "$first_seed"
+            check "The soak of several groups" server_harness simulate-groups 30,15 "$first_seed" ;;
         planted-*)
             ensure_built
             # Each bug starts several short processes, which these settings make cheaper.
