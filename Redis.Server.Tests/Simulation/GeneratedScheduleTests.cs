@@ -46,15 +46,15 @@ public sealed class GeneratedScheduleTests
         [Values("None", "Upgrade", "LittleMemory, RedisReplica", "ChangeStream, ReplicaOf")] string others,
         [Range(0, 1)] int seed)
     {
-        ServerSchedule schedule = ServerScheduleGenerator.Generate(ScheduleShape.Of(seed + (2 * others.Length)) with
-        {
-            Features = Features.TokenExpiry | Enum.Parse<Features>(others),
-            Episodes = [Episode.LoseLeader, Episode.InstallSnapshot, Episode.Restart],
-            TrafficPercent = 50,
-        });
+        ServerSchedule schedule = Enumerable.Range(100 * seed, 100)
+            .Select(candidate => ServerScheduleGenerator.Generate(ScheduleShape.Of(candidate + others.Length) with
+            {
+                Features = Features.TokenExpiry | Enum.Parse<Features>(others),
+                Episodes = [Episode.LoseLeader, Episode.InstallSnapshot, Episode.Restart],
+                TrafficPercent = 50,
+            }))
+            .First(one => one.Steps.SelectMany(step => step.Requests).Count(sent => sent.Name == "raft.release") >= 10);
 
-        Assert.That(schedule.Steps.SelectMany(step => step.Requests).Select(request => request.Name),
-            Has.Some.EqualTo("raft.release"));
         Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
     }
 
