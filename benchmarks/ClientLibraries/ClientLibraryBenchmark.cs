@@ -7,18 +7,32 @@ namespace Benchmarks.ClientLibraries;
 
 /// <summary>
 /// Compares three nodes with one redis-server that syncs every write, for libraries that put all callers of a process
-/// on one connection. A request that holds up that connection shows here, and in no load of redis-benchmark.
+/// on one connection. A request that holds up that connection shows here, and in no load of redis-benchmark. Also
+/// compares the three nodes' rates with and without the hooks in docs/examples/clients.
 /// </summary>
 internal static class ClientLibraryBenchmark
 {
     private const int Callers = 100;
     private const double Goal = 0.5;
+    private const double HookGoal = 0.8;
     private const int WarmUpRounds = 3;
 
     private static readonly string[] NodeJsRows =
     [
         "ioredis: SET", "ioredis: transaction", "node-redis: transaction", "BullMQ: add a job",
         "BullMQ: add and finish a job",
+    ];
+
+    private static readonly Script NodeJs = new("node", "callers.js", "exactly-once.js");
+    private static readonly Script Python = // Debian installs redis-py only for its own Python
+        new(File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3", "callers.py", "exactly_once.py");
+    private static readonly Script Ruby = new("ruby", "callers.rb", "exactly_once.rb");
+
+    private static readonly (string Row, Script Script)[] HookRows =
+    [
+        ("ioredis: SET", NodeJs), ("ioredis: transaction", NodeJs), ("BullMQ: add a job", NodeJs),
+        ("redis-py: SET", Python), ("redis-py: transaction", Python),
+        ("redis-rb: SET", Ruby), ("redis-rb: transaction", Ruby),
     ];
 
     /// <summary>Returns the exit code: 1 if a call failed, 2 if a goal was missed.</summary>
@@ -28,7 +42,9 @@ internal static class ClientLibraryBenchmark
             "ClientLibraries", arguments, "--only", "--rounds", "--quick", "--server", "--baseline");
         string[] rows = [.. NodeJsRows.Concat(StackExchangeCallers.Rows.Keys)
             .Where(row => row.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
-        if (rows.Length == 0)
+        (string Row, Script Script)[] hookRows =
+            [.. HookRows.Where(one => $"hook of {one.Row}".Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
+        if (rows.Length + hookRows.Length == 0)
             throw new ArgumentException($"--only: no row's name contains '{plan.Only}'");
 
         return Scratch.Use("client-libraries", directory =>
@@ -46,16 +62,24 @@ internal static class ClientLibraryBenchmark
                     RatioLabel.OfRate(ratio), baseline);
             }
 
+            GoalTable hooks = new("each caller repeats", "with the hook, calls/s", "without, calls/s", "ratio");
+            foreach ((string row, Script script) in hookRows)
+            {
+                (double hooked, double plain) = MeasureHook(plan, targets, row, script);
+                double ratio = hooked / plain;
+                hooks.Add(ratio >= HookGoal, HookGoal, row, (long)hooked, (long)plain, RatioLabel.OfRate(ratio));
+            }
+
             Console.WriteLine($"\n{Callers} callers in one process, against Redis {Yardstick.Version()}; "
                 + $"rounds: {plan.Rounds}");
-            return table.Print();
+            return Math.Max(rows.Length > 0 ? table.Print() : 0, hookRows.Length > 0 ? hooks.Print() : 0);
         });
     }
 
     /// <summary>Returns each target's median rate.</summary>
     private static Dictionary<int, double> Measure(BenchmarkPlan plan, Targets targets, string row)
     {
-        TimeSpan duration = TimeSpan.FromSeconds(plan.IsQuick ? 0.5 : 2);
+        TimeSpan duration = DurationOf(plan);
         foreach (int target in targets.Started.Where(target => target != Targets.Yardstick && !plan.IsQuick))
             _ = RunOn(targets, target, row, WarmUpRounds * duration);
 
@@ -75,29 +99,66 @@ internal static class ClientLibraryBenchmark
         return rates.ToDictionary(pair => pair.Key, pair => Medians.Of(pair.Value));
     }
 
+    /// <summary>Returns the median rates of interleaved rounds.</summary>
+    private static (double Hooked, double Plain) MeasureHook(BenchmarkPlan plan, Targets targets, string row,
+        Script script)
+    {
+        (string host, int port) = targets.AddressOf(Targets.Cluster);
+        double RunOnce(bool hasHook, TimeSpan duration)
+        {
+            targets.Call(Targets.Cluster, "FLUSHALL");
+            return RunScript(script, row, host, port, duration, hasHook);
+        }
+
+        if (!plan.IsQuick)
+        {
+            _ = RunOnce(hasHook: true, WarmUpRounds * DurationOf(plan));
+            _ = RunOnce(hasHook: false, WarmUpRounds * DurationOf(plan));
+        }
+
+        List<double> hooked = [];
+        List<double> plain = [];
+        for (int round = 1; round <= plan.Rounds; round++)
+        {
+            hooked.Add(RunOnce(hasHook: true, DurationOf(plan)));
+            plain.Add(RunOnce(hasHook: false, DurationOf(plan)));
+            Console.WriteLine($"  hook of {row}, round {round}: with {hooked[^1]:F0} without {plain[^1]:F0}");
+        }
+
+        return (Medians.Of(hooked), Medians.Of(plain));
+    }
+
+    private static TimeSpan DurationOf(BenchmarkPlan plan) => TimeSpan.FromSeconds(plan.IsQuick ? 0.5 : 2);
+
     private static double RunOn(Targets targets, int target, string row, TimeSpan duration)
     {
         targets.Call(target, "FLUSHALL");
         (string host, int port) = targets.AddressOf(target);
         return NodeJsRows.Contains(row)
-            ? RunInNodeJs(row, host, port, duration)
+            ? RunScript(NodeJs, row, host, port, duration, hasHook: false)
             : StackExchangeCallers.Run(row, host, port, Callers, duration);
     }
 
-    private static double RunInNodeJs(string row, string host, int port, TimeSpan duration)
+    private static double RunScript(Script script, string row, string host, int port, TimeSpan duration, bool hasHook)
     {
-        string script = Path.Combine(AppContext.BaseDirectory, "ClientLibraries", "callers.js");
-        string[] arguments = [script, row, host, $"{port}", $"{Callers}", $"{duration.TotalMilliseconds}"];
-        using Process node = Process.Start(new ProcessStartInfo("node", arguments) { RedirectStandardOutput = true })!;
-        if (!node.WaitForExit(TimeSpan.FromMinutes(1)))
+        string folder = Path.Combine(AppContext.BaseDirectory, "ClientLibraries");
+        List<string> arguments =
+            [Path.Combine(folder, script.File), row, host, $"{port}", $"{Callers}", $"{duration.TotalMilliseconds}"];
+        if (hasHook)
+            arguments.Add(Path.Combine(folder, script.Hook));
+        using Process process = Process.Start(
+            new ProcessStartInfo(script.Interpreter, arguments) { RedirectStandardOutput = true })!;
+        if (!process.WaitForExit(TimeSpan.FromMinutes(1)))
         {
-            node.Kill();
+            process.Kill();
             throw new IOException($"{row} has not ended within a minute");
         }
 
-        if (node.ExitCode != 0)
-            throw new IOException($"{row} has failed. If a module is missing, set NODE_PATH: see benchmarks/README.md");
+        if (process.ExitCode != 0)
+            throw new IOException($"{row} has failed. If a library is missing, see benchmarks/README.md");
 
-        return double.Parse(node.StandardOutput.ReadToEnd(), CultureInfo.InvariantCulture);
+        return double.Parse(process.StandardOutput.ReadToEnd(), CultureInfo.InvariantCulture);
     }
+
+    private sealed record Script(string Interpreter, string File, string Hook);
 }

@@ -1,12 +1,13 @@
-// node callers.js ROW HOST PORT CALLERS MILLISECONDS
+// node callers.js ROW HOST PORT CALLERS MILLISECONDS [HOOK]
 // Runs concurrent callers on one client with its defaults, and prints their calls a second. Any failure ends it.
 const assert = require('node:assert');
 const { setTimeout: sleep } = require('node:timers/promises');
 
 const [row, host] = process.argv.slice(2, 4);
-const [port, callers, milliseconds] = process.argv.slice(4).map(Number);
+const [port, callers, milliseconds] = process.argv.slice(4, 7).map(Number);
+const hook = process.argv[7] ? require(process.argv[7]) : client => client;
 const connection = { host, port };
-const ioredis = () => new (require('ioredis'))(connection);
+const ioredis = () => hook(new (require('ioredis'))(connection));
 
 // Each row connects, and returns what one caller repeats.
 const rows = {
@@ -23,7 +24,7 @@ const rows = {
     return async key => assert.equal((await client.multi().incr(key).expire(key, 60).exec())[1], 1);
   },
   'BullMQ: add a job': () => {
-    const queue = new (require('bullmq').Queue)('jobs', { connection });
+    const queue = new (require('bullmq').Queue)('jobs', { connection: ioredis() });
     return key => queue.add(key, {});
   },
   'BullMQ: add and finish a job': () => {
