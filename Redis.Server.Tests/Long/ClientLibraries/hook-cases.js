@@ -1,5 +1,6 @@
 // node hook-cases.js LIBRARY HOOK PORT CASE: one case of IoredisHookTests. It fails by throwing.
 const assert = require('assert/strict');
+const { execFileSync } = require('child_process');
 const { setTimeout: sleep } = require('timers/promises');
 const Proxy = require('./hook-proxy');
 
@@ -187,6 +188,15 @@ const cases = {
     assert.deepEqual(await Promise.all([redis.rpush('log', 'a'), redis.blpop('log', 0)]), [1, ['log', 'a']]);
   },
 
+  async AResentWrite_DoesNotEndALaterWatch() {
+    const redis = await connect();
+    const replies = ['+OK', '+QUEUED', '+QUEUED', '-TRYAGAIN'];
+    proxy.replyTo = (line) => !/^watch/.test(line) && replies.shift();
+    await Promise.all([assert.rejects(redis.multi().incr('other').exec(), /TRYAGAIN/), redis.watch('count')]);
+    await direct.incr('count');
+    assert.equal(await redis.multi().incr('count').exec(), null);
+  },
+
   async TheTimeLimit_EndsRetries() {
     const redis = await connect({ maxRetriesPerRequest: null }, { retryForMs: 500 });
     proxy.refuse(/incr/, 'CLUSTERDOWN No raft leader', Infinity);
@@ -332,6 +342,13 @@ const cases = {
     await assert.rejects(pop, /Connection is closed/);
     await direct.quit();
     return new Promise((resolve) => process.once('beforeExit', resolve));
+  },
+
+  async WritesJustBeforeAnExit_AreSent() {
+    const program = `const redis = require(process.argv[1])(new (require('${library}'))(${port}, '127.0.0.1'));
+      redis.once('ready', () => { for (const item of 'abc') redis.rpush('log', item); process.exit(); });`;
+    execFileSync(process.execPath, ['-e', program, hookFile]);
+    await until(async () => await direct.llen('log') === 3);
   },
 
   async OtherClients_AreRefusedByName() {

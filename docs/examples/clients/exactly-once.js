@@ -64,6 +64,17 @@ function withToken(bytes, token, { args }) {
   return typeof rest === 'string' ? head + rest : Buffer.concat([Buffer.from(head), rest]);
 }
 
+// The writes of one tick share a system call, which makes up for the cost of their tokens.
+const corked = new Set();
+const uncork = () => corked.forEach((socket) => corked.delete(socket) && socket.uncork());
+process.on('exit', uncork);
+
+function cork(socket) {
+  if (!corked.size) process.nextTick(uncork);
+  if (!corked.has(socket)) socket.cork();
+  corked.add(socket);
+}
+
 function checkLibrary(redis) {
   // A bundler leaves no package.json, and then the members have to suffice.
   const source = Object.values(require.cache ?? {})
@@ -102,10 +113,7 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
   }
 
   function write(command, isBatched) {
-    if (isBatched && !socket.writableCorked) {
-      socket.cork();
-      process.nextTick((corked) => corked.uncork(), socket);
-    }
+    if (isBatched || redis.commandQueue.length) cork(socket);
     if (/^(watch|unwatch|exec|discard|reset)$/i.test(command.name)) isWatching = /^watch/i.test(command.name);
     sendCommand.call(redis, command, socket);
     return command.promise;
