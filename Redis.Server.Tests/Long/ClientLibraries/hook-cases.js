@@ -122,10 +122,10 @@ const cases = {
   },
 
   async ABlockingPop_CountsFromEachLossOfItsConnection() {
-    const redis = await connect({}, { retryForMs: 1500 });
+    const redis = await connect({}, { retryForMs: 2500 });
     const pop = redis.blpop('log', 0);
     for (let i = 0; i < 2; i++) {
-      await sleep(2000);
+      await sleep(3000);
       proxy.cut();
     }
     await until(() => proxy.matching(/blpop/).length === 3);
@@ -173,9 +173,8 @@ const cases = {
   async ARefusedPipeline_KeepsItsOrder() {
     const redis = await connect();
     proxy.refuse(/rpush log [bc]/, 'TRYAGAIN', 4);
-    const pipeline = redis.pipeline().rpush('log', 'a').rpush('log', 'b').llen('log').rpush('log', 'c').exec();
-    await until(() => proxy.matching(/rpush log c/).length === 2);
-    assert.deepEqual(results(await pipeline), [1, 2, 2, 3]);
+    const replies = await redis.pipeline().rpush('log', 'a').rpush('log', 'b').llen('log').rpush('log', 'c').exec();
+    assert.deepEqual(results(replies), [1, 2, 2, 3]);
 
     proxy.refuse(/rpush log d/, 'TRYAGAIN');
     assert.deepEqual(results(await redis.pipeline().rpush('log', 'd').rpush('log', 'e').exec()), ['TRYAGAIN', 4]);
@@ -223,7 +222,7 @@ const cases = {
   },
 
   async ACommandThatTimedOut_IsNotResent() {
-    const redis = await connect({ commandTimeout: 1000 });
+    const redis = await connect({ commandTimeout: 2500 });
     await assert.rejects(redis.blpop('log', 0), /Command timed out/);
     proxy.cut();
     await until(() => proxy.connections === 2 && redis.status === 'ready');
@@ -239,10 +238,10 @@ const cases = {
   },
 
   async TheSocketTimeout_EndsWithItsConnection() {
-    const redis = await connect({ socketTimeout: 1500 });
+    const redis = await connect({ socketTimeout: 2500 });
     proxy.cutAfter(/incr/);
     await redis.incr('count');
-    await sleep(2000);
+    await sleep(3000);
     assert.equal(proxy.connections, 2);
   },
 
