@@ -9,7 +9,7 @@ namespace Redis.Server.Replica;
 /// </summary>
 internal sealed class ClusterBootstrap(
     Consensus consensus, ServerApplyLoop applyLoop, GroupUpgrade upgrade, DataOptionsProposer dataOptions,
-    Func<Task> assignSlots, SnapshotManager snapshots, ServerOptions options)
+    NewCluster cluster, SnapshotManager snapshots, ServerOptions options)
 {
     /// <summary>
     /// Whether a Redis's data may still be imported: the log holds no writes and names no other member. That is also
@@ -52,7 +52,9 @@ internal sealed class ClusterBootstrap(
         // command.
         upgrade.ProposeIfDue();
         dataOptions.ProposeIfChanged();
-        await assignSlots().ConfigureAwait(false);
+        foreach (ServerModule module in options.Modules.OfType<ServerModule>())
+            await module.OnBootstrappedAsync(cluster).ConfigureAwait(false);
+
         if (hasImported)
             await SaveImportAsync().ConfigureAwait(false);
 

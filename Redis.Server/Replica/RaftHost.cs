@@ -71,8 +71,9 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Membership = new ClusterMembership(Replica, Mesh, new MembershipHost(this, options, _memoryCheck),
             new RespMembershipProtocol(NodeClient, Self.ForPeers), MembershipHost.OptionsFrom(options.Raft), _logger);
         LogEvents logEvents = new(Consensus, ApplyLoop, Meter, Fail, options, _logger);
-        ClusterBootstrap bootstrap = new(Consensus, ApplyLoop, _upgrade, DataOptionsProposer,
-            () => Hooks.Router?.OnBootstrappedAsync() ?? Task.CompletedTask, Snapshots, options);
+        NewCluster newCluster = new(options, context, Consensus, Self, IsRecovered: isOffline);
+        ClusterBootstrap bootstrap =
+            new(Consensus, ApplyLoop, _upgrade, DataOptionsProposer, newCluster, Snapshots, options);
         Startup = new NodeStartup(
             Consensus, Status, Self, loader, bootstrap, Membership, logEvents, _coreOptions, Fail, options, _logger);
         ApplyLoop.ApplyDelay = options.Raft.Failures.LogDelayApply;

@@ -48,6 +48,12 @@ internal abstract class ServerModule : IOptionSource
     /// </summary>
     public virtual ITopology? TopologyOf(CommandContext context) => null;
 
+    /// <summary>
+    /// Commits the module's first entries of a new cluster, once that cluster's very first entry is committed. Tools
+    /// bootstrap clusters too, so it must not depend on <see cref="Attach"/>.
+    /// </summary>
+    public virtual Task OnBootstrappedAsync(NewCluster cluster) => Task.CompletedTask;
+
     /// <summary>Adds INFO fields and connection hooks to a node that has not started yet.</summary>
     /// <returns>The module's background work on this node; null if it has none.</returns>
     public virtual IModuleService? Attach(ModuleContext node) => null;
@@ -59,6 +65,10 @@ internal abstract class ServerModule : IOptionSource
     public virtual IInitialData? CreateInitialData(ServerOptions options, CommandContext context, ILogger logger) =>
         null;
 }
+
+/// <summary>A cluster that is being bootstrapped. If IsRecovered, it continues the state of a lost one.</summary>
+internal sealed record NewCluster(
+    ServerOptions Options, CommandContext Engine, IProposer Proposer, NodeIdentity Self, bool IsRecovered);
 
 /// <summary>The life cycle of a module on one node. It is disposed before the node's Raft member.</summary>
 internal interface IModuleService : IDisposable

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Sharding;
@@ -33,6 +34,33 @@ internal sealed class ShardingModule : ServerModule, ISubcommandSource
     }
 
     public override ITopology? TopologyOf(CommandContext context) => ShardState.Of(context).Table;
+
+    /// <summary>
+    /// Gives a new cluster the slots of raft.slot-config through a log entry, so that changing the option later has no
+    /// effect. A cluster that is bootstrapped from another group's snapshot instead replaces that group in the table.
+    /// </summary>
+    /// <exception cref="StorageException">The entry could not be committed.</exception>
+    public override async Task OnBootstrappedAsync(NewCluster cluster)
+    {
+        ShardState state = ShardState.Of(cluster.Engine);
+        string ownId = cluster.Self.ClusterId;
+        ShardWriter? entry = null;
+        if (state.Table is { } known)
+        {
+            if (known.Own.Id != ownId)
+                entry = new ShardWriter(ShardAction.AssignSuccessorId).Text(known.Own.Id).Text(ownId);
+        }
+        else if (!cluster.IsRecovered) // a lost group without a table had all slots, whichever it began with
+        {
+            _ = SlotRanges.TryParse(cluster.Options.Sharding.SlotConfig, out List<SlotRange> slots);
+            if (!ShardTable.ForSingleGroup(ownId, slots).IsSingleGroupWithAllSlots)
+                entry = new ShardWriter(ShardAction.Bootstrap).Text(ownId).Ranges(slots);
+        }
+
+        ShardProposals proposals = new(cluster.Proposer, cluster.Self, state);
+        if (entry is not null && await proposals.RunAsync(entry).ConfigureAwait(false) is { } failure)
+            throw new StorageException($"The cluster could not be given its slots: {failure}");
+    }
 
     public override IModuleService Attach(ModuleContext node)
     {

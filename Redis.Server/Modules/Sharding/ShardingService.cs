@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
-using Raft.Storage;
 
 namespace Redis.Server.Modules.Sharding;
 
@@ -65,31 +64,6 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _proxy.Tick();
         Metadata.Tick();
         SingleGroup.WarnIfIneffective();
-    }
-
-    /// <summary>
-    /// Gives a new cluster the slots of raft.slot-config through a log entry, so that changing the option later has no
-    /// effect. A cluster that is bootstrapped from another group's snapshot instead replaces that group in the table.
-    /// </summary>
-    /// <exception cref="StorageException">The entry could not be committed.</exception>
-    public async Task OnBootstrappedAsync()
-    {
-        string ownId = _node.Group.Self.ClusterId;
-        ShardWriter? entry = null;
-        if (State.Table is { } known)
-        {
-            if (known.Own.Id != ownId)
-                entry = new ShardWriter(ShardAction.AssignSuccessorId).Text(known.Own.Id).Text(ownId);
-        }
-        else
-        {
-            _ = SlotRanges.TryParse(_node.Options.Sharding.SlotConfig, out List<SlotRange> slots);
-            if (!ShardTable.ForSingleGroup(ownId, slots).IsSingleGroupWithAllSlots)
-                entry = new ShardWriter(ShardAction.Bootstrap).Text(ownId).Ranges(slots);
-        }
-
-        if (entry is not null && await Proposals.RunAsync(entry).ConfigureAwait(false) is { } failure)
-            throw new StorageException($"The cluster could not be given its slots: {failure}");
     }
 
     public LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>

@@ -17,9 +17,6 @@ internal interface IShardRouter : IReplyRouter
     /// <summary>Whether a reply about slot ownership may have to wait for this node to catch up. Thread-safe.</summary>
     bool MayDeferSlotQueries { get; }
 
-    /// <summary>Gives a new cluster its slots. Called on its first member, once the first entry is committed.</summary>
-    Task OnBootstrappedAsync();
-
     /// <summary>
     /// Calls <c>answer</c> to write a reply about slot ownership. A restarted node may know only stale owners, so it
     /// defers the call until it has caught up, and replies with an error if it cannot.
