@@ -12,6 +12,9 @@ namespace Redis.Server.Tools;
 /// </summary>
 internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 {
+    private const string AdviceIfReached =
+        "Others still reach it, so check the network link between the two, and whether it hangs";
+
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan VerdictTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
@@ -20,6 +23,9 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     // This replaces the alert's usual text, which would advise running this very tool.
     private static readonly Reading NoLeader = new(1, "The cluster has no leader: it refuses reads and writes. "
         + "Start the nodes that do not answer. If all run, read their logs");
+
+    private static readonly Reading NoLeaderThoughAllRun = new(1, "The cluster has no leader: it refuses reads and "
+        + "writes. All nodes seem to run, so check the network between them, and read their logs");
 
     // The INFO fields of the warnings that existed before release 0.8.0. Each keeps its position and format in the
     // output. All other warnings are printed last.
@@ -137,6 +143,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         member.Info is not null || LoginRefusal.IsLoginError(member.Failure)
         || member.Failure == LoginRefusal.UnknownYet;
 
+    /// <summary>Whether this tool, or one of the given members, is in contact with a member.</summary>
+    private static bool IsReached(MemberStatus member, IEnumerable<MemberStatus> observers) => IsRunning(member)
+        || observers.SelectMany(observer => observer.Info?.Members ?? [])
+            .Any(link => link.Id == $"{member.Id}" && link.State == "connected");
+
     /// <summary>Whether a member has caught up with a leader. RAFT.HEALTH reports that without a login.</summary>
     private bool IsReady(MemberStatus member)
     {
@@ -200,9 +211,12 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         {
             ShowTable(output, seed, members, leader, lastIndex);
             ShowShardGroups(output);
-            ShowOtherWarnings(output, [.. members.Where(member => member.Info is not null)], leader);
+            ShowOtherWarnings(output, members, leader);
             if (leader == 0 && seed.Number("raft_num_nodes") > 0)
-                ShowGroupWarning(output, Conditions.NoLeader.Describe([NoLeader], node: ""));
+            {
+                Reading advice = members.All(member => IsReached(member, members)) ? NoLeaderThoughAllRun : NoLeader;
+                ShowGroupWarning(output, Conditions.NoLeader.Describe([advice], node: ""));
+            }
         }
         output.Flush();
         return leader > 0;
@@ -293,8 +307,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>
     /// Prints the warnings that have no fixed position, including those that only later releases know.
     /// </summary>
-    private static void ShowOtherWarnings(TextWriter output, MemberStatus[] members, long leader)
+    private static void ShowOtherWarnings(TextWriter output, List<MemberStatus> all, long leader)
     {
+        MemberStatus[] members = [.. all.Where(member => member.Info is not null)];
+
         // A warning about the group is taken only from members that know the current leader. Of their texts the longest
         // is printed, because it includes the cause.
         RaftInfo[] awareOfLeader =
@@ -306,6 +322,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         {
             if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
                 ShowGroupWarning(output, awareOfLeader.Select(info => info.Field(field)).MaxBy(text => text.Length));
+            else if (field == Conditions.MemberSilent.Field)
+                Array.ForEach(members, member => ShowSilence(output, member, all));
             else
                 Array.ForEach(members, member => ShowNodeWarning(output, member, field));
         }
@@ -315,6 +333,24 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             .Select(member => ($"node {member.Id}", member.Info!.ClockAhead!.Value));
         foreach ((string node, Reading offset) in ClockComparison.WrongClocks([.. clocks]))
             output.WriteLine($"WARNING of {node}: {Conditions.ClockOff.Describe([offset], node)}");
+    }
+
+    /// <summary>A leader takes each silent member for down. This corrects its advice for those that are not.</summary>
+    private static void ShowSilence(TextWriter output, MemberStatus leader, List<MemberStatus> members)
+    {
+        if (leader.Info!.Field(Conditions.MemberSilent.Field!) is [_, ..] warning)
+        {
+            string corrected = string.Join("; ", warning.Split("; ").Select(Correct));
+            output.WriteLine($"WARNING of node {leader.Id}: {corrected}");
+        }
+
+        string Correct(string text)
+        {
+            MemberStatus? silent = members.Find(one => text.StartsWith($"Node {one.Id} ", StringComparison.Ordinal));
+            return silent is not null && IsReached(silent, members.Except([leader]))
+                ? text.Replace(Conditions.MemberSilent.Action.TrimEnd('.'), AdviceIfReached, StringComparison.Ordinal)
+                : text;
+        }
     }
 
     private static void ShowGroupWarning(TextWriter output, string? warning)
