@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Holds;
 using Redis.Server.Replica;
 using Redis.Server.Tools.Subcommands;
 
@@ -27,6 +28,9 @@ internal sealed class IsolatedNode : IIsolatedNode
     public CommandContext State { get; }
 
     public long AppliedIndex => _host.ApplyLoop.AppliedIndex;
+
+    public bool WouldBeHeld =>
+        ApplyMark.Read(Replica.Files!).IsHeld || new HoldFile(Replica.Files!).Requested is not null;
 
     /// <summary>The error that has stopped the node, or null.</summary>
     public Exception? Failure => _host.Ended.Exception?.InnerException;

@@ -4,7 +4,9 @@ using Raft.Core.Tests.Harness;
 using Raft.Storage;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
+using Redis.Server.Replica;
 using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Tools;
 
@@ -113,8 +115,53 @@ internal sealed class StoppedNodeTests : IDisposable
 
         Assert.That($"{output}", Does.Contain("alone, at 127.0.0.1:7001.").And.Not.Contain("WARNING"));
         Assert.That(Directory.GetFiles(_aside), Is.Empty);
-        AssertUnchanged($"{_aside}-2", _files.Keys.Where(
-            name => name == "raft.meta" || name.StartsWith("redisraft.db.", StringComparison.Ordinal)));
+        AssertUnchanged($"{_aside}-2", _files.Keys.Where(IsLogOrMetadata));
+    }
+
+    [Test]
+    [LongInGate]
+    public void Recover_KilledAtAnyChangeOfTheDirectory_CanBeRepeated()
+    {
+        Run(ExitCode.Success, $"skip {_index}");
+        Write(EntryHolds.FileName, File.ReadAllBytes(_directory[EntryHolds.FileName]));
+        int change = 0;
+        while (IsKilledAt(++change))
+        {
+            // The second run is killed while it undoes the first, or else later.
+            Assert.That(IsKilledAt((change + 1) / 2), $"change {change}");
+            AssertRepeatable();
+            Directory.Delete(_directory.Path, recursive: true);
+            Directory.CreateDirectory(_directory.Path);
+            _files.ToList().ForEach(file => Write(file.Key, file.Value));
+        }
+
+        Assert.That(change, Is.GreaterThan(8));
+    }
+
+    [Test]
+    public void AfterAKilledRecover_NoNodeStarts_UntilItIsRepeatedOrDeclined([Values] bool isRepeated)
+    {
+        Run(ExitCode.Success, $"skip {_index}");
+        Assert.That(IsKilledAt(7));
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["--dir", _directory.Path], TextReader.Null);
+
+        Assert.That(() => NodeFiles.Open(options), Throws.Exception.Message.Contains("Run recover again"));
+        using StringWriter output = new();
+        Assert.That(Tool.Run("log", ["verify", _directory.Path], output), Is.EqualTo(ExitCode.DataDamaged));
+        Assert.That($"{output}", Does.Contain("Run recover again"));
+
+        if (isRepeated)
+        {
+            AssertRepeatable();
+        }
+        else
+        {
+            Run(ExitCode.CommandFailed, "recover");
+            AssertUnchanged(_directory.Path, _files.Keys);
+            Assert.That(Directory.GetDirectories(_directory.Path), Is.Empty);
+        }
+
+        NodeFiles.Open(options).Dispose();
     }
 
     [Test]
@@ -141,6 +188,34 @@ internal sealed class StoppedNodeTests : IDisposable
         AssertUnchanged(_directory.Path, _files.Keys);
     }
 
+    private static bool IsLogOrMetadata(string name) =>
+        name == "raft.meta" || name.StartsWith("redisraft.db.", StringComparison.Ordinal);
+
+    private bool IsKilledAt(int change)
+    {
+        ToolContext context = Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null);
+        try
+        {
+            context = context with { Disk = new KillingDisk(change) };
+            Assert.That(context.Run("recover", ["--yes", "--dir", _directory.Path]), Is.Zero);
+            return false;
+        }
+        catch (OperationCanceledException)
+        {
+            return true;
+        }
+    }
+
+    private void AssertRepeatable()
+    {
+        Run(ExitCode.Success, "recover --yes");
+        Assert.That(File.ReadAllText(_directory["dump.rdb"], Encoding.Latin1),
+            Does.Contain("kept").And.Not.Contain("fatal:throw"));
+        Assert.That(Tool.Run("log", ["verify", _directory.Path], TextWriter.Null), Is.Zero);
+        Assert.That(Directory.GetDirectories(_directory.Path), Is.EqualTo((string[])[_aside]));
+        AssertUnchanged(_aside, _files.Keys.Where(IsLogOrMetadata));
+    }
+
     private void Write(string name, byte[] content) => File.WriteAllBytes(_directory[name], _files[name] = content);
 
     private void AssertUnchanged(string directory, IEnumerable<string> names)
@@ -156,5 +231,30 @@ internal sealed class StoppedNodeTests : IDisposable
         string[] words = [.. line.Split(' '), "--dir", _directory.Path];
         Assert.That(Redis.Server.Program.Tools(input, output).Run(words[0], words[1..]), Is.EqualTo(code), $"{output}");
         return $"{output}";
+    }
+
+    /// <summary>The real disk, for a process that is killed just before it changes a name for the nth time.</summary>
+    private sealed class KillingDisk(int change) : IDisk
+    {
+        private readonly PosixDisk _disk = new();
+        private int _left = change;
+
+        private PosixDisk Changing => --_left > 0 ? _disk : throw new OperationCanceledException();
+
+        public bool Exists(string path) => _disk.Exists(path);
+
+        public void CreateDirectory(string path) => (Directory.Exists(path) ? _disk : Changing).CreateDirectory(path);
+
+        public IReadOnlyList<string> List(string directory) => _disk.List(directory);
+
+        public IDiskFile Open(string path, DiskOpen how) => Changing.Open(path, how);
+
+        public void Rename(string from, string to) => Changing.Rename(from, to);
+
+        public void Delete(string path) => Changing.Delete(path);
+
+        public void SyncDirectory(string path) => _disk.SyncDirectory(path);
+
+        public IDisposable? Lock(string path) => _disk.Lock(path);
     }
 }

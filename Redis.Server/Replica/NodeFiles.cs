@@ -43,6 +43,7 @@ internal static class NodeFiles
 
     private static ReplicaFiles OpenAt(string path, ServerOptions options)
     {
+        RecoverySwap.ThrowIfUnfinished(path);
         if (path != options.Directory)
             MoveImport(path, options);
 

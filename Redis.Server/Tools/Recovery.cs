@@ -2,6 +2,8 @@ using System.Globalization;
 using Raft.Core;
 using Raft.Storage;
 using Raft.Storage.Driver;
+using Raft.Storage.Holds;
+using Redis.Server.Tools.Log;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
@@ -13,9 +15,7 @@ namespace Redis.Server.Tools;
 internal sealed class Recovery(
     string directory, ServerOptions options, string[] arguments, BadKeyRemover? badKeys, ToolContext context)
 {
-    private const string ScratchName = "recovering";
-
-    private readonly string _scratch = Path.Combine(directory, ScratchName);
+    private readonly string _scratch = Path.Combine(directory, RecoverySwap.ScratchName);
 
     // Set once the directory is locked.
     private SurvivorFiles _files = null!;
@@ -56,7 +56,7 @@ internal sealed class Recovery(
                 throw syntax.Invalid("name the data directory with --dir");
 
             BadKeyRemover? badKeys = badKeysDirectory.Value is { } saved ? new(saved, context) : null;
-            return RunAsync(options, arguments, badKeys, context, yes.Value, force.Value).GetAwaiter().GetResult();
+            return Platform.Wait(RunAsync(options, arguments, badKeys, context, yes.Value, force.Value));
         });
     }
 
@@ -70,9 +70,9 @@ internal sealed class Recovery(
                 ?? options.Directory;
 
             // Locks the directory, which fails if a node is running on it.
-            using DataDirectory locked = DataDirectory.Open(path, new PosixDisk());
+            using DataDirectory locked = DataDirectory.Open(path, context.Disk);
             Recovery recovery = new(path, options, arguments, badKeys, context) { IsForced = isForced };
-            return await recovery.RunAsync(isConfirmed).ConfigureAwait(false);
+            return await recovery.RunAsync(new RecoverySwap(locked), isConfirmed).ConfigureAwait(false);
         }
         catch (DataDirectoryLockedException exception)
         {
@@ -100,8 +100,11 @@ internal sealed class Recovery(
         }
     }
 
-    private async Task<int> RunAsync(bool isConfirmed)
+    private async Task<int> RunAsync(RecoverySwap swap, bool isConfirmed)
     {
+        if (swap.UndoIfUnfinished())
+            context.Error.WriteLine("The files of an interrupted recovery were put back.");
+
         if (SurvivorSalvage.ReadIdentity(directory) is not { } survivor)
         {
             Output.WriteLine($"There is no cluster data in {directory}.");
@@ -117,7 +120,7 @@ internal sealed class Recovery(
         }
 
         _files = files;
-        (string ClusterId, string Address)? rebuilt = null;
+        RebuiltCluster? rebuilt = null;
         try
         {
             CopyToScratch();
@@ -135,14 +138,19 @@ internal sealed class Recovery(
             return ExitCode.CommandFailed;
         }
 
-        (string clusterId, string address) = rebuilt.Value;
-        string aside = SwapInRecoveredFiles(survivor.ClusterId);
-        Output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
+        string aside = SwapInRecoveredFiles(swap, survivor.ClusterId);
+        Output.WriteLine($"Recovered: cluster {rebuilt.Id}, of this node alone, at {rebuilt.Address}.");
         if (files.IsSnapshotNameGuessed)
             Output.WriteLine($"Its snapshot is {files.Snapshot}. Rename that if the node has another dbfilename.");
 
         Output.WriteLine(
             $"The old files are in {aside}. Start the node as usual, then let nodes with empty directories JOIN it.");
+        if (rebuilt.HasOtherGroups)
+        {
+            Output.WriteLine("It is one of several groups, and serves no data until the others accept it. "
+                + "See docs/backups.md#recover-one-of-several-groups");
+        }
+
         return ExitCode.Success;
     }
 
@@ -150,7 +158,7 @@ internal sealed class Recovery(
     /// Turns the copy into a new cluster: one node applies the whole log and saves a snapshot, which a second node
     /// imports. Returns null if the old cluster still runs, or the operator does not confirm.
     /// </summary>
-    private async Task<(string ClusterId, string Address)?> RebuildAsync(Metadata survivor, bool isConfirmed)
+    private async Task<RebuiltCluster?> RebuildAsync(Metadata survivor, bool isConfirmed)
     {
         string address;
         int databases;
@@ -159,20 +167,16 @@ internal sealed class Recovery(
         using (IIsolatedNode node = await OpenSurvivorAsync(survivor).ConfigureAwait(false))
         {
             RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
-            RunningCluster others = new(options, survivor, status.Configuration);
-            if (!IsForced && others.FindEvidence() is { } evidence)
+            RunningCluster others = new(options, survivor, status.Configuration, new(() => CouldServe(node)));
+            if (!IsForced && others.FindRefusal() is { } refusal)
             {
-                Output.WriteLine($"""
-                    The cluster runs without this node: {evidence}.
-                    Start this node. If you must replace it, keep its files until you have checked the cluster's data.
-                    To give up the others' data, stop them first. If they belong to another cluster, add --force.
-                    To make a separate cluster from a copy of a node's directory, add --force and another --raft.addr.
-                    """);
+                Output.WriteLine(refusal);
+                DescribeOthers(others);
                 return null;
             }
 
             Describe(survivor, status);
-            DescribeUnasked(others.Failures);
+            DescribeOthers(others);
             if (!isConfirmed && !Confirm())
                 return null;
 
@@ -183,7 +187,18 @@ internal sealed class Recovery(
         }
 
         RemoveBadKeys(); // the log may have made another
-        return (await BootstrapAsync(address, databases).ConfigureAwait(false), address);
+        return await BootstrapAsync(address, databases).ConfigureAwait(false);
+    }
+
+    /// <summary>Whether starting the survivor is an alternative to this recovery.</summary>
+    private bool CouldServe(IIsolatedNode copy)
+    {
+        bool isFaulty = _lossWarning is not null || copy.WouldBeHeld || File.Exists(DivergenceFlagFile);
+        if (isFaulty || badKeys is not null)
+            return false;
+
+        // A start also checks files that the copy lacks.
+        return DirectoryCheck.Run(directory, _files.Snapshot, context with { Output = TextWriter.Null });
     }
 
     private void RemoveBadKeys()
@@ -220,9 +235,13 @@ internal sealed class Recovery(
         if (Directory.Exists(_scratch))
             Directory.Delete(_scratch, recursive: true); // left by an interrupted recovery
         Directory.CreateDirectory(_scratch);
-        foreach (string file in _files.In(directory))
+        foreach (string file in _files.In(directory).Concat(FilesNamed(ApplyMark.FileName)))
             File.Copy(file, Path.Combine(_scratch, Path.GetFileName(file)));
     }
+
+    /// <summary>The paths of those of these files that the survivor has.</summary>
+    private IEnumerable<string> FilesNamed(params string[] names) =>
+        names.Select(name => Path.Combine(directory, name)).Where(File.Exists);
 
     private void Describe(Metadata survivor, RaftStatus status)
     {
@@ -256,14 +275,23 @@ internal sealed class Recovery(
         }
     }
 
-    private void DescribeUnasked(IReadOnlyList<string> failures)
+    /// <summary>Prints one line for each node that was asked.</summary>
+    private void DescribeOthers(RunningCluster others)
     {
-        if (failures.Count == 0)
+        if (others.Answers.Count > 0)
+        {
+            Output.WriteLine();
+            Output.WriteLine("These nodes have answered:");
+            foreach (string answer in others.Answers)
+                Output.WriteLine($"  {answer}");
+        }
+
+        if (others.Failures.Count == 0)
             return;
 
         Output.WriteLine();
         Output.WriteLine("These nodes could not be asked whether the cluster still runs. Make sure that it does not:");
-        foreach (string failure in failures)
+        foreach (string failure in others.Failures)
             Output.WriteLine($"  {failure}");
 
         Output.WriteLine("Nodes with TLS answer only if recover has this node's configuration and certificates.");
@@ -334,7 +362,7 @@ internal sealed class Recovery(
     }
 
     /// <summary>Bootstraps a new cluster from the snapshot alone, as from a Redis's RDB file.</summary>
-    private async Task<string> BootstrapAsync(string address, int databases)
+    private async Task<RebuiltCluster> BootstrapAsync(string address, int databases)
     {
         foreach (string file in _files.In(_scratch))
         {
@@ -345,39 +373,22 @@ internal sealed class Recovery(
         using IIsolatedNode node = await OpenCopyAsync(
             ["--raft.addr", address, "--databases", databases.ToString(CultureInfo.InvariantCulture)])
             .ConfigureAwait(false);
-        return await node.BootstrapAsync().ConfigureAwait(false);
+        string id = await node.BootstrapAsync().ConfigureAwait(false);
+        bool hasOtherGroups = context.Modules.Any(module => module.TopologyOf(node.State) is { Groups.Count: > 1 });
+        return new RebuiltCluster(id, address, hasOtherGroups);
     }
 
-    /// <summary>
-    /// Moves the old files to a subdirectory, and puts the new files in their place. Returns the subdirectory's path.
-    /// </summary>
-    private string SwapInRecoveredFiles(string oldClusterId)
+    /// <summary>Returns the path of the subdirectory that now has the old files.</summary>
+    private string SwapInRecoveredFiles(RecoverySwap swap, string oldClusterId)
     {
-        string aside = Path.Combine(directory, $"before-recovery-{oldClusterId[..8]}");
-        for (int i = 2; Directory.Exists(aside); i++)
-        {
-            aside = Path.Combine(directory,
-                string.Create(CultureInfo.InvariantCulture, $"before-recovery-{oldClusterId[..8]}-{i}"));
-        }
-
-        PosixDisk disk = new();
-        disk.CreateDirectory(aside);
-        foreach (string file in _files.In(directory))
-            File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
-
         // The marker would make the only node wait for a leader's snapshot, and a damaged lease would stop its start.
         // The new cluster has no peers.
-        foreach (string name in (string[])[StateDigests.MarkerFileName, LeaseFile.FileName, ReplicaFiles.PeersName])
-        {
-            if (File.Exists(Path.Combine(directory, name)))
-                File.Move(Path.Combine(directory, name), Path.Combine(aside, name));
-        }
+        IEnumerable<string> oldFiles = _files.In(directory)
+            .Concat(FilesNamed(StateDigests.MarkerFileName, LeaseFile.FileName, ReplicaFiles.PeersName));
+        return swap.Run(oldClusterId, NamesOf(oldFiles), NamesOf(_files.In(_scratch)));
 
-        disk.SyncDirectory(aside);
-        foreach (string file in _files.In(_scratch))
-            File.Move(file, Path.Combine(directory, Path.GetFileName(file)));
-        disk.SyncDirectory(directory);
-        Directory.Delete(_scratch, recursive: true);
-        return aside;
+        static string[] NamesOf(IEnumerable<string> paths) => [.. paths.Select(path => Path.GetFileName(path))];
     }
+
+    private sealed record RebuiltCluster(string Id, string Address, bool HasOtherGroups);
 }

@@ -139,7 +139,7 @@ internal sealed class NodeFrontend : IDisposable
             new CommandCommands(commands, context),
             new ClusterCommands(options, databases, group, applyLoop, nodeStatus, hooks, role, _slotIndexer),
             new RaftCommands(options, group, control, nodeStatus, membership),
-            new BootstrapCommand(membership),
+            new BootstrapCommand(membership, nodeStatus),
             new CompareCommand(group, control),
             new HeldCommand(group, nodeStatus, control.Holds, applyLoop),
             new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),

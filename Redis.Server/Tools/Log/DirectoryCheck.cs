@@ -110,6 +110,7 @@ internal sealed class DirectoryCheck(string directory, SnapshotCheck loading, Te
         string[] logs = [];
         Check(() =>
         {
+            RecoverySwap.ThrowIfUnfinished(directory);
             logs = LogTool.LogsIn(directory);
             if (logs.Length == 0)
                 throw new StorageException($"There is no log in '{directory}'.");

@@ -13,6 +13,9 @@ internal interface IIsolatedNode : IDisposable
 
     long AppliedIndex { get; }
 
+    /// <summary>Whether a node would start held from these files, because of its crashes or a skip.</summary>
+    bool WouldBeHeld { get; }
+
     /// <summary>The error that has stopped the node, or null.</summary>
     Exception? Failure { get; }
 

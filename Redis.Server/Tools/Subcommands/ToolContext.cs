@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Raft.Storage;
 
 namespace Redis.Server.Tools.Subcommands;
 
@@ -24,6 +25,9 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
 
     /// <summary>Whether a person reads <see cref="Output"/>, rather than a program.</summary>
     public bool IsTerminal { get; init; }
+
+    /// <summary>The file system through which a data directory is changed.</summary>
+    public IDisk Disk { get; init; } = new PosixDisk();
 
     /// <summary>Null unless standard error is a terminal.</summary>
     public ProgressLine? Progress { get; init; }

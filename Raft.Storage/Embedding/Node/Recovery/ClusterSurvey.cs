@@ -1,25 +1,21 @@
 using Raft.Core;
 using Raft.Storage.Links;
+using Raft.Storage.Membership;
 
 namespace Raft.Storage.Node;
 
 /// <summary>
 /// Asks the other nodes whether their cluster still works, before an operation that would harm it or found a second
-/// one. It needs no running node. An instance serves one survey.
+/// one. <see cref="SurveyRule"/> judges the answers. It needs no running node. An instance serves one survey.
 /// </summary>
-/// <remarks>
-/// A cluster works if it has a ready leader, or if its answering voters with data are a majority. Witnesses do not
-/// count, because one that has seen newer entries elects none of the others.
-/// </remarks>
 internal sealed class ClusterSurvey(RaftNodeOptions options)
 {
-    private const int ElectionTimeouts = 3;
     private const int RoundsPerElectionTimeout = 10;
 
     private readonly INodeTransport _transport = NodeNetwork.TransportOf(options);
 
-    // Whether each member led at its latest answer. Silence changes nothing, so a lost request hides no cluster.
-    private readonly Dictionary<string, bool> _leads = [];
+    // Each member's latest answer. Silence changes nothing, so a lost request hides no cluster.
+    private readonly Dictionary<string, SurveyAnswer> _answers = [];
 
     /// <summary>Null if it is unknown. Any cluster with this node's ClusterName then counts.</summary>
     public string? ClusterId { get; init; }
@@ -40,7 +36,7 @@ internal sealed class ClusterSurvey(RaftNodeOptions options)
     public async Task<string?> RunAsync(Func<ClusterConfiguration> currentMembers, CancellationToken cancellation)
     {
         TimeSpan electionTimeout = options.Raft.ElectionTimeout;
-        TimeSpan duration = ElectionTimeouts * electionTimeout;
+        TimeSpan duration = SurveyRule.ElectionTimeouts * electionTimeout;
 
         // A leader that has just lost its majority steps down within this time.
         TimeSpan leaderTenure = duration + (2 * IdleHeartbeats.IntervalOf(options));
@@ -50,40 +46,37 @@ internal sealed class ClusterSurvey(RaftNodeOptions options)
             TimeSpan askedAt = Platform.ElapsedSince(began);
             ClusterConfiguration members = currentMembers();
             await AskAllAsync(members, cancellation).ConfigureAwait(false);
-            if (HasMajority(members))
+            SurveyVerdict verdict = Decide(members);
+            if (verdict is SurveyVerdict.HasMajority or SurveyVerdict.NeedsThisNode)
             {
                 // A program may exit at the refusal, so stay for the members that are asking the same question.
                 TimeSpan remaining = duration - Platform.ElapsedSince(began);
                 if (Instance is not null && remaining > TimeSpan.Zero)
                     await Platform.Delay(remaining, cancellation).ConfigureAwait(false);
 
-                return $"a majority of its voters is up (answers came from {string.Join(", ", _leads.Keys)})";
+                return $"a majority of its voters is up (answers came from {string.Join(", ", _answers.Keys)})";
             }
 
-            string? leader = _leads.Keys.FirstOrDefault(address => _leads[address]);
-            if (leader is not null && askedAt >= leaderTenure)
-                return $"{leader} is its leader";
+            if (verdict == SurveyVerdict.HasLeader && askedAt >= leaderTenure)
+                return $"{_answers.Values.First(answer => answer.ShowsLeader).Address} is its leader";
 
-            bool expectsAnswers = WaitsForMembers || _leads.Count > 0;
-            if (!expectsAnswers || (leader is null && Platform.ElapsedSince(began) >= duration))
+            bool expectsAnswers = WaitsForMembers || _answers.Count > 0;
+            if (!expectsAnswers || (verdict == SurveyVerdict.Lost && Platform.ElapsedSince(began) >= duration))
                 return null;
 
             await Platform.Delay(electionTimeout / RoundsPerElectionTimeout, cancellation).ConfigureAwait(false);
         }
     }
 
-    private bool HasMajority(ClusterConfiguration members)
+    private SurveyVerdict Decide(ClusterConfiguration members)
     {
         // If no file names the voters, the options do.
-        if (members.Members.Count == 0)
-            return _leads.Count > options.Members.Union([options.Address]).Count() / 2;
+        int configured = options.Members.Union([options.Address]).Count();
+        if (members.Members.Count == 0 && _answers.Count >= Majority.Of(configured))
+            return SurveyVerdict.HasMajority;
 
-        // A sole voter is a majority too, but can harm only members that answer.
-        return members.Members.Any(HasAnswered)
-            && members.HasMajority(voter => voter.CanLead() && (voter.Id == NodeId || HasAnswered(voter)));
+        return SurveyRule.Decide(members, _answers.Values, NodeId);
     }
-
-    private bool HasAnswered(Member member) => _leads.ContainsKey(member.Address);
 
     private async Task AskAllAsync(ClusterConfiguration members, CancellationToken cancellation)
     {
@@ -95,7 +88,7 @@ internal sealed class ClusterSurvey(RaftNodeOptions options)
         foreach ((string address, bool? answer) in addresses.Zip(answers))
         {
             if (answer is { } leads)
-                _leads[address] = leads;
+                _answers[address] = new SurveyAnswer(address, leads);
         }
     }
 
