@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
 using Machine = Raft.Core.Tests.Harness.SimulatedRaftNode<long>;
 
 namespace Raft.Core.Tests.Storage.LostFiles;
@@ -189,6 +190,20 @@ internal sealed class SurvivorTests
         }
     }
 
+    /// <summary>Terms are fencing tokens, so two recoveries of the same files must not reach the same one.</summary>
+    [Test]
+    public void WithoutItsMetadata_ASurvivorTakesItsTermFromTheClock()
+    {
+        SurvivorScene scene = new(MachineKind.Bytes, nodes: 3);
+        using SimulatedNodes<long> cluster = scene.Copy();
+        cluster[2].Disk.Put("/data/raft.meta", null);
+        Assert.That(AcceptLoss(cluster[2]), Does.Contain("raft.meta"));
+
+        Assert.That(StartAndRecover(cluster[2]), Is.Null);
+
+        Assert.That(RestoredTerms.IsFromWallClock(cluster[2].Node.Member.State.Term));
+    }
+
     [Test]
     public void AcceptingNoLoss_ExcusesNoLaterOne()
     {
@@ -293,6 +308,7 @@ internal sealed class SurvivorTests
         try
         {
             survivor.Call(node => node.RecoverAloneAsync());
+            Assert.That(RestoredTerms.IsFromWallClock(survivor.Node.Member.State.Term), "terms must never repeat");
             return null;
         }
         catch (Exception exception) when (exception is RaftUnavailableException or RaftOutcomeUnknownException)

@@ -128,6 +128,22 @@ internal sealed class SoleMemberStartTests : FreshSimulation
         AssertRefused(Standalone, "is missing");
     }
 
+    /// <summary>Release 0.10.0 leaves no raft.peers.</summary>
+    [Test]
+    public void AJoinThatOnlyAVoteShows_IsRefused()
+    {
+        Prepare(beforeStop: () =>
+        {
+            AddSecondMember();
+            Assert.That(Node.Call("RAFT.TRANSFER_LEADER 2"), Is.EqualTo("OK"));
+        });
+        Cluster[2].Crash();
+        Node.Disk.Put(Node.Disk.Paths.Single(path => Path.GetFileName(path) == "raft.peers"), null);
+        Inflict("no log");
+
+        AssertRefused(Standalone, "is missing");
+    }
+
     [Test]
     public void AMemberWithoutItsLogAndMetadata_FormsAClusterOnlyWhenToldTo()
     {
