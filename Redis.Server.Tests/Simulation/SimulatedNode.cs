@@ -236,10 +236,40 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         _ = isStalled ? HeldThreads.Add(WriterThread) : HeldThreads.Remove(WriterThread);
 
     /// <summary>Takes a snapshot and drops the log before it. Time passes until that is done.</summary>
-    public void Compact() => WaitForSnapshot(() => Server.Host.Snapshots.TakeAsync(keepsTail: false, waits: true));
+    public void Compact()
+    {
+        Task<string?>? taken = null;
+        Post(() => taken = Server.Host.Snapshots.TakeAsync(keepsTail: false, waits: true));
+        Cluster.RunUntil(() => taken is { IsCompleted: true });
+        if (taken!.Result is { } failure)
+            throw new SimulationException("snapshot", failure);
+    }
 
-    /// <summary>Applies its whole log alone and takes a snapshot, as <c>recover</c> does. Time passes.</summary>
-    public void RecoverAlone() => WaitForSnapshot(Server.Host.RecoverAloneAsync);
+    /// <summary>Ends the process, and runs <c>recover</c> with the node's options and these. Time passes.</summary>
+    public (int ExitCode, string Text) Recover(params string[] options) =>
+        SimulatedRecovery.Run(Cluster, this, [.. OptionsOf(), .. options]);
+
+    /// <summary>Writes the files of its data directory, without subdirectories, into a real directory.</summary>
+    public void CopyFilesTo(string directory)
+    {
+        foreach (string name in Disk.List(EmptyDirectory))
+            File.WriteAllBytes(Path.Combine(directory, name), Disk[Path.Combine(EmptyDirectory, name)].Content());
+
+        File.WriteAllBytes(Path.Combine(directory, ApplyMark.FileName), MarkFile);
+    }
+
+    /// <summary>Ends the process, and gives the machine a new disk with the files of a real directory.</summary>
+    public void ReplaceFilesWith(string directory)
+    {
+        ReplaceDisk();
+        foreach (string path in Directory.GetFiles(directory).Order(StringComparer.Ordinal))
+        {
+            if (Path.GetFileName(path) == ApplyMark.FileName)
+                MarkFile = File.ReadAllBytes(path);
+            else
+                Disk.Put(Path.Combine(EmptyDirectory, Path.GetFileName(path)), File.ReadAllBytes(path));
+        }
+    }
 
     /// <summary>The content of its snapshot file.</summary>
     public byte[] ReadSnapshot() => Disk[SnapshotPath].Content();
@@ -282,16 +312,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         exception.GetBaseException().TargetSite?.DeclaringType == typeof(InjectedFaults)
         || exception.InnerException == InjectedBug;
 
-    private void WaitForSnapshot(Func<Task<string?>> take)
-    {
-        Task<string?>? taken = null;
-        Post(() => taken = take());
-        Cluster.RunUntil(() => taken is { IsCompleted: true });
-        if (taken!.Result is { } failure)
-            throw new SimulationException("snapshot", failure);
-    }
+    private string[] CommandLineOf() => [ConfigFile ?? "", "--dir", EmptyDirectory, .. OptionsOf()];
 
-    private string[] CommandLineOf()
+    private string[] OptionsOf()
     {
         long election = (long)Cluster.Settings.ElectionTimeout.TotalMilliseconds;
         IEnumerable<string> founders = Cluster.Settings.Formation switch
@@ -307,9 +330,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{Cluster.Settings.Options} {Cluster.Options} {Options}";
-        return
-            [ConfigFile ?? "", "--dir", EmptyDirectory, .. line.Split(' ', StringSplitOptions.RemoveEmptyEntries),
-                .. Arguments];
+        return [.. line.Split(' ', StringSplitOptions.RemoveEmptyEntries), .. Arguments];
     }
 
     /// <summary>What the process around a node does: it exits when the node ends.</summary>

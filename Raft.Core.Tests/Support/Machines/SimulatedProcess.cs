@@ -58,7 +58,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
 
     public Random Random => _world.Random;
 
-    public IDisk Disk { get; }
+    /// <summary>The machine's disk, unless the process is a tool that needs real files.</summary>
+    public IDisk Disk { get; init; }
 
     public SyncedState Synced { get; }
 

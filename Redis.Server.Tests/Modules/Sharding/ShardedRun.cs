@@ -142,7 +142,7 @@ internal sealed class ShardedRun : IDisposable
         switch (_random.Next(11))
         {
             case 0:
-                TakeSnapshot(group, () => _shards[group].Call("RAFT.DEBUG COMPACT") == "OK");
+                TakeSnapshot(group);
                 break;
             case 1:
                 Restore(group);
@@ -291,38 +291,29 @@ internal sealed class ShardedRun : IDisposable
 
     private int GroupOf(SimulatedNode node) => (node.Id - 1) / _shards[0].Nodes.Count;
 
-    /// <summary>Keeps the snapshot that an action has taken at the group's leader.</summary>
-    private bool TakeSnapshot(int group, Func<bool> take)
+    private void TakeSnapshot(int group)
     {
         (TimeSpan time, long index) = (_cluster.Now, _tables[group].Index);
-        if (_shards[group].Leader is not { } leader || !take() || !leader.IsUp
-            || leader.Server.Host.Snapshots.Latest.Last.Index < Math.Max(1, index))
+        if (_shards[group].Leader is { } leader && _shards[group].Call("RAFT.DEBUG COMPACT") == "OK" && leader.IsUp
+            && leader.Server.Host.Snapshots.Latest.Last.Index >= Math.Max(1, index))
         {
-            return false;
+            _snapshots[group] = (leader.ReadSnapshot(), time);
         }
-
-        _snapshots[group] = (leader.ReadSnapshot(), time);
-        return true;
     }
 
-    /// <summary>The group loses all nodes but its leader, whose log becomes a new group.</summary>
+    /// <summary>The group loses all nodes but its leader, on which the subcommand recover runs.</summary>
     private void Recover(int group)
     {
-        if (!MayRestore(group) || _shards[group].Leader is not { } survivor)
+        (TimeSpan time, long index) = (_cluster.Now, _tables[group].Index);
+        _cluster.RunFor(20); // until the leader has written what the others have acknowledged
+        if (!MayRestore(group) || _shards[group].Leader is not { } survivor || survivor.LastIndex < index)
             return;
 
         _cluster.Trace($"group {group} is recovered from node {survivor.Id}");
-        bool hasSnapshot = TakeSnapshot(group, () =>
-        {
-            _cluster.RunFor(20); // until it has written what the others have acknowledged
-            _shards[group].Stop();
-            survivor.Start();
-            _cluster.RunUntil(() => survivor.IsLoaded);
-            survivor.RecoverAlone();
-            return true;
-        });
-        Count("recoveries", hasSnapshot);
-        Restore(group, isDue: true);
+        Lose(group, keptBefore: time);
+        _shards[group].Recover(survivor);
+        _snapshots[group] = (survivor.ReadSnapshot(), time);
+        Count("recoveries");
     }
 
     /// <summary>
@@ -331,28 +322,34 @@ internal sealed class ShardedRun : IDisposable
     private bool MayRestore(int group) =>
         Enumerable.Range(0, 3).Any(other => other != group && _tables[other].Table is not null);
 
-    private void Restore(int group, bool isDue = false)
+    private void Restore(int group)
     {
-        if (!isDue && !MayRestore(group))
+        if (!MayRestore(group))
             return;
 
         _cluster.Trace($"group {group} is restored");
+        Lose(group, keptBefore: _snapshots[group].Time);
+        _shards.Restore(group, _snapshots[group].File);
+        _snapshots[group].File = _shards[group].Nodes[0].ReadSnapshot();
+        Count("restores");
+    }
+
+    /// <summary>Stops a group, and notes that it may lose the writes that were acknowledged after a time.</summary>
+    private void Lose(int group, TimeSpan keptBefore)
+    {
         for (int key = 0; key < Keys.Length; key++)
         {
             if (_tables[group].Table?.PlaceOf(Slots[key]) != SlotPlace.Elsewhere && !IsOwnedByOther(key))
             {
                 (_counters[key], _losses[key]) = (0, _losses[key] + 1);
-                bool isInSnapshot = _owners[key].Group == group && _owners[key].Since < _snapshots[group].Time;
-                _workload.Lose(key, keptBefore: isInSnapshot ? _snapshots[group].Time : TimeSpan.Zero);
+                bool isKept = _owners[key].Group == group && _owners[key].Since < keptBefore;
+                _workload.Lose(key, isKept ? keptBefore : TimeSpan.Zero);
                 _owners[key] = (-1, _cluster.Now);
             }
         }
 
         _shards[group].Stop();
         _tables[group] = default;
-        _shards.Restore(group, _snapshots[group].File);
-        _snapshots[group].File = _shards[group].Nodes[0].ReadSnapshot();
-        Count("restores");
 
         bool IsOwnedByOther(int key) => Enumerable.Range(0, 3).Any(
             other => other != group && _tables[other].Table?.PlaceOf(Slots[key]) == SlotPlace.Here);

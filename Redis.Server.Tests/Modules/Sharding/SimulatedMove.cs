@@ -19,6 +19,9 @@ internal sealed class SimulatedMove(SimulatedGroup first, SimulatedGroup second,
     private int _step;
     private long _session;
 
+    /// <summary>Raised after each table that a group is given.</summary>
+    public event Action? TableChanged;
+
     /// <summary>Whether all clients are served by one group and both know it.</summary>
     public bool IsSettled => _step == 0;
 
@@ -153,8 +156,13 @@ internal sealed class SimulatedMove(SimulatedGroup first, SimulatedGroup second,
         Expect("", Replace(group, source, target));
 
     /// <summary>RAFT.SHARDGROUP REPLACE.</summary>
-    private string Replace(SimulatedGroup group, SlotRole? source, SlotRole? target) => group.Apply(
-        new ShardWriter(ShardAction.Replace).Text(group.Id).Groups([Group(_source, source), Group(_target, target)]));
+    private string Replace(SimulatedGroup group, SlotRole? source, SlotRole? target)
+    {
+        string refusal = group.Apply(new ShardWriter(ShardAction.Replace).Text(group.Id)
+            .Groups([Group(_source, source), Group(_target, target)]));
+        TableChanged?.Invoke();
+        return refusal;
+    }
 
     private ShardGroup Group(SimulatedGroup group, SlotRole? role) =>
         new(group.Id, role is { } given

@@ -1,5 +1,6 @@
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
@@ -40,16 +41,26 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
 
         Start();
         cluster.RunFor(100);
-        foreach (SimulatedNode node in nodes)
-        {
-            string reply = node.Call(node == nodes[0]
-                ? $"RAFT.CLUSTER INIT {id}" : $"RAFT.CLUSTER JOIN {AddressOf(nodes[0])}");
-            if (!reply.StartsWith("OK", StringComparison.Ordinal))
-                throw new SimulationException("forming", reply);
-        }
+        Send(nodes[0], $"RAFT.CLUSTER INIT {id}");
+        JoinOthersTo(nodes[0]);
+    }
 
-        int version = cluster.Settings.VersionLimit;
-        cluster.RunUntil(() => nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == version));
+    /// <summary>Loses all nodes but one, runs recover there, and lets empty nodes join. Returns its output.</summary>
+    public string Recover(SimulatedNode survivor, params string[] options)
+    {
+        foreach (SimulatedNode node in nodes.Except([survivor]))
+            node.ReplaceDisk();
+
+        (int code, string output) = survivor.Recover(options);
+        if (code != ExitCode.Success)
+            throw new SimulationException("recovery", output);
+
+        Id = output.Split("Recovered: cluster ")[1][..ShardGroup.IdLength];
+        Start();
+        cluster.RunUntil(() => survivor.IsLoaded && survivor.IsLeader);
+        cluster.RunFor(100);
+        JoinOthersTo(survivor);
+        return output;
     }
 
     public void Start() => nodes.ToList().ForEach(node => node.Start());
@@ -72,6 +83,21 @@ internal sealed class SimulatedShard(SimulatedCluster cluster, IReadOnlyList<Sim
 
     /// <summary>A new snapshot of the leader; null if it cannot take one.</summary>
     public byte[]? TakeSnapshot() => Call("RAFT.DEBUG COMPACT") == "OK" ? Leader?.ReadSnapshot() : null;
+
+    private static void Send(SimulatedNode node, string line)
+    {
+        if (node.Call(line) is var reply && !reply.StartsWith("OK", StringComparison.Ordinal))
+            throw new SimulationException("forming", reply);
+    }
+
+    private void JoinOthersTo(SimulatedNode founder)
+    {
+        foreach (SimulatedNode node in nodes.Except([founder]))
+            Send(node, $"RAFT.CLUSTER JOIN {AddressOf(founder)}");
+
+        int version = cluster.Settings.VersionLimit;
+        cluster.RunUntil(() => nodes.All(node => node.Voters == nodes.Count && node.Server.Context.Version == version));
+    }
 }
 
 /// <summary>

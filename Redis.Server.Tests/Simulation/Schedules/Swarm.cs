@@ -245,7 +245,7 @@ internal static class Swarm
     };
 
     /// <summary>
-    /// The snapshot from which <c>recover</c> bootstraps. The lost cluster had the keys of the Redis file, and clients
+    /// The snapshot that <c>recover</c> leaves. The lost cluster had the keys of the Redis file, and clients
     /// of which nothing may remain.
     /// </summary>
     private static byte[] RecoverPredecessorOf(SimulatedCluster cluster)
@@ -271,9 +271,9 @@ internal static class Swarm
         foreach (SimulatedNode node in lost.Nodes)
             node.Crash(CrashKind.Lost);
 
-        survivor.Start();
-        lost.RunUntil(() => survivor.IsLoaded);
-        survivor.RecoverAlone();
+        if (survivor.Recover("--force") is (not 0, var output))
+            throw new SimulationException("recovery", output);
+
         using OracleEngine expected = new([], CreateRedisFile(Features.None));
         using OracleEngine recovered = new([], survivor.ReadSnapshot());
         return StateDigest.Of(recovered.Context).Data.Equals(StateDigest.Of(expected.Context).Data)
