@@ -99,6 +99,7 @@ prepare_long_tests() {
     check "Install what the tests use" finish install_programs
 
     export NODE_PATH="$tools/node/node_modules" PYTHONPATH="$tools/huey"
+    export NEWER_PYTHONPATH="$tools/redis-py" NEWER_GEM_PATH="$tools/ruby/usr/share/rubygems-integration/all"
     # The pinned Helm wins over the machine's. Valkey comes last, so that Redis 7.0 stays the one on the PATH.
     export PATH="$tools/helm/bin:$PATH:$tools/valkey/bin"
     [ -x "${REDIS6_SERVER:-}" ] || export REDIS6_SERVER="$tools/redis6/bin/redis-server"

@@ -41,6 +41,14 @@ from_conda() { # folder package=version option...
     timeout 300 micromamba create -y -p "$tools/$1" -c conda-forge "${@:2}"
 }
 
+from_debian_13() { # folder package...
+    # The packages are only unpacked. They are written in Ruby, and run with the machine's interpreter.
+    [ "$(cat "$tools/$1/packages")" = "${*:2}" ] && return
+    as_root rm -rf "${tools:?}/$1"
+    as_root timeout 300 mmdebstrap --quiet --variant=extract --include="${*:2}" trixie "$tools/$1" || return
+    echo "${*:2}" | as_root tee "$tools/$1/packages"
+}
+
 from_npm() {
     # npm writes its own lock file last.
     [ -e "$tools/node/node_modules/.package-lock.json" ] && cmp {"$here","$tools"}/node/package-lock.json && return
@@ -67,7 +75,9 @@ case $1 in
         retry from_conda valkey valkey-server=9.1.0
         retry from_conda helm "$helm"
         retry from_conda huey huey=2.6.0 --no-deps
-        wait ;;
+        retry from_conda redis-py redis-py=7.4.0 --no-deps
+        wait
+        retry from_debian_13 ruby ruby-redis ruby-sidekiq ;;
     image)
         retry "$here/image.sh" base "$tools" ;;
     builder)

@@ -30,7 +30,7 @@ def missing(package):
     sys.exit(0)
 
 
-def serve(give):
+def serve(give, callers=32):
     def answer(number):
         try:
             give(int(number))
@@ -39,7 +39,7 @@ def serve(give):
             say(f"- {number} {error!r}")
 
     say("ready")
-    with ThreadPoolExecutor(32) as threads:
+    with ThreadPoolExecutor(callers) as threads:
         for line in sys.stdin:
             threads.submit(answer, line.strip())
     os._exit(0)

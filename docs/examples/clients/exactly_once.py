@@ -1,0 +1,385 @@
+"""Makes each write of redis-py 4.3 to 7 take effect once, also with asyncio:
+
+    import exactly_once; exactly_once.install()
+
+install(retry_for=60) resends for a minute instead of five, and install(client) protects only that client.
+
+A write gets a random token (RAFT.ONCE), and is sent again with that token until its reply arrives. The logic is written
+once, as coroutines. For the synchronous client they never suspend, so they need no event loop.
+"""
+from __future__ import annotations
+
+import asyncio
+import functools
+import os
+import re
+import time
+from collections import deque
+from contextvars import ContextVar
+from typing import Any, Callable, Sequence
+
+import redis
+from redis import exceptions
+
+if not (4, 3) <= tuple(map(int, re.findall(r"\d+", redis.__version__))) < (8,):
+    raise ImportError(f"exactly_once.py does not support redis-py {redis.__version__}")
+
+import redis.asyncio
+
+# Any other read gets a token, which the server ignores.
+READS = set("""BITCOUNT DBSIZE DUMP EVALSHA_RO EVAL_RO EXISTS FCALL_RO GET GETBIT GETRANGE HEXISTS HGET HGETALL HKEYS
+    HLEN HMGET HSCAN HVALS KEYS LINDEX LLEN LRANGE MGET PTTL SCAN SCARD SCRIPT SELECT SISMEMBER SMEMBERS SSCAN STRLEN
+    TTL TYPE WATCH XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZRANGE ZRANGEBYSCORE ZRANK ZREVRANGE ZSCAN
+    ZSCORE""".split())
+NO_TOKEN = set("""ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CONFIG DEBUG DISCARD ECHO EXEC FAILOVER
+    HELLO HOTKEYS INFO LASTSAVE LATENCY LOLWUT MEMORY MIGRATE MODULE MONITOR MULTI OBJECT PING PSUBSCRIBE PSYNC PUBSUB
+    PUNSUBSCRIBE QUIT RAFT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SENTINEL SHUTDOWN SLAVEOF SLOWLOG
+    SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF""".split())
+BLOCKING = re.compile(r"B[LRZ]|XREAD")
+TRY_AGAIN = re.compile(r"(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b")
+FROM_SCRIPT = re.compile(r"HELD(?! This node)|TIMEOUT(?! no)|TRYAGAIN (?!Leadership|Too many|[Tt]his shard|$)")
+STRIPPED_CODES = {exceptions.ClusterDownError: "CLUSTERDOWN ", exceptions.TryAgainError: "TRYAGAIN "}
+LOGIN_FAILED = re.compile(r"Authentication|Authorization|CERTIFICATE_|_ALERT_")
+POOL_EXHAUSTED = re.compile(r"Too many connections|No connection available")
+OUTCOME_UNKNOWN = "exactly_once.py has stopped resending, and the outcome is unknown"
+
+Command = Sequence[Any]
+# After NOSCRIPT, the caller loads the script and repeats the call. That call takes over a token that is in doubt.
+unspent_token: ContextVar[tuple[Command, str] | None] = ContextVar("unspent_token", default=None)
+is_reading: ContextVar[bool] = ContextVar("is_reading", default=False)
+
+
+class OutcomeUnknownError(redis.ConnectionError):
+    """The call may or may not have taken effect."""
+
+
+class AttemptFailed(Exception):
+    """Carries its cause past the retries of redis-py, which know no time limit."""
+
+
+def name_of(command: Command) -> str:
+    name = command[0].decode() if isinstance(command[0], bytes) else command[0]
+    return name.partition(" ")[0].partition(".")[0].upper()
+
+
+def says_try_again(reply: Any, name: str = "") -> bool:
+    if not isinstance(reply, redis.ResponseError):
+        return False
+    text = STRIPPED_CODES.get(type(reply), "") + str(reply)
+    is_from_script = name.startswith(("EVAL", "FCALL")) and FROM_SCRIPT.match(text)
+    return bool(TRY_AGAIN.match(text)) and not is_from_script
+
+
+async def resolve(result: Any) -> Any:
+    return await result if hasattr(result, "__await__") else result
+
+
+async def read(connection: Any, is_binary: bool = False) -> Any:
+    is_reading.set(True)
+    try:
+        return await resolve(connection.read_response(disable_decoding=is_binary))
+    except redis.ResponseError as error:
+        return error
+    finally:
+        is_reading.set(False)
+
+
+def loading_error(text: str, **options: Any) -> Exception:
+    """For redis-py, LOADING ends the connection. The hook must still see whether later writes have run."""
+    return redis.ResponseError(f"LOADING {text}") if is_reading.get() else redis.BusyLoadingError(text, **options)
+
+
+class Releases:
+    """The tokens of one pool and process whose replies have arrived. They are sent in front of a later request."""
+
+    def __init__(self) -> None:
+        self.pid = os.getpid()
+        self.tokens: deque[str] = deque()
+        self.created = self.due = self.paused_until = time.monotonic()
+
+    def take(self) -> list[Command]:
+        now = time.monotonic()
+        is_young = now < self.created + 1  # a forked job may end at any moment
+        if not (is_young or now >= self.due or len(self.tokens) >= 1000):
+            return []
+        self.due = now + 0.25
+        tokens = []
+        try:
+            while True:
+                tokens.append(self.tokens.popleft())  # atomic, so that threads need no lock
+        except IndexError:
+            batches = [("RAFT.RELEASE", *tokens[start:start + 1000]) for start in range(0, len(tokens), 1000)]
+            return batches if now >= self.paused_until else []
+
+
+class Request:
+    """A command, or the commands of a transaction, with the token that it keeps."""
+
+    def __init__(self, commands: list[Command], is_transaction: bool = False, is_binary: bool = False,
+                 token: str = "") -> None:
+        names = [name_of(command) for command in commands]
+        is_write = any(name not in READS and name not in NO_TOKEN for name in names)
+        self.token = (token or os.urandom(16).hex()) if is_write else ""
+        self.name = "MULTI" if is_transaction else names[0]
+        self.is_binary = is_binary
+        if is_transaction:
+            self.frames = [("MULTI",), *([("RAFT.ONCE", self.token)] if is_write else []), *commands, ("EXEC",)]
+        elif is_write:
+            self.frames = [("RAFT.ONCE", self.token, *commands[0][0].split(), *commands[0][1:])]
+        else:
+            self.frames = commands
+
+    def without_token(self, replies: list[Any]) -> list[Any]:
+        if self.name != "MULTI" or not self.token:
+            return replies
+        results = replies[-1][1:] if isinstance(replies[-1], list) else replies[-1]
+        return [replies[0], *replies[2:-1], results]
+
+
+class Call:
+    """A command, pipeline or transaction of the application, through all its attempts."""
+
+    def __init__(self, client: Any, requests: list[Request], sends: int = 0) -> None:
+        pool = client.connection_pool
+        if getattr(pool, "once_releases", None) is None or pool.once_releases.pid != os.getpid():
+            pool.once_releases = Releases()
+        self.client = client
+        self.releases: Releases = pool.once_releases
+        self.pending = requests
+        self.replies: list[Any] = []
+        self.sends = sends
+        self.is_blocking = any(BLOCKING.match(request.name) for request in requests)
+        self.retry_for: float = pool.once_retry_for
+        self.deadline = time.monotonic() + self.retry_for
+        self.longer_timeout = 0.0
+
+    async def repeat(self, attempt: Callable[[], Any], sleep: Callable[[float], Any]) -> Any:
+        pause = 0.1
+        while True:
+            try:
+                return await resolve(attempt())
+            except AttemptFailed as failure:
+                error = failure.__cause__
+            except (redis.RedisError, OSError) as failure:
+                if not self.pending:
+                    raise
+                error = failure
+            if not self.is_transient(error):
+                raise error
+            if time.monotonic() + pause > self.deadline:
+                raise OutcomeUnknownError(OUTCOME_UNKNOWN) from error
+            await resolve(sleep(pause))
+            pause = min(2 * pause, 1)
+
+    def is_transient(self, error: Any) -> bool:
+        if isinstance(error, OutcomeUnknownError) or LOGIN_FAILED.search(f"{type(error).__name__} {error}"):
+            return False
+        if POOL_EXHAUSTED.match(str(error)):
+            return self.sends > 0
+        return isinstance(error, (redis.ConnectionError, redis.TimeoutError, OSError)) or says_try_again(error)
+
+    async def attempt(self, connection: Any) -> None:
+        connection = getattr(connection, "_conn", connection)  # bypass a client-side cache
+        timeout = connection.socket_timeout
+        began = None
+        try:
+            if self.sends:
+                await self.prepare_resend(connection)
+            began = time.monotonic()
+            await self.exchange(connection)
+        except (redis.RedisError, OSError) as error:
+            if began and self.is_blocking:
+                self.on_wait_ended(error, time.monotonic() - began, connection.socket_timeout)
+            raise AttemptFailed from error
+        finally:
+            # A new connection has no unread replies, and may reach another node.
+            if self.pending or connection.socket_timeout != timeout:
+                connection.socket_timeout = timeout
+                await resolve(connection.disconnect())
+
+    def on_wait_ended(self, error: Exception, waited: float, timeout: float | None) -> None:
+        has_timed_out = isinstance(error, redis.TimeoutError)
+        # A resent command that has stayed blocked for long had no stored reply that could expire.
+        if self.sends == 1 or (waited > min(self.retry_for, 30) and not has_timed_out):
+            self.deadline = time.monotonic() + self.retry_for
+        # Each resend begins the wait anew, so it would never end if it is longer than the socket's timeout.
+        if has_timed_out and timeout:
+            self.longer_timeout = min(2 * timeout, self.deadline - time.monotonic())
+
+    async def prepare_resend(self, connection: Any) -> None:
+        if connection.socket_timeout and self.longer_timeout > connection.socket_timeout:
+            await resolve(connection.disconnect())
+            connection.socket_timeout = self.longer_timeout
+        await resolve(connection.connect())
+        if select := getattr(self.client, "once_select", None):
+            await resolve(connection.send_command(*select))
+            await resolve(connection.read_response())
+        if time.monotonic() > self.deadline:
+            raise OutcomeUnknownError(OUTCOME_UNKNOWN)
+
+    async def exchange(self, connection: Any) -> None:
+        releases = self.releases.take()
+        packed = connection.pack_commands(releases + [frame for request in self.pending for frame in request.frames])
+        self.sends += 1
+        answered = []
+        try:
+            await resolve(connection.send_packed_command(packed))
+            for _ in releases:
+                reply = await read(connection)
+                if isinstance(reply, Exception) and not says_try_again(reply):
+                    self.releases.paused_until = time.monotonic() + 60  # the cluster may be upgraded by then
+            for request in self.pending:
+                answered.append((request, [await read(connection, request.is_binary) for _ in request.frames]))
+        except redis.RedisError:
+            self.settle(answered)
+            raise
+        if refusal := self.settle(answered):
+            raise refusal
+
+    def settle(self, answered: list[tuple[Request, list[Any]]]) -> Exception | None:
+        """Keeps the replies that are final, and returns the error at which the next attempt begins."""
+        refusals = [[one for one in replies if says_try_again(one, request.name)] for request, replies in answered]
+        final = next((index for index, errors in enumerate(refusals) if errors), len(answered))
+        # To resend a request after a later write has taken effect would reorder them.
+        if any(request.token and not errors for (request, _), errors in zip(answered[final:], refusals[final:])):
+            if self.sends > 1 or len(answered) < len(self.pending):
+                raise OutcomeUnknownError(OUTCOME_UNKNOWN)
+            final = len(answered)
+        for (request, replies), errors in zip(answered[:final], refusals):
+            self.replies += request.without_token(replies)
+            if request.name == "SELECT" and not isinstance(replies[0], Exception):
+                self.client.once_select = request.frames[0]
+            # A late copy of a request that was sent twice would run after the release.
+            if request.token and self.sends == 1 and not errors:
+                self.releases.tokens.append(request.token)
+        self.pending = self.pending[final:]
+        return refusals[final][0] if final < len(answered) else None
+
+
+def synchronous(function: Callable[..., Any]) -> Callable[..., Any]:
+    def run(*args: Any, **options: Any) -> Any:
+        try:
+            function(*args, **options).send(None)
+        except StopIteration as done:
+            return done.value
+    return run
+
+
+def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any]) -> None:
+    class Replay:
+        """Stands in for the connection, so that redis-py itself turns the replies into results and exceptions."""
+
+        def __init__(self, call: Call) -> None:
+            self.replies = iter(call.replies)
+
+        def pack_commands(self, commands: Any) -> None:
+            pass
+
+        @adapt
+        async def send_packed_command(self, packed: None) -> None:
+            pass
+
+        @adapt
+        async def read_response(self, disable_decoding: bool = False) -> Any:
+            reply = next(self.replies)
+            if isinstance(reply, Exception):
+                raise reply
+            return reply
+
+    def around(owner: type, method: str, wrapper: Callable[..., Any]) -> None:
+        original = getattr(owner, method, None)
+        if original is None:
+            raise RuntimeError(f"exactly_once.py does not support this redis-py, which lacks {method}")
+
+        async def hooked(self: Any, *args: Any, **options: Any) -> Any:
+            if getattr(self.connection_pool, "once_retry_for", None) is None:
+                return await resolve(original(self, *args, **options))
+            return await resolve(wrapper(original, self, *args, **options))
+        setattr(owner, method, functools.wraps(original)(adapt(hooked)))
+
+    async def command(original: Any, client: Any, *args: Any, **options: Any) -> Any:
+        name = name_of(args)
+        if name in ("MULTI", "EXEC", "DISCARD"):
+            client.once_in_multi = name == "MULTI"
+        is_in_transaction = getattr(client, "watching", False) or getattr(client, "once_in_multi", False)
+        is_cached = name in READS and getattr(client.connection_pool, "cache", None) is not None
+        if name in NO_TOKEN or is_in_transaction or is_cached:
+            return await resolve(original(client, *args, **options))
+        token = ""
+        if name.startswith("EVAL") and (unspent := unspent_token.get()):
+            token = unspent[1] if unspent[0] == args[2:] else ""
+            unspent_token.set(None)
+        request = Request([args], is_binary=redis.client.NEVER_DECODE in options, token=token)
+        call = Call(client, [request], sends=1 if token else 0)
+        try:
+            return await call.repeat(lambda: original(client, *args, once_call=call, **options), sleep)
+        except exceptions.NoScriptError:
+            unspent_token.set((args[2:], request.token) if call.sends > 1 else None)
+            raise
+
+    async def send_command(original: Any, client: Any, connection: Any, name: str, *args: Any,
+                           once_call: Call | None = None, **options: Any) -> Any:
+        if once_call is None:
+            return await resolve(original(client, connection, name, *args, **options))
+        if once_call.pending:
+            await once_call.attempt(connection)
+        return await resolve(client.parse_response(Replay(once_call), name, **options))
+
+    async def execute(original: Any, pipeline: Any, raise_on_error: bool = True) -> Any:
+        stack, scripts, is_explicit = pipeline.command_stack, pipeline.scripts, pipeline.explicit_transaction
+        names = {name_of(args) for args, _ in stack}
+        is_transaction = is_explicit or getattr(pipeline, "is_transaction", pipeline.transaction)
+        cannot_have_token = names & NO_TOKEN if is_transaction else "MULTI" in names
+        if pipeline.watching or cannot_have_token or names <= NO_TOKEN:
+            return await resolve(original(pipeline, raise_on_error))
+        if is_transaction:
+            requests = [Request([args for args, options in stack if redis.client.EMPTY_RESPONSE not in options], True)]
+        else:
+            requests = [Request([args], is_binary=redis.client.NEVER_DECODE in options) for args, options in stack]
+
+        def attempt() -> Any:  # a failure resets the pipeline
+            pipeline.command_stack, pipeline.scripts, pipeline.explicit_transaction = stack, scripts, is_explicit
+            return original(pipeline, raise_on_error)
+        pipeline.once_call = Call(pipeline, requests)
+        try:
+            return await pipeline.once_call.repeat(attempt, sleep)
+        finally:
+            pipeline.once_call = None
+
+    async def send_pipeline(original: Any, pipeline: Any, connection: Any, *args: Any) -> Any:
+        call = getattr(pipeline, "once_call", None)
+        if call and call.pending:
+            await call.attempt(connection)
+        return await resolve(original(pipeline, Replay(call) if call else connection, *args))
+
+    around(module.Redis, "execute_command", command)
+    around(module.Redis, "_send_command_parse_response", send_command)
+    around(module.Pipeline, "immediate_execute_command", command)
+    around(module.Pipeline, "execute", execute)
+    around(module.Pipeline, "_execute_pipeline", send_pipeline)
+    around(module.Pipeline, "_execute_transaction", send_pipeline)
+
+
+def refuse_cluster(*args: Any, **options: Any) -> None:
+    raise TypeError("exactly_once.py supports only redis.Redis and redis.asyncio.Redis, and no cluster clients")
+
+
+def install(client: Any = None, *, retry_for: float = 300) -> None:
+    """Protects all clients of the process, or only those that share the pool of the given one.
+
+    A call is resent for retry_for seconds, which must be well below the cluster's once-retention.
+    """
+    if client is None:
+        redis.ConnectionPool.once_retry_for = redis.asyncio.ConnectionPool.once_retry_for = retry_for
+        for cluster in (redis.RedisCluster, redis.asyncio.RedisCluster):
+            cluster.__init__ = cluster.execute_command = cluster.pipeline = refuse_cluster
+    elif isinstance(client, (redis.Redis, redis.asyncio.Redis)):
+        client.connection_pool.once_retry_for = retry_for
+    else:
+        refuse_cluster()
+
+
+for parser in (redis.connection.DefaultParser, redis.asyncio.connection.DefaultParser):
+    parser.EXCEPTION_CLASSES["LOADING"] = loading_error
+patch(redis.client, synchronous, time.sleep)
+patch(redis.asyncio.client, lambda function: function, asyncio.sleep)
