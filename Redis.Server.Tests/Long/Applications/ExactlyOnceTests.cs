@@ -46,6 +46,33 @@ internal sealed class ExactlyOnceTests
             { HasHook = true, IsQueue = true },
         new("BullMQ", "node", "callers.js", Balanced, "// ioredis", "ioredis", "bullmq") { IsQueue = true },
         new("node-redis", "node", "callers.js", Direct, "// node-redis", "redis"),
+        new("redis-py-4-hook", "python3", "callers.py", Balanced, "# redis-py", "4") { HasHook = true },
+        new("redis-py-7-hook", "python3", "callers.py", Balanced, "# redis-py", "7") { HasHook = true },
+        new("redis-py-4-asyncio-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "asyncio")
+            { HasHook = true },
+        new("redis-py-7-asyncio-hook", "python3", "callers.py", Balanced, "# redis-py", "7", "asyncio")
+            { HasHook = true },
+        new("redis-py-4-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "4") { HasHook = true },
+        new("redis-py-7-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "7") { HasHook = true },
+        new("redis-py-7-asyncio-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "7", "asyncio")
+            { HasHook = true },
+        new("redis-py-4", "python3", "callers.py", Balanced, "# redis-py", "4"),
+        new("redis-py-7", "python3", "callers.py", Balanced, "# redis-py", "7") { Resends = true },
+        new("redis-py-7-sentinel", "python3", "callers.py", Direct, "# redis-py", "7"),
+        new("RQ-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "rq") { HasHook = true, IsQueue = true },
+        new("RQ", "python3", "callers.py", Balanced, "# redis-py", "4", "rq") { IsQueue = true },
+        new("redis-rb-4-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { HasHook = true },
+        new("redis-rb-5-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { HasHook = true },
+        new("redis-rb-4-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "4") { HasHook = true },
+        new("redis-rb-5-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "5") { HasHook = true },
+        new("redis-rb-4", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { Resends = true },
+        new("redis-rb-5", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { Resends = true },
+        new("redis-rb-4-sentinel", "ruby", "callers.rb", Direct, "# redis-rb", "4"),
+        new("Sidekiq-6-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4", "sidekiq")
+            { HasHook = true, IsQueue = true },
+        new("Sidekiq-7-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5", "sidekiq")
+            { HasHook = true, IsQueue = true },
+        new("Sidekiq-7", "ruby", "callers.rb", Balanced, "# redis-rb", "5", "sidekiq") { IsQueue = true },
         new("StackExchange.Redis", DotNet, "", Direct, "ConnectionMultiplexer.Connect"),
     ];
 

@@ -63,6 +63,9 @@ internal sealed class PythonAndRubyHookTests() : SharedCluster(1)
         Assert.That(output, Does.Match(summary));
     }
 
-    private ProcessStartInfo Cases(string interpreter, string script) => new(interpreter,
-        [SourceTree.PathOf("Redis.Server.Tests", "Long", "ClientLibraries", "Hooks", script), $"{Cluster.Nodes[0].Port}"]);
+    private ProcessStartInfo Cases(string interpreter, string script)
+    {
+        string path = SourceTree.PathOf("Redis.Server.Tests", "Long", "ClientLibraries", "Hooks", script);
+        return new ProcessStartInfo(interpreter, [path, $"{Cluster.Nodes[0].Port}"]);
+    }
 }

@@ -18,20 +18,6 @@ internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
 
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(5);
 
-    private const string PythonDriver = """
-        import sys
-        sys.path.insert(0, sys.argv[1])
-        from retry import Cluster
-        cluster = Cluster(*(("127.0.0.1", int(port)) for port in sys.argv[4:]))
-        answers = [set(), set(), set(), set()]
-        for i in range(int(sys.argv[2])):
-            answers[0].add(cluster.call("INCR", "count"))
-            answers[1].add(cluster.call("LPOP", "queue"))
-            answers[2].add(cluster.transaction(("INCR", "total"), ("RPUSH", "log", i))[1])
-            answers[3].add(cluster.call("EVAL", sys.argv[3], 1, "scripts"))
-        print(*(len(one) for one in answers))
-        """;
-
     private const string NodeDriver = """
 
         async function main() {
@@ -49,21 +35,6 @@ internal sealed class RetryTests() : SharedCluster(3, TestCluster.ProductTiming)
         }
         main().catch((error) => { console.error(error); process.exit(1); });
         """;
-
-    [Test]
-    [Category("Nightly")]
-    public async Task RedisPy()
-    {
-        string python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3";
-        if (InstalledProgram.Find("python3") is null
-            || (await ExternalProcess.RunAsync(python, "-c", "from redis.retry import Retry")).Code != 0)
-        {
-            Assert.Ignore("redis-py 4 or newer is not installed.");
-        }
-
-        await CountAsync(() => RunAsync(python,
-            ["-c", PythonDriver, Path.GetDirectoryName(Snippet("retry.py"))!, $"{Calls}", Script, .. Ports()]));
-    }
 
     [Test]
     [Category("Nightly")]

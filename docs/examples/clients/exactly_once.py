@@ -25,6 +25,7 @@ if not (4, 3) <= tuple(map(int, re.findall(r"\d+", redis.__version__))) < (8,):
     raise ImportError(f"exactly_once.py does not support redis-py {redis.__version__}")
 
 import redis.asyncio
+from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
 # Any other read gets a token, which the server ignores.
 READS = set("""BITCOUNT DBSIZE DUMP EVALSHA_RO EVAL_RO EXISTS FCALL_RO GET GETBIT GETRANGE HEXISTS HGET HGETALL HKEYS
@@ -35,6 +36,7 @@ NO_TOKEN = set("""ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CON
     HELLO HOTKEYS INFO LASTSAVE LATENCY LOLWUT MEMORY MIGRATE MODULE MONITOR MULTI OBJECT PING PSUBSCRIBE PSYNC PUBSUB
     PUNSUBSCRIBE QUIT RAFT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SENTINEL SHUTDOWN SLAVEOF SLOWLOG
     SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF""".split())
+NOT_WRITES = READS | NO_TOKEN
 BLOCKING = re.compile(r"B[LRZ]|XREAD")
 TRY_AGAIN = re.compile(r"(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b")
 FROM_SCRIPT = re.compile(r"HELD(?! This node)|TIMEOUT(?! no)|TRYAGAIN (?!Leadership|Too many|[Tt]his shard|$)")
@@ -57,8 +59,9 @@ class AttemptFailed(Exception):
     """Carries its cause past the retries of redis-py, which know no time limit."""
 
 
-def name_of(command: Command) -> str:
-    name = command[0].decode() if isinstance(command[0], bytes) else command[0]
+@functools.lru_cache(1024)
+def name_of(word: str | bytes) -> str:
+    name = word.decode() if isinstance(word, bytes) else word
     return name.partition(" ")[0].partition(".")[0].upper()
 
 
@@ -74,14 +77,18 @@ async def resolve(result: Any) -> Any:
     return await result if hasattr(result, "__await__") else result
 
 
-async def read(connection: Any, is_binary: bool = False) -> Any:
+async def read(connection: Any, count: int, is_binary: bool = False) -> list[Any]:
+    replies: list[Any] = []
     is_reading.set(True)
     try:
-        return await resolve(connection.read_response(disable_decoding=is_binary))
-    except redis.ResponseError as error:
-        return error
+        while len(replies) < count:
+            try:
+                replies.append(await resolve(connection.read_response(disable_decoding=is_binary)))
+            except redis.ResponseError as error:
+                replies.append(error)
     finally:
         is_reading.set(False)
+    return replies
 
 
 def loading_error(text: str, **options: Any) -> Exception:
@@ -113,27 +120,39 @@ class Releases:
 
 
 class Request:
-    """A command, or the commands of a transaction, with the token that it keeps."""
+    """A command or a transaction, with the token that it keeps."""
 
-    def __init__(self, commands: list[Command], is_transaction: bool = False, is_binary: bool = False,
-                 token: str = "") -> None:
-        names = [name_of(command) for command in commands]
-        is_write = any(name not in READS and name not in NO_TOKEN for name in names)
-        self.token = (token or os.urandom(16).hex()) if is_write else ""
-        self.name = "MULTI" if is_transaction else names[0]
+    def __init__(self, name: str, frames: list[Command], token: str, is_binary: bool = False) -> None:
+        self.name = name
+        self.frames = frames
+        self.token = token
         self.is_binary = is_binary
-        if is_transaction:
-            self.frames = [("MULTI",), *([("RAFT.ONCE", self.token)] if is_write else []), *commands, ("EXEC",)]
-        elif is_write:
-            self.frames = [("RAFT.ONCE", self.token, *commands[0][0].split(), *commands[0][1:])]
-        else:
-            self.frames = commands
+        self.replies: list[Any] = []
+        self.refusal: Exception | None = None
 
-    def without_token(self, replies: list[Any]) -> list[Any]:
-        if self.name != "MULTI" or not self.token:
-            return replies
-        results = replies[-1][1:] if isinstance(replies[-1], list) else replies[-1]
-        return [replies[0], *replies[2:-1], results]
+    @staticmethod
+    def of_command(args: Command, options: dict[str, Any], token: str = "") -> Request:
+        name, is_binary = name_of(args[0]), NEVER_DECODE in options
+        if name in NOT_WRITES:
+            return Request(name, [args], "", is_binary)
+        token = token or os.urandom(16).hex()
+        return Request(name, [(b"RAFT.ONCE", token, *args[0].split(), *args[1:])], token, is_binary)
+
+    @staticmethod
+    def of_transaction(commands: list[Command], is_write: bool) -> Request:
+        token = os.urandom(16).hex() if is_write else ""
+        once = [(b"RAFT.ONCE", token)] if is_write else []
+        return Request("MULTI", [(b"MULTI",), *once, *commands, (b"EXEC",)], token)
+
+    def on_replies(self, replies: list[Any]) -> None:
+        self.replies = replies
+        self.refusal = None
+        if isinstance(replies[-1], Exception):
+            self.refusal = next((reply for reply in replies if says_try_again(reply, self.name)), None)
+        if self.name == "MULTI" and self.token:
+            del replies[1]
+            if isinstance(replies[-1], list):
+                del replies[-1][0]
 
 
 class Call:
@@ -148,7 +167,6 @@ class Call:
         self.pending = requests
         self.replies: list[Any] = []
         self.sends = sends
-        self.is_blocking = any(BLOCKING.match(request.name) for request in requests)
         self.retry_for: float = pool.once_retry_for
         self.deadline = time.monotonic() + self.retry_for
         self.longer_timeout = 0.0
@@ -188,7 +206,7 @@ class Call:
             began = time.monotonic()
             await self.exchange(connection)
         except (redis.RedisError, OSError) as error:
-            if began and self.is_blocking:
+            if began and any(BLOCKING.match(request.name) for request in self.pending):
                 self.on_wait_ended(error, time.monotonic() - began, connection.socket_timeout)
             raise AttemptFailed from error
         finally:
@@ -219,41 +237,43 @@ class Call:
 
     async def exchange(self, connection: Any) -> None:
         releases = self.releases.take()
-        packed = connection.pack_commands(releases + [frame for request in self.pending for frame in request.frames])
+        frames = releases + [frame for request in self.pending for frame in request.frames]
+        packed = connection.pack_commands(frames) if len(frames) > 1 else connection.pack_command(*frames[0])
         self.sends += 1
         answered = []
         try:
             await resolve(connection.send_packed_command(packed))
-            for _ in releases:
-                reply = await read(connection)
+            for reply in await read(connection, len(releases)) if releases else ():
                 if isinstance(reply, Exception) and not says_try_again(reply):
                     self.releases.paused_until = time.monotonic() + 60  # the cluster may be upgraded by then
             for request in self.pending:
-                answered.append((request, [await read(connection, request.is_binary) for _ in request.frames]))
+                request.on_replies(await read(connection, len(request.frames), request.is_binary))
+                answered.append(request)
         except redis.RedisError:
             self.settle(answered)
             raise
-        if refusal := self.settle(answered):
-            raise refusal
+        self.settle(answered)
+        if self.pending:
+            raise self.pending[0].refusal
 
-    def settle(self, answered: list[tuple[Request, list[Any]]]) -> Exception | None:
-        """Keeps the replies that are final, and returns the error at which the next attempt begins."""
-        refusals = [[one for one in replies if says_try_again(one, request.name)] for request, replies in answered]
-        final = next((index for index, errors in enumerate(refusals) if errors), len(answered))
+    def settle(self, answered: list[Request]) -> None:
+        """Keeps the replies that are final. The next attempt begins with the first request that has none."""
+        final = 0
+        while final < len(answered) and not answered[final].refusal:
+            final += 1
         # To resend a request after a later write has taken effect would reorder them.
-        if any(request.token and not errors for (request, _), errors in zip(answered[final:], refusals[final:])):
+        if final < len(answered) and any(request.token and not request.refusal for request in answered[final:]):
             if self.sends > 1 or len(answered) < len(self.pending):
                 raise OutcomeUnknownError(OUTCOME_UNKNOWN)
             final = len(answered)
-        for (request, replies), errors in zip(answered[:final], refusals):
-            self.replies += request.without_token(replies)
-            if request.name == "SELECT" and not isinstance(replies[0], Exception):
+        for request in answered[:final]:
+            self.replies += request.replies
+            if request.name == "SELECT" and not isinstance(request.replies[0], Exception):
                 self.client.once_select = request.frames[0]
             # A late copy of a request that was sent twice would run after the release.
-            if request.token and self.sends == 1 and not errors:
+            if request.token and self.sends == 1 and not request.refusal:
                 self.releases.tokens.append(request.token)
         self.pending = self.pending[final:]
-        return refusals[final][0] if final < len(answered) else None
 
 
 def synchronous(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -294,11 +314,11 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
         async def hooked(self: Any, *args: Any, **options: Any) -> Any:
             if getattr(self.connection_pool, "once_retry_for", None) is None:
                 return await resolve(original(self, *args, **options))
-            return await resolve(wrapper(original, self, *args, **options))
+            return await wrapper(original, self, *args, **options)
         setattr(owner, method, functools.wraps(original)(adapt(hooked)))
 
     async def command(original: Any, client: Any, *args: Any, **options: Any) -> Any:
-        name = name_of(args)
+        name = name_of(args[0])
         if name in ("MULTI", "EXEC", "DISCARD"):
             client.once_in_multi = name == "MULTI"
         is_in_transaction = getattr(client, "watching", False) or getattr(client, "once_in_multi", False)
@@ -309,7 +329,7 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
         if name.startswith("EVAL") and (unspent := unspent_token.get()):
             token = unspent[1] if unspent[0] == args[2:] else ""
             unspent_token.set(None)
-        request = Request([args], is_binary=redis.client.NEVER_DECODE in options, token=token)
+        request = Request.of_command(args, options, token)
         call = Call(client, [request], sends=1 if token else 0)
         try:
             return await call.repeat(lambda: original(client, *args, once_call=call, **options), sleep)
@@ -327,15 +347,16 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
 
     async def execute(original: Any, pipeline: Any, raise_on_error: bool = True) -> Any:
         stack, scripts, is_explicit = pipeline.command_stack, pipeline.scripts, pipeline.explicit_transaction
-        names = {name_of(args) for args, _ in stack}
+        names = {name_of(args[0]) for args, _ in stack}
         is_transaction = is_explicit or getattr(pipeline, "is_transaction", pipeline.transaction)
         cannot_have_token = names & NO_TOKEN if is_transaction else "MULTI" in names
         if pipeline.watching or cannot_have_token or names <= NO_TOKEN:
             return await resolve(original(pipeline, raise_on_error))
         if is_transaction:
-            requests = [Request([args for args, options in stack if redis.client.EMPTY_RESPONSE not in options], True)]
+            commands = [args for args, options in stack if EMPTY_RESPONSE not in options]
+            requests = [Request.of_transaction(commands, is_write=not names <= READS)]
         else:
-            requests = [Request([args], is_binary=redis.client.NEVER_DECODE in options) for args, options in stack]
+            requests = [Request.of_command(args, options) for args, options in stack]
 
         def attempt() -> Any:  # a failure resets the pipeline
             pipeline.command_stack, pipeline.scripts, pipeline.explicit_transaction = stack, scripts, is_explicit

@@ -24,7 +24,7 @@ module ExactlyOnce
   BLOCKING = /\A(B[LRZ]|XREAD)/
   TRY_AGAIN = /\A(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b/
   FROM_SCRIPT = /\A(HELD(?! This node)|TIMEOUT(?! no)|TRYAGAIN (?!Leadership|Too many|[Tt]his shard))/
-  BAD_CERTIFICATE = /certificate verify failed|(ssl|tls)\S* alert/
+  BAD_CERTIFICATE = /certificate verify failed|server certificate|(ssl|tls)\S* alert/
 
   class << self
     attr_reader :retry_for
@@ -47,7 +47,7 @@ module ExactlyOnce
     end
 
     def now = Process.clock_gettime(Process::CLOCK_MONOTONIC)
-    def name_of(command) = command.first.to_s.upcase[/[^.]*/]
+    def name_of(command) = Array(command.first).first.to_s.upcase[/[^.]*/]
     def try_again?(reply) = reply.is_a?(StandardError) && TRY_AGAIN.match?(reply.message.b)
   end
 

@@ -405,7 +405,8 @@ internal sealed class ProductionWalkTests
     private string SentinelSample()
     {
         string secure = Regex.Match(Cluster.Sample, @"(?s)username=.*app\.key""").Value;
-        string sample = Page.ReadAll("clients.md").Block("Libraries", "# redis-py");
+        string withHook = Page.ReadAll("clients.md").Block("Libraries", "# redis-py");
+        string sample = Regex.Replace(withHook, "import exactly_once.*", ""); // it would hide failed calls
         return "import os\n" + Regex.Replace(
             Regex.Replace(sample, @"node\d", "$0.example"), "socket_timeout=", $"{secure}, $0");
     }
