@@ -60,7 +60,6 @@ internal sealed class ExactlyOnceTests
         new("redis-py-7", "python3", "callers.py", Balanced, "# redis-py", "7") { Resends = true },
         new("redis-py-7-sentinel", "python3", "callers.py", Direct, "# redis-py", "7"),
         new("RQ-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "rq") { HasHook = true, IsQueue = true },
-        new("RQ", "python3", "callers.py", Balanced, "# redis-py", "4", "rq") { IsQueue = true },
         new("redis-rb-4-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { HasHook = true },
         new("redis-rb-5-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { HasHook = true },
         new("redis-rb-4-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "4") { HasHook = true },

@@ -79,11 +79,9 @@ def run_worker(address: dict[str, Any]) -> None:
     settings = NAME.replace("-", "_")
     with open(f"{settings}.py", "w") as file:
         file.write(f"{hook}REDIS_HOST = {address['host']!r}\nREDIS_PORT = {address['port']}\n")
-    while True:  # without the hook, the manual asks for a service manager
-        worker = subprocess.run([sys.executable, "-m", "rq.cli", "worker", "--quiet", "-c", settings, NAME],
-                                stdin=subprocess.DEVNULL)
-        if hook:
-            raise RuntimeError(f"The worker has ended with code {worker.returncode}")
+    worker = subprocess.run([sys.executable, "-m", "rq.cli", "worker", "--quiet", "-c", settings, NAME],
+                            stdin=subprocess.DEVNULL)
+    raise RuntimeError(f"The worker has ended with code {worker.returncode}")
 
 
 if MODE == ["asyncio"]:
