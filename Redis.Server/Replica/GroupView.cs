@@ -64,6 +64,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public bool IsFollower => nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;
 
+    public bool HasPassedBarrier => _hasPassedBarrier;
+
     public bool IsReplayingLog => !_hasPassedBarrier && (nodeStatus.State is NodeState.Loading or NodeState.Up)
         && (!IsStarted || AppliedIndex < EndOfReplay);
 

@@ -21,6 +21,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly Completion _ended = new();
     private readonly GroupUpgrade _upgrade;
     private readonly MemoryAnnouncer _memoryAnnouncer;
+    private readonly PasswordAnnouncer _passwordAnnouncer;
     private readonly VoterMemoryCheck _memoryCheck;
     private int _wasRemoved;
 
@@ -64,6 +65,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         GroupOptions = new GroupOptions(options, context, Consensus, DataOptionsProposer, Self, Status, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
         _memoryAnnouncer = new MemoryAnnouncer(options, context, Consensus, Self, Status, _logger);
+        _passwordAnnouncer = new PasswordAnnouncer(options, context, users, Consensus);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
         _memoryCheck = new VoterMemoryCheck(context, NodeClient, options);
@@ -154,6 +156,9 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     public void Open(bool formsAlone)
     {
         Replica.Ticked += Tick;
+        if (!Status.IsOffline)
+            ApplyLoop.EntriesApplied += _passwordAnnouncer.ProposeIfDue;
+
         Startup.Open(formsAlone);
         if (!Startup.Files!.IsMember && GroupOptions.Origin != MemberOrigin.Joined)
             GroupOptions.Origin = MemberOrigin.Founded; // unless it joins later
@@ -236,7 +241,11 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public void OverrideDataOptions(Func<DataOptions, DataOptions> change) => DataOptionsProposer.Override(change);
 
-    public bool ShareOptions(IEnumerable<Option> changed, Action done) => GroupOptions.Share(changed, done);
+    public bool ShareOptions(IEnumerable<Option> changed, Action done)
+    {
+        _passwordAnnouncer.OnOptionsChanged();
+        return GroupOptions.Share(changed, done) || _passwordAnnouncer.TryPropose(done);
+    }
 
     public void ReloadData() => SnapshotFormat.Reload(Replica.ConfigurationAt(ApplyLoop.AppliedIndex));
 
@@ -437,6 +446,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             _memoryAnnouncer.OnTick();
             if (GroupOptions.IsDue)
                 ApplyLoop.Post(GroupOptions.ProposeIfDue);
+            if (_passwordAnnouncer.IsDue)
+                ApplyLoop.Post(_passwordAnnouncer.ProposeIfDue);
         }
         else if (Status.Held is not null)
         {

@@ -340,7 +340,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not demand a password that its configuration has"
+          summary: "{{ $labels.instance }} ignores a configured password, or still stores a replaced one"
           action: "redis-raft-server status HOST:PORT names the user. Run ACL SETUSER with resetpass and that password, or CONFIG REWRITE if you have revoked it."
           runbook: "docs/troubleshooting.md#a-password-has-no-effect"
 

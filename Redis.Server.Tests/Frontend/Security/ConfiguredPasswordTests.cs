@@ -29,6 +29,7 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
         Start(1, "", version: version);
         Administer($"ACL SETUSER default {rule}", rewrites ? "CONFIG REWRITE" : "SET k v");
         Cluster.VersionLimit = GroupVersion.Newest;
+        Cluster.RunUntil(() => Cluster[1].Server.Context.Version == GroupVersion.Newest);
         Restart("--requirepass secret");
         Administer("ACL SETUSER default -flushdb");
 
@@ -38,80 +39,65 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
         Assert.That(Cluster[1].Connect().Pipeline("AUTH default secret", "FLUSHDB")[1], Does.StartWith("-NOPERM"));
     }
 
-    [TestCase("PING", ExpectedResult = true)]
-    [TestCase("AUTH default wrong", ExpectedResult = true)]
-    [TestCase("AUTH default secret", ExpectedResult = false)]
-    public bool AClientThatEvadesRequirePass_WhileItsNodeStarts_IsClosed(string request)
+    [Test]
+    public void RequirePass_AppliesBesideANoPassLine_WhileANodeStartsOrJoins([Values] bool joins)
     {
-        Start(2, "user default on nopass ~* +@all", Nodes);
+        const string Line = "user default on nopass ~* +@all";
+        Start(2, Line, Nodes);
         Administer("ACL SETUSER default -flushall");
+        SimulatedNode node = joins ? Cluster.AddNode() : Cluster[1];
+        node.Options = joins ? $"--{Line} --requirepass secret" : "--requirepass secret";
+        node.Crash();
+        Cluster.Network.Partition(node.Id);
+        node.Start();
+        Cluster.RunFor(100);
+
+        Assert.That(node.Connect().Pipeline("AUTH default wrong", "RESET", "CONFIG GET requirepass", "MONITOR")[2..],
+            Is.All.StartsWith("-NOAUTH"));
+        Assert.That(node.Connect().Pipeline("AUTH secret", "CONFIG GET requirepass")[1], Does.Contain("secret"));
+    }
+
+    [Test]
+    public void ASnapshotWithoutAPassword_AdmitsNoAdministrator_UntilItsNodeHasCaughtUp(
+        [Values("PING", "AUTH default wrong")] string first, [Values] bool isSetAgain)
+    {
+        Start(2, "requirepass secret", Nodes);
+        Administer("ACL SETUSER default nopass", "SAVE", isSetAgain ? "ACL SETUSER default >secret" : "SET k v");
         Cluster[2].Crash();
-        Restart("--requirepass secret");
+        Restart("");
         SimulatedClient client = Cluster[1].Connect();
-        client.Call(request);
+        Assert.That(client.Pipeline(first, "CONFIG GET requirepass")[1], Does.StartWith("-NOAUTH"));
+        Assert.That(Cluster[1].Connect().Pipeline("AUTH default secret", "CONFIG GET port")[1], Does.Contain("port"));
+
         Cluster[2].Start();
         Cluster.RunFor(5000);
-
-        Assert.That(Cluster[1].Call("PING"), Does.StartWith("-NOAUTH"));
-        return client.IsClosed;
+        Assert.That(Cluster[1].Call("CONFIG GET port"), Does.StartWith(isSetAgain ? "-NOAUTH" : "[port"));
     }
 
     [Test]
-    public void OnlyClientsThatEvadeRequirePass_AreClosed_WhenTheirNodeJoins([Values] bool getsSnapshot)
+    public void APasswordThatWasExpresslyRemoved_StaysRemoved_AfterARewriteAndARestart()
     {
-        Start(1, "", $"{Nodes} --user default on nopass ~* +@all --requirepass secret");
-        SimulatedClient earlier = Cluster[1].Connect();
-        Assert.That(earlier.Call("ACL SETUSER default -flushall"), Is.EqualTo("OK"));
-        Cluster.RunFor(1000);
-        SimulatedNode added = Cluster.AddNode();
-        Cluster.Network.Partition(added.Id);
-        added.Start();
-        Cluster.RunFor(100);
-        string[] requests = ["PING", "AUTH default wrong", "AUTH default secret"];
-        SimulatedClient[] clients = Array.ConvertAll(requests, _ => added.Connect());
-        Assert.That(clients.Zip(requests, (client, request) => client.Call(request)).ToList(),
-            Has.None.StartsWith("-NOAUTH").And.None.StartsWith("-WRONGPASS"));
-        Administer("SET k v");
-        if (getsSnapshot)
-            Cluster[1].Compact();
+        Start(1, "requirepass secret");
+        Administer("ACL SETUSER default nopass", "CONFIG REWRITE");
+        Restart("");
 
-        Cluster.Network.Heal();
-        Cluster.RunUntil(() => added.Voters == 2);
-        Cluster.RunFor(1000);
-
-        Assert.That(clients.Select(client => client.IsClosed), Is.EqualTo([true, true, false]));
-        Assert.That((earlier.Call("GET k"), clients[2].Call("GET k")), Is.EqualTo(("v", "v")));
+        Assert.That(Cluster[1].Connect().Pipeline("CONFIG SET timeout 9", "SET k v"), Is.All.EqualTo("OK"));
     }
 
     [Test]
-    [LongInGate(DefaultCases = 2)]
-    public void AClientWithoutRequirePass_WritesAtALaggingNode_OnlyIfNoEntryHasMadeItApply(
-        [Values("PING", "RESET", "AUTH default wrong")] string first, [Values] bool applies)
+    public void ARewrite_AcceptsANoPassLineOfTheCommandLine_BesideRequirePass()
     {
-        Start(3, "user default on nopass ~* +@all\nrequirepass secret", Nodes);
-        Cluster.Converge();
-        SimulatedClient earlier = Cluster[3].Connect();
-        Cluster.RunFor(500);
-        Cluster[3].Configure("raft.proxy-response-timeout", "1000");
-        Cluster[3].WithholdEntries();
-        Administer(applies ? "ACL SETUSER default -flushall" : "ACL SETUSER other");
-        Cluster.RunFor(100);
-        SimulatedClient client = Cluster[3].Connect();
-        client.Call(first);
-        client.Send("SET k v");
-        Cluster.RunFor(100);
-        Cluster[3].WithholdEntries(false);
-        Cluster.RunFor(2000);
+        Start(1, "requirepass secret", "--user default on nopass +@all");
 
-        Assert.That((client.IsClosed, earlier.Call("GET k")), Is.EqualTo((applies, applies ? "nil" : "v")));
+        Assert.That(Ask(1, "CONFIG REWRITE"), Is.EqualTo("OK"));
     }
 
     [Test]
-    public void AMonitorThatEvadedAPassword_IsClosed_AlsoAfterALogin([Values("-flushall", ">secret")] string rule)
+    public void AMonitorThatEvadedAPassword_IsClosed_AlsoAfterALogin()
     {
-        Start(3, "user default on nopass ~* +@all\nuser guest on >guest\nrequirepass secret", Nodes);
+        Start(3, "user guest on >guest", Nodes);
         Cluster.Network.Partition(3);
-        Administer($"ACL SETUSER default {rule}");
+        Administer("ACL SETUSER default >secret");
         Cluster.RunUntil(() => !Cluster[3].KnowsLeader);
         SimulatedClient client = Cluster[3].Connect();
         Assert.That(client.Pipeline("MONITOR", "AUTH guest guest"), Is.All.EqualTo("OK"));
@@ -158,7 +144,7 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
     [Test]
     public void ConfigSet_IsRefused_OnlyIfRequirePassWouldBeIgnored()
     {
-        Start(1, "requirepass one");
+        Start(1, "requirepass one", version: GroupVersion.RetiredPasswords - 1);
         Administer("ACL SETUSER default -flushall", "CONFIG SET requirepass two", "AUTH two");
         Assert.That(Ask(1, "CONFIG SET requirepass \"\""), Does.StartWith("-ERR"), "it would bring back 'one'");
 

@@ -32,7 +32,7 @@ internal sealed class ConfiguredUsersTests
             "default", "on", "nopass", "+get");
         Assert.That(AclText.Rules(users.Find("alice")!.Rights),
             Does.EndWith("~a* resetchannels -@all (~b resetchannels -@all +get)"));
-        Assert.That(users.AllowsAnonymous, "the directive counts, not requirepass");
+        Assert.That(users.AllowsAnonymous, Is.False, "requirepass counts beside a directive without passwords");
     }
 
     [TestCase("Error in user declaration '+nope': Unknown command or category name in ACL", "--user", "a", "+nope")]

@@ -32,8 +32,16 @@ internal sealed class RestoredPasswordTests(int version) : FreshSimulation
     [Test]
     public void AStoredNoPass_AdmitsNobody_WhereRequirePassApplies([Values("old", "new")] string password)
     {
-        Start($"--user default on nopass {Rights} --requirepass old");
-        RestoreWithoutNode3("default", "-flushall");
+        Start($"--user default on nopass {Rights}");
+        Administer("ACL SETUSER default -flushall");
+        Cluster.Options = "--requirepass old";
+        foreach (SimulatedNode follower in Cluster.Followers)
+        {
+            follower.Restart();
+            Cluster.RunFor(500);
+        }
+
+        RestoreWithoutNode3("default", "");
 
         AssertAccess("default", password, isValid: password == "old" || version < GroupVersion.CurrentPasswords);
     }

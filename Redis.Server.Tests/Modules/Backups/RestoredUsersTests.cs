@@ -1,6 +1,8 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Acl;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Loading;
 using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Modules.Backups;
@@ -18,6 +20,29 @@ internal sealed class RestoredUsersTests
     public void TheWarning_NamesWhatDiffers(string? before, string? after, string? end) => Assert.That(
         UserChanges.Describe(before?.Split('|'), after?.Split('|')), end is null ? Is.Null : Does.EndWith(end));
 
+    [TestCase("user default on #1", false, true, "no password: default")]
+    [TestCase("user default on nopass", false, true, null)]
+    [TestCase("user default on #1", true, true, null)]
+    [TestCase("user default on #1", true, false, "there will be no password")]
+    [TestCase("user default on nopass", true, false, null)]
+    [TestCase(null, false, true, "no password: default")]
+    public void ABackupWithoutAPassword_IsWarnedOf_IfItOpensTheData(
+        string? before, bool inherits, bool keepsPasswords, string? end)
+    {
+        SavedUser open = new("default", new AclRights { IsEnabled = true, NeedsNoPassword = true }, inherits);
+
+        Assert.That(UserChanges.Predict(before?.Split('|'), [open], keepsPasswords).SingleOrDefault(),
+            end is null ? Is.Null : Does.EndWith(end));
+    }
+
+    [Test]
+    public void TheReport_SaysWhosePasswordsApply() => Assert.That(
+        UserChanges.DescribePasswords(["user a #1", "user b #1", "user c #1"],
+            ["user a #2", "user b #1", "user c #3", "user d nopass"],
+            [new SavedUser("a", new AclRights { Passwords = { "2" } }, InheritsPasswords: false)]),
+        Is.EqualTo("Passwords as before the restore: b. Passwords as in the backup: a. "
+            + "Passwords as in the configuration: c"));
+
     [Test]
     [Category("Long")]
     public async Task ARestore_ThatOpensTheData_SaysSo()
@@ -33,7 +58,8 @@ internal sealed class RestoredUsersTests
 
         Assert.That(await Tool.RunAsync(
                 ExitCode.Success, "restore", node.Address, "--from", backups.Path, "--replace", "--password", "secret"),
-            Does.Match("WARNING: requirepass has no effect.*open to everybody.*ACL SETUSER default"));
+            Does.Match("WARNING: requirepass has no effect.*open to everybody.*ACL SETUSER default")
+                .And.Match("(?s)WARNING: the restore will leave users with no password: default.* keys"));
     }
 
     [Test]

@@ -152,7 +152,7 @@ internal static class UnsavedState
             "ReplicatedState FeedsReplicas Majority Slots", "State Members Memory OfMajority OfSmallest",
             "ArchiveCheckpoint *", "LogPoint *", "EntryId *", "BackupOrigins *", "BackupTimes *", "RestoreState *",
             "Backlog *", "ReplicaFeed *", "ReplicationSource *", "Coordination *", "MetadataPosition *", "Imports *",
-            "MovingKeys *", "PublishedMessages *", "ShardState *", "SharedItems *",
+            "MovingKeys *", "PublishedMessages *", "ShardState *", "SharedItems *", "MemberPasswords *",
         ]),
         ("Statistics, which the compared engines lack", ["CommandRunner _meter", "TransactionRunner meter"]),
     ];

@@ -44,13 +44,17 @@ internal sealed class AclRights
     public bool Accepts(string hash) => IsEnabled && (NeedsNoPassword || Passwords.Contains(hash));
 
     /// <summary>These rights with other passwords; unchanged if there are none.</summary>
-    public AclRights WithPasswords(IReadOnlyList<string> hashes)
+    public AclRights WithPasswords(IReadOnlyList<string> hashes) =>
+        hashes.Count == 0 ? this : WithCredentials(hashes, isOpen: false);
+
+    /// <summary>These rights with exactly these passwords, and with "nopass" if <paramref name="isOpen"/>.</summary>
+    public AclRights WithCredentials(IReadOnlyList<string> hashes, bool isOpen)
     {
-        if (hashes.Count == 0 || hashes.SequenceEqual(Passwords))
+        if (NeedsNoPassword == isOpen && hashes.SequenceEqual(Passwords))
             return this;
 
         AclRights rights = Copy();
-        rights.NeedsNoPassword = false;
+        rights.NeedsNoPassword = isOpen;
         rights.Passwords.Clear();
         rights.Passwords.AddRange(hashes);
         return rights.Complete();

@@ -2,7 +2,8 @@ namespace Redis.Server.Engine.Acl;
 
 /// <summary>
 /// What a login needs from the replicated users, because the configuration of the client's node does not provide it.
-/// Other nodes do not know that configuration, so log entries store these values.
+/// Other nodes do not know that configuration, so log entries store these values. They share a byte with two flags of
+/// UserPayload, so 1 and 2 are taken.
 /// </summary>
 [Flags]
 internal enum LoginNeeds : byte

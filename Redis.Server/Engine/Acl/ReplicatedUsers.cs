@@ -45,6 +45,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public Func<int> Version { get; set; } = static () => GroupVersion.Newest;
 
+    public MemberPasswords Announced { get; } = new();
+
     /// <summary>
     /// The number of changes to users, counted from when all members began to support
     /// <see cref="GroupVersion.OrderedRights"/>. A change publishes the new rights first and increments this number
@@ -107,6 +109,29 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// </summary>
     public bool InheritsPasswords(string name) => _users.GetValueOrDefault(name) is { InheritsPasswords: true };
 
+    /// <summary>Whether the user's stored passwords follow those that the members configure.</summary>
+    public bool FollowsMembers(string name) => Version() >= GroupVersion.RetiredPasswords && InheritsPasswords(name);
+
+    /// <summary>Whether a node that has logged in with these rights can open a link.</summary>
+    public bool AllowsLinks(AclRights rights) =>
+        table.Find("raft.peer"u8) is { } peer && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
+
+    /// <summary>Updates the stored passwords after a change of the members or of their announcements.</summary>
+    public void SettlePasswords()
+    {
+        Announced.ForgetFormerMembers();
+        List<Dictionary<string, string[]>> members = Announced.Parse();
+        foreach ((string name, ReplicatedUser user) in _users)
+        {
+            ReplicatedUser settled = Settle(name, user, members);
+            if (settled != user)
+            {
+                _users = _users.SetItem(name, settled);
+                PublishChange(name);
+            }
+        }
+    }
+
     /// <summary>
     /// Whether a login is invalid. A restore can remove a user or make it inherit again, and so revokes the logins that
     /// the configuration of the client's node refuses. Thread-safe.
@@ -163,7 +188,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void Set(string name, AclRights rights, bool wasLocal, bool inheritsPasswords = false)
     {
         bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);
-        _users = _users.SetItem(name, new ReplicatedUser(rights, hidesLocal, inheritsPasswords));
+        ReplicatedUser user = new(rights, hidesLocal, inheritsPasswords);
+        _users = _users.SetItem(name, Settle(name, user, inheritsPasswords ? Announced.Parse() : []));
         PublishChange(name);
     }
 
@@ -191,6 +217,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         SaveUsers(extras);
         SaveNarrowed(extras);
+        Announced.Save(extras);
         if (Revision > 0)
             extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
 
@@ -205,6 +232,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void SaveForDigest(RdbExtras extras)
     {
         SaveUsers(extras);
+        Announced.Save(extras);
         if (Version() >= GroupVersion.WholeSnapshots)
             SaveNarrowed(extras);
     }
@@ -214,12 +242,13 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         RdbExtras extras = [];
         SaveUsers(extras);
-        ReplaceAllUsers(extras, GroupVersion.Newest, narrowed: [], time: 0);
+        ReplaceAllUsers(ParseUsers(extras, GroupVersion.Newest, narrowed: []), time: 0);
     }
 
     public void Restore(RdbExtras extras)
     {
-        ReplaceAllUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)], time: 0);
+        Announced.Restore(extras);
+        ReplaceAllUsers(ParseUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)]), time: 0);
         Volatile.Write(ref _lockedAt, Number(LockedAtField));
         Revision = Number(RevisionField);
 
@@ -228,9 +257,55 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public void RestoreBackup(RdbExtras extras)
     {
-        ReplaceAllUsers(extras, Version(), narrowed: [], EntryTime()); // earlier releases apply this entry too
+        // Earlier releases apply this entry too.
+        Dictionary<string, ReplicatedUser> restored = ParseUsers(extras, Version(), narrowed: []);
+        if (Version() >= GroupVersion.RetiredPasswords)
+            KeepPresentPasswords(restored);
+
+        ReplaceAllUsers(restored, EntryTime());
         UpdateLockedAtAndRevision();
     }
+
+    private static ReplicatedUser Settle(
+        string name, ReplicatedUser user, List<Dictionary<string, string[]>> members) =>
+        user is { InheritsPasswords: true, Rights: { } stored }
+            ? user with { Rights = MemberPasswords.Settle(name, stored, members) } : user;
+
+    /// <summary>
+    /// Where a backup leaves a user or its passwords to the configuration, the present ones stay. The nodes cannot
+    /// return to their files instead, because some may have read theirs again since CONFIG REWRITE, and others not.
+    /// </summary>
+    private void KeepPresentPasswords(Dictionary<string, ReplicatedUser> restored)
+    {
+        bool keepsDefault = restored.GetValueOrDefault(AclUser.DefaultName) is { } ofNodes && LocksOutPeers(ofNodes);
+        if (keepsDefault)
+            restored.Remove(AclUser.DefaultName);
+
+        List<Dictionary<string, string[]>> members = Announced.Parse();
+        foreach ((string name, ReplicatedUser present) in _users)
+        {
+            // An open default user has no password to keep, so requirepass may apply again.
+            bool isConfigured = name == AclUser.DefaultName
+                ? keepsDefault || present.Rights is not { NeedsNoPassword: true, IsEnabled: true }
+                : members.Exists(users => users.ContainsKey(name));
+            ReplicatedUser? saved = restored.GetValueOrDefault(name);
+            if (isConfigured && (saved is null || (saved.InheritsPasswords && present.IsTombstone)))
+            {
+                restored[name] = present;
+            }
+            else if (saved is { InheritsPasswords: true } && present.Rights is { NeedsNoPassword: false } rights)
+            {
+                restored[name] = new ReplicatedUser(saved.Rights!.WithCredentials(rights.Passwords, isOpen: false),
+                    saved.HidesLocal || present.HidesLocal, present.InheritsPasswords);
+            }
+        }
+
+        foreach ((string name, ReplicatedUser user) in restored.ToArray())
+            restored[name] = Settle(name, user, members);
+    }
+
+    private bool LocksOutPeers(ReplicatedUser user) => user.Rights is { } rights && Announced.PeerPasswords.Any(
+        hash => !AllowsLinks(rights) || !(user.InheritsPasswords ? rights.IsEnabled : rights.Accepts(hash)));
 
     private static string MarkerOf(ReplicatedUser user) =>
         user.IsTombstone ? TombstoneMarker
@@ -305,13 +380,12 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             extras.Add(NarrowedField, AclText.Bytes(text));
     }
 
-    private void ReplaceAllUsers(RdbExtras extras, int groupVersion, HashSet<string> narrowed, long time)
+    private Dictionary<string, ReplicatedUser> ParseUsers(RdbExtras extras, int groupVersion, HashSet<string> narrowed)
     {
         AclRules rules = AclRules.ForSerialized(table, groupVersion);
-        HashSet<string> names = [.. _users.Keys];
         HashSet<string> inheriting = groupVersion >= GroupVersion.CurrentPasswords
             ? [.. AclText.Decode(extras.Find(InheritingField) ?? []).Split(' ').SkipLast(1)] : [];
-        ImmutableSortedDictionary<string, ReplicatedUser>.Builder users = _users.Clear().ToBuilder();
+        Dictionary<string, ReplicatedUser> users = [];
         foreach (string line in LinesOf(extras, UsersField))
         {
             string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)
@@ -320,10 +394,15 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
                 ? null : MarkNarrowed(parts[0], rules.Parse(parts[2]), narrowed);
             users[parts[0]] =
                 new ReplicatedUser(rights, HidesLocal: marker != PlainMarker, inheriting.Contains(parts[0]));
-            names.Add(parts[0]);
         }
 
-        _users = users.ToImmutable();
+        return users;
+    }
+
+    private void ReplaceAllUsers(Dictionary<string, ReplicatedUser> users, long time)
+    {
+        string[] names = [.. _users.Keys.Union(users.Keys)];
+        _users = _users.Clear().AddRange(users);
         foreach (string name in names)
             ReportChange(name, time);
     }

@@ -44,6 +44,12 @@ internal static class EntryPayload
     /// </summary>
     public const byte MemberMemory = 60;
 
+    /// <summary>
+    /// A member's configured passwords (<see cref="Acl.MemberPasswords"/>), from
+    /// <see cref="Formats.GroupVersion.RetiredPasswords"/>.
+    /// </summary>
+    public const byte MemberPasswords = 62;
+
     /// <summary>Keys to evict (<see cref="EvictionPayload"/>).</summary>
     public const byte Eviction = 61;
 

@@ -40,6 +40,10 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
             case EntryPayload.MemberMemory:
                 context.Budget.Members.Apply(payload[1..]);
                 break;
+            case EntryPayload.MemberPasswords:
+                ReplicatedUsers.Of(context).Announced.Apply(payload[1..]);
+                ReplicatedUsers.Of(context).SettlePasswords();
+                break;
             case byte kind when context.State.EntryKinds.TryGetValue(kind, out EntryKind? registered):
                 if (kind == EntryPayload.Subscribers)
                     runner.BookkeepingEntries++;

@@ -402,7 +402,10 @@ internal static class GroupVersion
     /// </summary>
     public const int TokensAtHardLimit = 12;
 
-    /// <summary>A password that all members have stopped demanding is not stored.</summary>
+    /// <summary>
+    /// A password that all members have stopped demanding is not stored (<see cref="Acl.MemberPasswords"/>), and a
+    /// restore keeps the present passwords where the backup leaves them to the configuration.
+    /// </summary>
     public const int RetiredPasswords = 12;
 
     /// <summary>

@@ -24,7 +24,6 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
     /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
     public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> userName, ReadOnlySpan<byte> password)
     {
-        bool isRequirePassPending = users.IsRequirePassPending;
         AclUser? peerUser = peerCredentials.Find(userName, password);
         AclUser? aclUser = users.Authenticate(userName, password);
         AclUser? user = aclUser ?? peerUser;
@@ -32,7 +31,7 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
             return false;
 
         bool isObserver = ClientEvents.IsObserver(client);
-        client.Session.Logins.LogIn(user, peerUser, AclPassword.Hash(password), isObserver, isRequirePassPending);
+        client.Session.Logins.LogIn(user, peerUser, AclPassword.Hash(password), isObserver);
         if (isObserver)
             verifier.VerifyAtNextTick(); // its earlier logins
 

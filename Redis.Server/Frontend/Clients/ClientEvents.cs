@@ -91,10 +91,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         }
     }
 
-    /// <summary>
-    /// The time of the entry that has just made a configured password apply, or null. A restore can do that, and so
-    /// does the first change of the default user if requirepass stands beside "user default nopass".
-    /// </summary>
+    /// <summary>The time of an entry, such as a restore, that has just made a configured password apply.</summary>
     private long? ProtectedSince(AclUser user, AclRights before)
     {
         if (!before.NeedsNoPassword || user.IsDeleted || user.Rights is { NeedsNoPassword: true, IsEnabled: true })

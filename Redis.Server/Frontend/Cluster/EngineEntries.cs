@@ -43,6 +43,8 @@ internal static class EngineEntries
 
         foreach (IMemberRecords records in context.State.SnapshotParts.OfType<IMemberRecords>())
             records.ForgetRemoved(configuration);
+
+        ReplicatedUsers.Of(context).SettlePasswords(); // a removed member demands none
     }
 
     /// <summary>Tells the engine which members the cluster has, and how many of them vote.</summary>
@@ -50,9 +52,12 @@ internal static class EngineEntries
     {
         context.State.Majority = configuration.Members.Count(static member => member.IsVoter) / 2 + 1;
 
+        int[] members = [.. configuration.Members.Select(static member => member.Id)];
+        ReplicatedUsers.Of(context).Announced.Members = members;
+
         // Pass the old and the new set of voters. They differ only in a joint configuration.
-        context.Budget.Members.SetMembers([.. configuration.Members.Select(static member => member.Id)],
-            VotersExcept(MemberVote.Incoming), VotersExcept(MemberVote.Outgoing));
+        context.Budget.Members.SetMembers(
+            members, VotersExcept(MemberVote.Incoming), VotersExcept(MemberVote.Outgoing));
 
         int[] VotersExcept(MemberVote vote) =>
             [.. configuration.Members.Where(one => one.IsVoter && one.Vote != vote).Select(static one => one.Id)];

@@ -70,6 +70,9 @@ internal interface IGroupView
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     bool IsUpToDateLeader { get; }
 
+    /// <summary>Whether this node has caught up with a leader at least once since it started.</summary>
+    bool HasPassedBarrier { get; }
+
     /// <summary>Whether it has yet to apply the log that it had at startup, which takes a leader.</summary>
     bool IsReplayingLog { get; }
 

@@ -104,7 +104,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         return reply.Fail("OOM the names of this node's subscriptions would exceed 128 MB"u8);
     }
 
-    private void SubscribeIfPermitted(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    private static void SubscribeIfPermitted(
+        ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
         if (RecheckPermissions(client) is { } error)
             reply.Error(error);
@@ -173,7 +174,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     /// Checks the permissions again just before subscribing, and returns an error or null. The permissions may have
     /// changed while the node caught up, and they are not checked when each message is delivered.
     /// </summary>
-    private string? RecheckPermissions(ClientConnection client)
+    private static string? RecheckPermissions(ClientConnection client)
     {
         // This node may have admitted the client only because it had not yet applied a change of passwords.
         if (client.Session.Logins.Refuses(LoginUse.Subscription))

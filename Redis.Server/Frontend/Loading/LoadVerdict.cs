@@ -14,6 +14,9 @@ internal enum LoadOutcome
     Unloadable,
 }
 
+/// <summary>A user that a snapshot stores, and whether it leaves its passwords to the configuration.</summary>
+internal sealed record SavedUser(string Name, AclRights Rights, bool InheritsPasswords);
+
 internal sealed record LoadVerdict(LoadOutcome Outcome, string Reason)
 {
     public static LoadVerdict Loads { get; } = new(LoadOutcome.Loads, "");
@@ -22,6 +25,8 @@ internal sealed record LoadVerdict(LoadOutcome Outcome, string Reason)
     public IReadOnlyList<string> Warnings { get; init; } = [];
 
     public string? ReasonForVersion10 { get; init; }
+
+    public IReadOnlyList<SavedUser> Users { get; init; } = [];
 
     /// <summary>Whether the check could not tell if the file loads.</summary>
     public bool IsUndecided => Outcome is LoadOutcome.LacksMemory or LoadOutcome.LaterRelease;

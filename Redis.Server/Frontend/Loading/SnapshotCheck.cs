@@ -30,10 +30,23 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
             return new LoadVerdict(LoadOutcome.LaterRelease, "a later release has written it");
 
         string? reason = FindReasonForVersion10(inspection, state.Table);
-        return verdict with { Warnings = inspection.Warnings, ReasonForVersion10 = reason };
+        return verdict with { Warnings = inspection.Warnings, ReasonForVersion10 = reason, Users = UsersOf(state) };
     }
 
     public CheckMemory CreateMemory(CancellationToken stop) => new(Heap ?? NodeHeap.OfProcess, IsInNode, stop);
+
+    private static List<SavedUser> UsersOf(CommandContext state)
+    {
+        ReplicatedUsers users = ReplicatedUsers.Of(state);
+        List<SavedUser> saved = [];
+        foreach (string name in users.Names)
+        {
+            if (users.TryFind(name, out AclRights? rights) && rights is not null)
+                saved.Add(new SavedUser(name, rights, users.InheritsPasswords(name)));
+        }
+
+        return saved;
+    }
 
     private static string? FailureOf(Action restore)
     {

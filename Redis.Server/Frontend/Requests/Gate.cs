@@ -257,6 +257,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (NeedsAuth(command))
             return AccessVerdict.NeedsAuth;
 
+        // The handshake is exempt, because the node needs that link to catch up.
+        bool isAdministrative = command.Has(CommandFlags.Admin) && command != PeerHandshake.Row;
+        if (isAdministrative && client.Session.Logins.MayEvadeRequirePass(node.Group.HasPassedBarrier))
+            return AccessVerdict.NeedsAuth;
+
         denial = client.Session.CheckRights(command, args);
         return denial.IsDenied ? AccessVerdict.Denied : AccessVerdict.Allowed;
     }

@@ -34,9 +34,6 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     /// <summary>What this node's configuration did not provide at the time of the login.</summary>
     public LoginNeeds Needs { get; init; }
 
-    /// <summary>Whether it lacks a requirepass that the node did not demand yet. No other node can check it.</summary>
-    public bool LacksRequirePass { get; init; }
-
     public bool IsStillValid => User.Rights.Accepts(Password);
 
     public void Confirm() => Interlocked.CompareExchange(ref _state, LoginState.Confirmed, LoginState.Unconfirmed);

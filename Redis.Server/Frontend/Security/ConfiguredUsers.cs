@@ -24,15 +24,13 @@ internal static class ConfiguredUsers
                 "the configuration", 0, $"aclfile {section.AclFile}", FileAndDirectivesError);
         }
 
-        if (section.RequirePass.Length > 0)
-            users.SetDefaultPassword(section.RequirePass);
-
         HashSet<string> seen = new(StringComparer.Ordinal);
         ConfigurationErrors refusals = new();
         foreach (Directive directive in section.Users)
             refusals.Try(() => Add(users, seen, directive));
 
         refusals.ThrowIfAny();
+        users.SetLocal(UserDirectory.DefaultName, WithRequirePass(users, users.Default.Name, users.Default.Rights));
         users.MarkSaved(users.All);
 
         if (users.UsesFile)
@@ -128,8 +126,10 @@ internal static class ConfiguredUsers
     {
         if (users.UsesFile || !users.Replicated.TryFind(UserDirectory.DefaultName, out AclRights? stored))
             return false;
+
+        bool mayRemove = stored is { NeedsNoPassword: true } || users.Replicated.FollowsMembers(AclUser.DefaultName);
         if (users.RequirePassHash is not { } hash)
-            return stored is not { NeedsNoPassword: true };
+            return !mayRemove;
 
         return users.HasReplicatedPasswords(UserDirectory.DefaultName) && stored?.Passwords.Contains(hash) != true;
     }
@@ -148,8 +148,17 @@ internal static class ConfiguredUsers
             return false;
 
         return users.FindLocal(name) is not { } local || !loaded.Append(line).Any(
-            one => TryParse(users.Rules, one) is { } rights && AclText.Rules(rights) == AclText.Rules(local));
+            one => TryParse(users.Rules, one) is { } rights
+                && AclText.Rules(WithRequirePass(users, name, rights)) == AclText.Rules(local));
     }
+
+    /// <summary>
+    /// Unlike in Redis, requirepass counts even beside "user default nopass". CONFIG REWRITE writes that line for a
+    /// default user that has no password yet, so it does not say that none is wanted.
+    /// </summary>
+    private static AclRights WithRequirePass(UserDirectory users, string name, AclRights rights) =>
+        name == UserDirectory.DefaultName && rights.Passwords.Count == 0 && users.RequirePassHash is { } hash
+            ? rights.WithPasswords([hash]) : rights;
 
     private static string NameOf(Directive user) => AclText.FromOption(user.Words[1]);
 

@@ -82,6 +82,20 @@ internal sealed class ConnectionLogins(UserDirectory users)
     public bool Refuses(LoginUse use) => VerdictFor(use) == LoginVerdict.Refused;
 
     /// <summary>
+    /// Whether the client may have got past requirepass only because a snapshot or an old entry says "nopass", while a
+    /// later entry sets a password again. Administrative commands show secrets, and are not checked in the log.
+    /// </summary>
+    public bool MayEvadeRequirePass(bool hasNodeCaughtUp)
+    {
+        ClientLogin login = Current;
+        bool isDoubtful = (login.IsUnconfirmed && !login.IsStillValid)
+            || (!hasNodeCaughtUp && login.User.Rights.NeedsNoPassword);
+        return isDoubtful && login.User == users.Default && PeerUser is null
+            && users.HasReplicatedPasswords(login.User.Name)
+            && users.RequirePassHash is { } hash && hash != login.Password;
+    }
+
+    /// <summary>
     /// Whether the change of a user that is being applied ends the connection at once, because the very next entry may
     /// cause a push. Other unconfirmed logins are left to their barrier, because a later entry may make them valid.
     /// If the change has made a configured password apply, protectedSince is its time. The log does not have that
@@ -103,27 +117,22 @@ internal sealed class ConnectionLogins(UserDirectory users)
     {
         Earlier = [];
         PeerUser = null;
-        bool isPending = users.IsRequirePassPending;
         Current = !users.AllowsAnonymous ? users.Anonymous : users.Anonymous with
         {
-            State = isPending ? LoginState.Unconfirmed : LoginState.Admitted,
+            State = LoginState.Admitted,
             AdmittedAt = users.UsesFile ? 0 : time, // even a cluster that the node joins later may lock it out
-            LacksRequirePass = isPending,
         };
     }
 
     /// <summary>Records accepted credentials. They may match an ACL user, the nodes' options, or both.</summary>
-    public void LogIn(AclUser user, AclUser? peerUser, string hash, bool isObserver, bool wasRequirePassPending)
+    public void LogIn(AclUser user, AclUser? peerUser, string hash, bool isObserver)
     {
         Earlier = isObserver
             ? [.. All.Where(one => one.User != user && (one.IsUnconfirmed || one.AdmittedAt > 0))] : [];
-        LoginNeeds needs = users.NeedsOf(user.Name, hash);
         Current = new ClientLogin(user, hash, users.Table)
         {
             State = user == peerUser || users.UsesFile ? LoginState.Confirmed : LoginState.Unconfirmed,
-            Needs = needs,
-            LacksRequirePass = wasRequirePassPending && user == users.Default && peerUser is null
-                && needs.HasFlag(LoginNeeds.StoredPassword),
+            Needs = users.NeedsOf(user.Name, hash),
         };
         PeerUser = peerUser;
     }
@@ -181,7 +190,7 @@ internal sealed class ConnectionLogins(UserDirectory users)
         string name = login.User.Name;
         if (!login.IsUnconfirmed)
             return false;
-        if (users.IsReplicated(name) && (login.LacksRequirePass || users.ConfiguredPasswordsOf(name).Count == 0))
+        if (users.IsReplicated(name) && users.ConfiguredPasswordsOf(name).Count == 0)
             return !login.IsStillValid;
 
         return users.Replicated.Rejects(name, login.Password, login.Needs);
@@ -194,6 +203,6 @@ internal sealed class ConnectionLogins(UserDirectory users)
             return;
 
         if (user.Rights.Passwords.Contains(Current.Password))
-            LogIn(user, PeerUser, Current.Password, isObserver: true, wasRequirePassPending: false);
+            LogIn(user, PeerUser, Current.Password, isObserver: true);
     }
 }

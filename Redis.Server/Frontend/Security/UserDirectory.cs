@@ -32,6 +32,9 @@ internal sealed class UserDirectory
     // The users as this node's files describe them.
     private readonly SortedDictionary<string, AclRights> _saved = new(StringComparer.Ordinal);
 
+    // CONFIG SET has emptied requirepass, but the default user still inherits stored passwords.
+    private bool _isRemovingPassword;
+
     public UserDirectory(CommandTable table, SecuritySection options)
     {
         Table = table;
@@ -116,10 +119,6 @@ internal sealed class UserDirectory
     public string? RequirePassHash =>
         _options.RequirePass is { Length: > 0 } password ? AclPassword.Hash(ByteText.Encode(password)) : null;
 
-    /// <summary>Whether "user default nopass" overrides requirepass, until an entry replicates that user.</summary>
-    public bool IsRequirePassPending =>
-        _options.RequirePass.Length > 0 && !UsesFile && AllowsAnonymous && !HasReplicatedPasswords(DefaultName);
-
     /// <summary>Records that the files have the effective rights of these users.</summary>
     public void MarkSaved(IEnumerable<AclUser> users)
     {
@@ -144,30 +143,31 @@ internal sealed class UserDirectory
         if (configured.Contains(hash))
             return needs;
 
-        bool isPasswordPending = name == DefaultName && IsRequirePassPending;
-        if (configured.Count > 0 && !isPasswordPending)
+        if (configured.Count > 0)
             needs |= LoginNeeds.OverriddenPasswords;
 
         return needs | LoginNeeds.StoredPassword;
     }
 
-    /// <summary>
-    /// The hashes that a replicated user inherits. requirepass counts even beside "user default nopass", because CONFIG
-    /// REWRITE writes that line for a default user that has no password yet.
-    /// </summary>
-    public IReadOnlyList<string> ConfiguredPasswordsOf(string name)
-    {
-        if (FindLocal(name) is { Passwords.Count: > 0 } local)
-            return local.Passwords;
+    /// <summary>The hashes that a replicated user inherits.</summary>
+    public IReadOnlyList<string> ConfiguredPasswordsOf(string name) => FindLocal(name)?.Passwords ?? [];
 
-        return name == DefaultName && RequirePassHash is { } hash ? [hash] : [];
+    /// <summary>The local users that the log has too, for <see cref="MemberPasswords"/>.</summary>
+    public IEnumerable<(string Name, IReadOnlyList<string> Hashes)> Announcement()
+    {
+        foreach ((string name, AclRights rights) in LocalUsers.Where(local => IsReplicated(local.Name)))
+        {
+            List<string> hashes = Replicated.InheritsPasswords(name) ? rights.Passwords : [];
+            if (name == DefaultName && _isRemovingPassword)
+                yield return (name, [MemberPasswords.NoPassword]);
+            else if (name != DefaultName || hashes.Count > 0) // every node has the default user
+                yield return (name, hashes);
+        }
     }
 
     /// <summary>Whether another node can open a link with these credentials of an ACL user.</summary>
     public bool AllowsPeerLogin(AclRights rights, string password) =>
-        rights.Accepts(AclPassword.Hash(ByteText.Encode(password)))
-        && Table.Find("raft.peer"u8) is { } peer
-        && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
+        rights.Accepts(AclPassword.Hash(ByteText.Encode(password))) && Replicated.AllowsLinks(rights);
 
     /// <summary>Whether changes to users go through the log, as they do on a member without an aclfile.</summary>
     public bool AreReplicated(NodeStatus status) => !UsesFile && status.State != NodeState.Uninitialized;
@@ -251,6 +251,7 @@ internal sealed class UserDirectory
             before = _local[DefaultName];
 
         _ = Rules.Apply(before, rules, out AclRights rights);
+        _isRemovingPassword = password.Length == 0;
         SetLocal(DefaultName, rights);
         MarkSaved([Default]);
     }
@@ -265,6 +266,9 @@ internal sealed class UserDirectory
         {
             DropSupersededProvisionalUser(name);
             AclRights? rights = EffectiveRightsOf(name);
+            if (name == DefaultName)
+                _isRemovingPassword &= Replicated.InheritsPasswords(name) && rights is { NeedsNoPassword: false };
+
             AclUser? user = _effective.GetValueOrDefault(name);
             if (rights is null)
             {

@@ -31,9 +31,10 @@ internal sealed class BackupCheck(SnapshotCheck loading, CancellationToken stop)
         LoadVerdict verdict = loading.Run(file, stop);
         string[] warnings = [.. Verdict.Warnings, .. verdict.Warnings];
         string? reason = Verdict.ReasonForVersion10 ?? verdict.ReasonForVersion10;
+        IReadOnlyList<SavedUser> users = [.. Verdict.Users.UnionBy(verdict.Users, user => user.Name)];
         if (verdict.Outcome > Verdict.Outcome)
             Verdict = verdict with { Reason = $"in group {group.ShortId}, {verdict.Reason}" };
 
-        Verdict = Verdict with { Warnings = warnings, ReasonForVersion10 = reason };
+        Verdict = Verdict with { Warnings = warnings, ReasonForVersion10 = reason, Users = users };
     }
 }

@@ -47,10 +47,14 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         stop.ThrowIfCancellationRequested();
         Prepare(contents, destinations);
         RequireGroupVersion();
+        string[]? usersBefore = _targets[0].ListUsers(); // all groups have the same
+        bool keepsPasswords = _targets.TrueForAll(target => target.KeepsPasswords() != false);
+        foreach (string warning in UserChanges.Predict(usersBefore, Verdict.Users, keepsPasswords))
+            Output(warning);
+
         Send(store, name, contents);
         context.Progress?.Show("waiting for the nodes to load the backup");
         _targets.ForEach(target => target.Check());
-        string[]? usersBefore = _targets[0].ListUsers(); // all groups have the same
         stop.ThrowIfCancellationRequested();
 
         // Assign the slots only after every group has verified its file. If the backup is corrupt, the groups keep
@@ -65,8 +69,11 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         foreach ((RestoreTarget target, string count) in _targets.Zip(keyCounts))
             Output($"  {BackupName.ShortId(target.Group.Id)} ({target.Group.Addresses[0]}): {count} keys");
 
-        if (UserChanges.Describe(usersBefore, _targets[0].ListUsers()) is { } changes)
+        string[]? usersAfter = _targets[0].ListUsers();
+        if (UserChanges.Describe(usersBefore, usersAfter) is { } changes)
             Output(changes);
+        if (UserChanges.DescribePasswords(usersBefore, usersAfter, Verdict.Users) is { } passwords)
+            Output(passwords);
 
         foreach (string warning in _targets[0].ListAccessWarnings())
             Output($"WARNING: {warning}");

@@ -63,6 +63,10 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     /// <summary>The lines of ACL LIST; null if this login may not read them, or the group does not reply.</summary>
     public string[]? ListUsers() => TryCall("ACL", "LIST")?.Items.Select(line => line.Text).ToArray();
 
+    /// <summary>Whether the group's version lets a restore keep present passwords; null if it does not say.</summary>
+    public bool? KeepsPasswords() => TryCall("INFO", "raft") is { } info
+        ? new RaftInfo(info.Text).Number("raft_group_version") >= GroupVersion.RetiredPasswords : null;
+
     /// <summary>The leader's warnings about passwords; none if this login may not read them.</summary>
     public IEnumerable<string> ListAccessWarnings()
     {

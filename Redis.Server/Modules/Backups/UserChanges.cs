@@ -1,12 +1,13 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Tells the operator how a restore has changed the users. It brings back the backup's passwords, including one that
+/// Tells the operator how a restore changes the users. It brings back the backup's passwords, including one that
 /// was revoked because it had leaked.
 /// </summary>
 internal static class UserChanges
 {
     private const string Warning = "WARNING: users are now as in the backup, which may undo a revocation";
+    private const string Separator = ". ";
     private const int MaxNames = 20;
 
     /// <summary>Compares two replies of ACL LIST; either is null if it was refused.</summary>
@@ -25,6 +26,61 @@ internal static class UserChanges
         return changes.Length > 0 ? Warning + changes : null;
     }
 
+    /// <summary>The warnings before a restore.</summary>
+    /// <param name="before">The reply of ACL LIST; null if it was refused.</param>
+    /// <param name="saved">The backup's users.</param>
+    /// <param name="keepsPasswords">Whether the cluster has <see cref="GroupVersion.RetiredPasswords"/>.</param>
+    public static IEnumerable<string> Predict(
+        IReadOnlyList<string>? before, IReadOnlyList<SavedUser> saved, bool keepsPasswords)
+    {
+        Dictionary<string, string[]> present = Parse(before ?? []);
+        bool IsOpenNow(string name) =>
+            present.GetValueOrDefault(name) is { } rules && rules.Contains("on") && rules.Contains("nopass");
+
+        // An inheriting user without a password keeps the present one, if there is such a user.
+        string opened = List("WARNING: the restore will leave users with no password",
+            from user in saved
+            where user.Rights is { IsEnabled: true, NeedsNoPassword: true } && !IsOpenNow(user.Name)
+            where !user.InheritsPasswords || (before is not null && !present.ContainsKey(user.Name))
+            select user.Name);
+        if (opened.Length > 0)
+            yield return opened[Separator.Length..];
+
+        bool hasPasswords = before is null || present.Values.Any(rules => rules.Any(rule => rule is ['#', ..]));
+        if (keepsPasswords || !hasPasswords)
+            yield break;
+
+        bool mayOpenDefault = !IsOpenNow(AclUser.DefaultName)
+            && !saved.Any(user => user is { Name: AclUser.DefaultName, Rights.NeedsNoPassword: false });
+        yield return "WARNING: below group version 12, a password that the backup does not set returns to the one "
+            + "that each node has read from its file"
+            + (mayOpenDefault ? ". Where that file had none for the default user, there will be no password" : "");
+    }
+
+    /// <summary>Says whose passwords apply after a restore; null if there are none, or they are not known.</summary>
+    public static string? DescribePasswords(
+        IReadOnlyList<string>? before, IReadOnlyList<string>? after, IReadOnlyList<SavedUser> saved)
+    {
+        Dictionary<string, string[]> old = Parse(before ?? []);
+        Dictionary<string, List<string>> ofBackup = saved.ToDictionary(one => one.Name, one => one.Rights.Passwords);
+        IEnumerable<string> origins =
+            from user in Parse(after ?? [])
+            let hashes = HashesIn(user.Value)
+            where hashes.Count > 0
+            group user.Key by OriginOf(user.Key, hashes) into names
+            orderby names.Key
+            select List(names.Key, names);
+        return string.Concat(origins) is { Length: > 0 } text ? text[Separator.Length..] : null;
+
+        string OriginOf(string name, HashSet<string> hashes) =>
+            hashes.SetEquals(ofBackup.GetValueOrDefault(name, [])) ? "Passwords as in the backup"
+            : hashes.SetEquals(HashesIn(old.GetValueOrDefault(name, []))) ? "Passwords as before the restore"
+            : "Passwords as in the configuration";
+    }
+
+    private static HashSet<string> HashesIn(string[] rules) =>
+        [.. rules.Where(rule => rule is ['#', ..]).Select(rule => rule[1..])];
+
     /// <summary>Each line is "user NAME RULE …".</summary>
     private static Dictionary<string, string[]> Parse(IReadOnlyList<string> lines) =>
         lines.Select(line => line.Split(' ')).ToDictionary(words => words[1], words => words[2..]);
@@ -41,6 +97,6 @@ internal static class UserChanges
             return "";
 
         string rest = names.Length > MaxNames ? $" and {names.Length - MaxNames} more" : "";
-        return $". {heading}: {string.Join(", ", names.Take(MaxNames))}{rest}";
+        return $"{Separator}{heading}: {string.Join(", ", names.Take(MaxNames))}{rest}";
     }
 }

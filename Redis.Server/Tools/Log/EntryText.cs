@@ -59,6 +59,7 @@ internal sealed class EntryText(string command, byte[] text)
         EntryPayload.Eviction => "(eviction)",
         EntryPayload.Options or EntryPayload.GroupOptions or EntryPayload.OptionChanges
             or EntryPayload.MemberMemory => "(options)",
+        EntryPayload.MemberPasswords => "(configured passwords)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Subscribers => "(subscribers)",
         EntryPayload.Version => "(group version)",

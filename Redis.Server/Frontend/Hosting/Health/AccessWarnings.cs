@@ -13,7 +13,7 @@ internal sealed class AccessWarnings(ModuleContext node, ILogger logger)
     private long _nextLogAt;
     private string? _logged;
 
-    /// <summary>The configured passwords that the node does not demand, each with its cure. Thread-safe.</summary>
+    /// <summary>The passwords that the node ignores or that could return, each with its cure. Thread-safe.</summary>
     public static Reading IgnoredPasswords(ModuleContext node)
     {
         UserDirectory users = node.Users;
@@ -26,7 +26,10 @@ internal sealed class AccessWarnings(ModuleContext node, ILogger logger)
             where one.User != users.Default || ofRequirePass is null
             where one.Saved.Passwords.Exists(hash => Ignores(one.User.Rights, hash))
             select Describe(users, one.User);
-        return Reading.Count([.. ofUsers.Prepend(ofRequirePass).OfType<string>().Take(MaxUsersNamed)]);
+        IEnumerable<string?> ofStored = users.UsesFile ? [] : users.Replicated.Names.Select(DescribeStored);
+        return Reading.Count([.. ofUsers.Prepend(ofRequirePass).Concat(ofStored).OfType<string>().Take(MaxUsersNamed)]);
+
+        string? DescribeStored(string name) => DescribeStoredPassword(node, name);
     }
 
     /// <summary>Why the node could not log in to the others again, although its links still work.</summary>
@@ -85,6 +88,32 @@ internal sealed class AccessWarnings(ModuleContext node, ILogger logger)
         return $"A configured password of the user '{name}' has no effect, because that user {present}. "
             + $"{CureFor(users, name)}. To drop it, run {(users.UsesFile ? "ACL SAVE" : "CONFIG REWRITE")}, or remove "
             + "it where it is configured";
+    }
+
+    /// <summary>A stored password applies at a node that configures none, even if the files have replaced it.</summary>
+    private static string? DescribeStoredPassword(ModuleContext node, string user)
+    {
+        ReplicatedUsers replicated = node.Users.Replicated;
+        if (!replicated.InheritsPasswords(user) || !replicated.TryFind(user, out AclRights? stored) || stored is null)
+            return null;
+
+        string name = ByteText.Decode(AclText.Bytes(user));
+        IReadOnlyList<string> configured = node.Users.ConfiguredPasswordsOf(user);
+        bool isUpdated = node.Group.AppliedVersion >= GroupVersion.RetiredPasswords;
+        string cure = $"run ACL SETUSER {name} resetpass >PASSWORD";
+        if (configured.Count == 0)
+        {
+            return isUpdated || stored.Passwords.Count == 0 ? null
+                : $"The user '{name}' has the passwords of an earlier configuration. If you have replaced them, {cure}";
+        }
+
+        bool isStale = stored.NeedsNoPassword || stored.Passwords.Except(configured).Any();
+        if (!isStale || (isUpdated && !replicated.Announced.Includes(node.Group.Self.NodeId, user, configured)))
+            return null;
+
+        return $"Without its configured password, the user '{name}' would "
+            + (stored.NeedsNoPassword ? "need none. " : "accept a replaced one again. ")
+            + (isUpdated ? "Give all members the new password" : "Let the group reach version 12") + $", or {cure}";
     }
 
     private static string CureFor(UserDirectory users, string name) =>

@@ -523,8 +523,8 @@ internal static class Conditions
     {
         Name = "RedisRaftPasswordIgnored",
         Severity = Warning,
-        Meaning = "A node's configuration has a password that the node does not demand",
-        Summary = terms => $"{terms.Node} does not demand a password that its configuration has",
+        Meaning = "A node ignores a configured password, or still stores a replaced one",
+        Summary = terms => $"{terms.Node} ignores a configured password, or still stores a replaced one",
         Action = "redis-raft-server status HOST:PORT names the user. Run ACL SETUSER with resetpass and that password, "
             + "or CONFIG REWRITE if you have revoked it.",
         Runbook = "troubleshooting.md#a-password-has-no-effect",

@@ -18,7 +18,6 @@ namespace Redis.Server.Frontend.Requests;
 /// MONITOR, SYNC and the like    waits for a barrier                             served
 /// a subscription                is checked at its position in the log           like any other subscription
 /// </code>
-/// A client that <see cref="ClientLogin.LacksRequirePass"/>, even an anonymous one, is treated as before version 11.
 /// </remarks>
 internal sealed class LoginGuard(PipelineContext node, ClientConnection client, RequestBarrier barrier)
 {
@@ -67,7 +66,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         int version = node.Group.AppliedVersion;
         _login = logins.VerdictFor(LoginUse.Request) == LoginVerdict.NeedsCheck ? login : null;
         _lacksHeaders = version < GroupVersion.OrderedRights && node.Logins.MayLackUsers;
-        bool isCheckedInLog = _login is { LacksRequirePass: false } && version >= GroupVersion.CurrentPasswords;
+        bool isCheckedInLog = _login is not null && version >= GroupVersion.CurrentPasswords;
         PasswordForHeader = isCheckedInLog ? login.Password : "";
     }
 

@@ -1,0 +1,296 @@
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Tests.Modules.Sharding;
+using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Tests.Frontend.Security;
+
+/// <summary>A password that the files have replaced does not return, and a restore leaves all nodes alike.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
+{
+    private const string Admin = "--user admin on >admin ~* &* +@all";
+    private const string Nodes = "--raft.cluster-user nodes --raft.cluster-password nodes";
+
+    private static readonly string[] Candidates = ["old", "new", "other", "any"];
+
+    private readonly TemporaryDirectory _directory = new();
+
+    public void Dispose() => _directory.Dispose();
+
+    // The argument has a password for each node. A dash stands for no line.
+    [TestCase("new", ExpectedResult = "new")]
+    [TestCase("old", ExpectedResult = "old")]
+    [TestCase("new new new", ExpectedResult = "new")]
+    [TestCase("new new old", ExpectedResult = "old")]
+    [TestCase("new - -", ExpectedResult = "old")]
+    [TestCase("new other", ExpectedResult = "")]
+    [LongInGate(DefaultCases = 3)]
+    public string WithoutItsLine_AUserHasThePasswords_ThatAllMembersDemandedLast(string edited)
+    {
+        Start(edited.Split(' ').Length, LineOf("app", "old"));
+        Administer("ACL SETUSER app +set");
+        foreach ((SimulatedNode node, string password) in Cluster.Nodes.Zip(edited.Split(' ')))
+            Restart(node, password == "-" ? "" : LineOf("app", password));
+
+        Assert.That(Accepted("app"), Is.EqualTo(edited.Replace("-", "old", StringComparison.Ordinal).Split(' ')));
+        RestartAll("");
+        return Accepted("app").Distinct().Single();
+    }
+
+    [Test]
+    public void AReplacedPassword_IsRefusedByANewNode_UntilTheFilesHaveItAgain([Values("app", "default")] string user)
+    {
+        Start(1, LineOf(user, "old"));
+        Administer($"ACL SETUSER {user} -flushall");
+        RestartAll(LineOf(user, "new"));
+        Cluster[1].Compact();
+        SimulatedNode added = Cluster.AddNode();
+        added.ConfigFile = _directory["added.conf"];
+        Restart(added, "");
+        Assert.That(Accepted(user), Is.All.EqualTo("new"));
+        Assert.That(Warnings(), Is.All.Empty);
+
+        RestartAll(LineOf(user, "old"));
+        RestartAll("");
+        Assert.That(Accepted(user), Is.All.EqualTo("old"));
+    }
+
+    [Test]
+    public void AMemberThatIsDown_KeepsItsPasswordStored_UntilItReturnsOrIsRemoved([Values] bool returns)
+    {
+        Start(3, LineOf("app", "old"));
+        Administer("ACL SETUSER app +set");
+        Cluster.RunFor(100);
+        Cluster[3].Crash();
+        Restart(Cluster[1], LineOf("app", "new"));
+        Restart(Cluster[2], LineOf("app", "new"));
+        Assert.That(Warnings(), Is.All.Contains("would accept a replaced one again"));
+
+        if (returns)
+            Restart(Cluster[3], LineOf("app", "new"));
+        else
+            Assert.That(Ask(Cluster.Leader, "RAFT.NODE REMOVE 3"), Is.EqualTo("OK"));
+
+        Cluster.RunFor(500);
+        Assert.That(Warnings(), Is.All.Empty);
+        Restart(Cluster[1], "");
+        Assert.That(Accepted("app"), Is.All.EqualTo("new"));
+    }
+
+    [Test]
+    public void RemovingRequirePass_DoesNotOpenTheDefaultUser_ButConfigSetDoes([Values(1, 2)] int nodes)
+    {
+        Start(nodes, "");
+        Administer("ACL SETUSER default -flushall");
+        RestartAll("requirepass new");
+        RestartAll("");
+        Assert.That(Accepted("default"), Is.All.EqualTo("new"));
+
+        RestartAll("requirepass new");
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            Assert.That(Cluster[1].Call("PING"), Does.StartWith("-NOAUTH"));
+            Assert.That(Ask(node, "CONFIG SET requirepass \"\""), Is.EqualTo("OK"));
+        }
+
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+        RestartAll("");
+        Assert.That(Cluster[1].Call("GET k"), Is.EqualTo("v"));
+    }
+
+    [Test]
+    public void ABackupAfterConfigSet_HasOnlyTheNewPassword()
+    {
+        Start(1, "requirepass old");
+        Administer("ACL SETUSER default -flushall", "CONFIG SET requirepass new");
+        byte[] backup = BackUp();
+        Assert.That(backup.AsSpan().IndexOf(AclText.Bytes(AclPassword.Hash("old"u8))), Is.Negative);
+
+        Cluster.Dispose();
+        Start(1, "");
+        Restore(backup);
+        Assert.That(Accepted("default"), Is.All.EqualTo("new"));
+    }
+
+    [Test]
+    public void AtVersion11_ANodeWarns_UntilTheVersionRises()
+    {
+        Start(1, LineOf("app", "old"), version: GroupVersion.RetiredPasswords - 1);
+        Administer("ACL SETUSER app +set");
+        Assert.That(Warnings(), Is.All.Empty);
+        RestartAll(LineOf("app", "new"));
+        Assert.That(Warnings(), Is.All.Contains("version 12"));
+        RestartAll("");
+        Assert.That(Warnings(), Is.All.Contains("earlier configuration"));
+
+        RestartAll(LineOf("app", "new"));
+        Cluster.VersionLimit = GroupVersion.Newest;
+        Cluster.RunFor(500);
+        RestartAll("");
+        Assert.That((Accepted("app")[0], Warnings()[0]), Is.EqualTo(("new", "")));
+    }
+
+    [Test]
+    public void WithAnAclFile_NoPasswordIsAnnounced()
+    {
+        File.WriteAllText(_directory["users.acl"], $"{LineOf("app", "old")}\nuser admin on >admin +@all");
+        Cluster = SimulatedCluster.Start(new() { Nodes = 1, Options = $"--aclfile {_directory["users.acl"]}" });
+        Administer("ACL SETUSER app +set", "CONFIG SET requirepass new");
+
+        Assert.That(ReplicatedUsers.Of(Cluster[1].Server.Context).Announced.ByNode, Is.Empty);
+    }
+
+    [Test]
+    public void EachGroup_RetiresAPassword_OnceItsOwnMembersHave()
+    {
+        using SimulatedShards shards = new(new() { Nodes = 1, Options = Admin }, "0:9999", "10000:16383");
+        shards.LinkAll();
+        void Reconfigure(int group, string options)
+        {
+            shards[group].Nodes[0].Options = options;
+            shards[group].Nodes[0].Restart();
+            shards.Cluster.RunFor(3000);
+        }
+
+        string[] Seen() => [.. shards.Groups.Select(group => AcceptedBy(group.Nodes[0], "app"))];
+        Reconfigure(0, $"--{LineOf("app", "old")}");
+        Reconfigure(1, $"--{LineOf("app", "old")}");
+        Assert.That(shards[0].Call("ACL SETUSER app +set"), Is.EqualTo("OK"));
+        Reconfigure(0, $"--{LineOf("app", "new")}");
+        Assert.That(shards[0].Call("ACL SETUSER app +del"), Is.EqualTo("OK"));
+        Assert.That(Seen(), Is.EqualTo(["new", "old"]));
+
+        Reconfigure(1, $"--{LineOf("app", "new")}");
+        Reconfigure(0, "");
+        Reconfigure(1, "");
+        Assert.That(Seen(), Is.All.EqualTo("new"));
+    }
+
+    [TestCase("app", "", "SETUSER app resetpass >new", ExpectedResult = "new")]
+    [TestCase("default", "", "SETUSER default resetpass >new", ExpectedResult = "new")]
+    [TestCase("app", "+set", "SETUSER app resetpass >new", ExpectedResult = "new")]
+    [TestCase("app", ">other", "SETUSER app resetpass >new", ExpectedResult = "old other")]
+    [TestCase("app", "", "SETUSER app off", ExpectedResult = "")]
+    [TestCase("app", "", "DELUSER app", ExpectedResult = "")]
+    [TestCase("app", "+set", "DELUSER app", ExpectedResult = "")]
+    [TestCase("default", "", "SETUSER default nopass", ExpectedResult = "old")]
+    [TestCase("guest", "", "SETUSER guest on >new", ExpectedResult = "")]
+    [LongInGate(DefaultCases = 3)]
+    public string AfterARestore_ANodeWhoseFileWasRewritten_IsLikeTheOthers(string user, string inBackup, string later)
+    {
+        Start(2, $"{LineOf("app", "old")}\n{LineOf("default", "old")}");
+        if (inBackup.Length > 0)
+            Administer($"ACL SETUSER {user} {inBackup}");
+
+        byte[] backup = BackUp();
+        Administer($"ACL {later}");
+        Assert.That(Ask(Cluster[2], "CONFIG REWRITE"), Is.EqualTo("OK"));
+        Restart(Cluster[2], File.ReadAllText(Cluster[2].ConfigFile!));
+        Restore(backup);
+
+        return Accepted(user).Distinct().Single();
+    }
+
+    [Test]
+    public void ARestore_KeepsAFirstPassword_ButUndoesALaterPermission()
+    {
+        Start(1, "");
+        Administer("ACL SETUSER default -flushall");
+        byte[] backup = BackUp();
+        Administer("ACL SETUSER default >new +flushall");
+        Restore(backup);
+
+        Assert.That(Accepted("default"), Is.All.EqualTo("new"));
+        Assert.That(Ask(Cluster[1], "ACL DRYRUN default FLUSHALL"), Does.Contain("no permissions"));
+    }
+
+    [TestCase("resetpass >old", ExpectedResult = "new")]
+    [TestCase("resetpass >old >new", ExpectedResult = "old new")]
+    [TestCase("-raft.peer", ExpectedResult = "new")]
+    public string ARestore_KeepsTheDefaultUser_OnlyIfTheNodesWouldBeLockedOut(string inBackup)
+    {
+        Start(1, "");
+        Administer($"ACL SETUSER default {inBackup}");
+        byte[] backup = BackUp();
+        Cluster.Dispose();
+        Start(2, "requirepass new", options: "");
+        Restore(backup);
+        RestartAll("requirepass new");
+
+        Administer("SET k v");
+        Assert.That(ReplicatedUsers.Of(Cluster[1].Server.Context).Announced.PeerPasswords, Is.Empty);
+        return Accepted("default").Distinct().Single();
+    }
+
+    [Test]
+    public void ADamagedFieldOfAnnouncements_IsRefused([Values("1\0", "x\n\napp\n\0", "1\n\napp\0")] string text)
+    {
+        RdbExtras extras = [];
+        extras.Add("raft-users-configured", AclText.Bytes(text));
+
+        Assert.Throws<FormatException>(() => new MemberPasswords().Restore(extras));
+    }
+
+    private static string LineOf(string user, string password) =>
+        user == "default" ? $"requirepass {password}" : $"user {user} on >{password} ~* +@read";
+
+    private static string Ask(SimulatedNode node, string request) =>
+        node.Connect().Pipeline("AUTH admin admin", request)[1];
+
+    private static string AcceptedBy(SimulatedNode node, string user) =>
+        string.Join(' ', Candidates.Where(password => node.Call($"AUTH {user} {password}") == "OK"));
+
+    private string[] Accepted(string user) =>
+        [.. Cluster.Nodes.Where(node => node.IsUp).Select(node => AcceptedBy(node, user))];
+
+    private string[] Warnings() => [.. Cluster.Nodes.Where(node => node.IsUp)
+        .Select(node => new RaftInfo(Ask(node, "INFO raft")).Field("raft_password_warning"))];
+
+    private void Start(int nodes, string file, string options = Nodes, int version = GroupVersion.Newest)
+    {
+        Cluster = new SimulatedCluster(new() { Nodes = nodes, Options = $"{Admin} {options}" })
+        {
+            VersionLimit = version,
+        };
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            node.ConfigFile = _directory[$"{node.Id}.conf"];
+            File.WriteAllText(node.ConfigFile, file);
+        }
+
+        Cluster.Form();
+    }
+
+    private void Restart(SimulatedNode node, string file)
+    {
+        File.WriteAllText(node.ConfigFile!, file);
+        node.Crash();
+        node.Start();
+        Cluster.RunUntil(() => node.IsLoaded && node.KnowsLeader);
+        Cluster.Converge();
+        Cluster.RunFor(50);
+    }
+
+    private void RestartAll(string file) => Cluster.Nodes.ToList().ForEach(node => Restart(node, file));
+
+    private byte[] BackUp()
+    {
+        Cluster[1].Compact();
+        return Cluster[1].ReadSnapshot();
+    }
+
+    private void Restore(byte[] backup)
+    {
+        string id = Ask(Cluster.Leader, "RAFT.RESTORE BEGIN REPLACE");
+        Administer($"RAFT.RESTORE PIECE {id} 0 {Request.Quote(backup)}", $"RAFT.RESTORE CHECK {id}",
+            $"RAFT.RESTORE END {id}");
+        Cluster.RunFor(100);
+    }
+
+    private void Administer(params string[] requests) =>
+        Assert.That(Array.ConvertAll(requests, request => Ask(Cluster.Leader, request)), Has.None.StartsWith("-"));
+}
