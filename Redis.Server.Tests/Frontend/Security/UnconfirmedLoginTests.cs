@@ -95,6 +95,21 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
         Assert.That((client.IsClosed, _admin.Call("GET k")), Is.EqualTo((true, "private")));
     }
 
+    [Test]
+    public void ASecondLogin_IsNotConfirmedByTheBarrierOfTheFirst([Values("AUTH", "HELLO 2 AUTH")] string login)
+    {
+        Administer("ACL SETUSER guest on >guest ~* +@all");
+        SimulatedClient client = Cluster[3].Connect();
+        Assert.That(client.Pipeline("AUTH guest guest", "GET k")[1], Is.EqualTo("private"));
+        ConnectToANodeThatMisses("ACL SETUSER app resetpass >new");
+        client.Send($"{login} app old", "MULTI", "SET k changed", "EXEC");
+        Cluster.RunFor(100);
+        Cluster.Network.Heal();
+        Cluster.RunFor(5000);
+
+        Assert.That((client.IsClosed, _admin.Call("GET k")), Is.EqualTo((true, "private")));
+    }
+
     [TestCase("MONITOR", "SETUSER app <old", false)]
     [TestCase("MONITOR", "DELUSER app", false)]
     [TestCase("MONITOR", "SETUSER app >new", true)]

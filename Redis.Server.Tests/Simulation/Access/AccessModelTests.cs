@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Simulation;
 internal sealed class AccessModelTests
 {
     [Test]
-    public void Clients_GetWhatTheModelOfUsersAllows_AndNothingElse([Values(1, 2, 3, 6)] int seed)
+    public void Clients_GetWhatTheModelOfUsersAllows_AndNothingElse([Values(1, 2, 4, 8)] int seed)
     {
         (int served, int refused) = AccessRun.Run(seed);
 

@@ -5,12 +5,14 @@ namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
 /// One seed of the model of users. An administrator grants and revokes, while clients with old and new passwords use
-/// all nodes, through one fault after another.
+/// all nodes, through one fault after another. The line of the user "cat" is also edited and removed.
 /// </summary>
 internal sealed class AccessRun : IDisposable
 {
     private const int Episodes = 6;
     private const int MaxClients = 30;
+
+    private static readonly string[] Names = ["ann", "ann", "bob", "cat", "cat", "default"];
 
     private readonly Random _random;
     private readonly SimulatedCluster _cluster;
@@ -27,15 +29,18 @@ internal sealed class AccessRun : IDisposable
     {
         _random = new Random(seed);
         _nodesAreAnn = _random.Next(3) == 0;
-        string options = string.Concat(UserModel.Configured.Select(user => $"--user {user.Key} {user.Value.Rules} "))
-            + $"--user admin on >admin ~* &* +@all --raft.follower-proxy {Pick("yes", "yes", "yes", "no")} "
+        string options = $"--user admin on >admin ~* &* +@all --raft.follower-proxy {Pick("yes", "yes", "yes", "no")} "
             + $"--raft.cluster-user {(_nodesAreAnn ? "ann" : "nodes")} --raft.cluster-password p0";
         _cluster = new SimulatedCluster(new ClusterSettings { Seed = seed, Options = options, Trace = trace })
         {
-            VersionLimit = Pick(GroupVersion.Newest, GroupVersion.Newest, GroupVersion.WholeSnapshots),
+            VersionLimit = Pick(GroupVersion.Newest, GroupVersion.Newest, GroupVersion.Newest,
+                GroupVersion.CurrentPasswords, GroupVersion.WholeSnapshots),
+            Options = OptionsOf(UserModel.Configured),
         };
         _cluster.Trace($"group version {_cluster.VersionLimit}, {options}");
     }
+
+    private bool RetiresPasswords => _cluster.VersionLimit >= GroupVersion.RetiredPasswords;
 
     /// <returns>How many accesses and refusals were checked.</returns>
     /// <exception cref="SimulationException">A rule is broken.</exception>
@@ -81,13 +86,18 @@ internal sealed class AccessRun : IDisposable
         _cluster.Dispose();
     }
 
+    private static string OptionsOf(ImmutableSortedDictionary<string, ModelUser> lines) =>
+        string.Join(' ', lines.Select(user => $"--user {user.Key} {user.Value.Rules}"));
+
     private T Pick<T>(params IReadOnlyList<T> choices) => choices[_random.Next(choices.Count)];
 
     private void RunEpisode()
     {
         ChangeAndUse();
         Settle();
-        Action fault = Pick<Action>(Restart, Restart, RestartAll, Partition, Lag, Join, BackUpOrRestore);
+        Action fault = Pick<Action>(
+            Restart, Restart, RestartAll, Partition, Partition, Lag, Join, EditLines, EditLines,
+            BackUpOrRestore, BackUpOrRestore);
         _cluster.Trace($"episode {fault.Method.Name}");
         fault();
         UseNodes();
@@ -145,6 +155,43 @@ internal sealed class AccessRun : IDisposable
         _cluster.RunUntil(() => node.Voters == _cluster.Nodes.Count);
     }
 
+    private void EditLines()
+    {
+        if (!_model.Lines.TryGetValue("cat", out ModelUser? line))
+            return;
+
+        ModelUser? user = _model.Users.GetValueOrDefault("cat");
+        if (user is { HasOwnPasswords: true } && RetiresPasswords && _random.Next(2) == 0)
+        {
+            RestartWith(_model.Lines.SetItem("cat", user), [Pick(_cluster.Nodes)]); // as after CONFIG REWRITE
+            return;
+        }
+
+        ImmutableList<string> passwords = [$"p{_model.Newest + 1}"];
+        _model.Change(
+            user is { HasOwnPasswords: false }
+                ? _model.Users.SetItem("cat", user with { Passwords = passwords }) : _model.Users,
+            () => RestartWith(_model.Lines.SetItem("cat", line with { Passwords = passwords }), _cluster.Nodes));
+
+        // At version 11, the replaced password would return, and the nodes only warn of that.
+        bool isSafe = _cluster.VersionLimit != GroupVersion.CurrentPasswords;
+        if (user is { IsStored: true } && isSafe && _random.Next(2) == 0)
+            RestartWith(_model.Lines.Remove("cat"), _cluster.Nodes);
+    }
+
+    private void RestartWith(ImmutableSortedDictionary<string, ModelUser> lines, IReadOnlyList<SimulatedNode> nodes)
+    {
+        _model.Lines = lines;
+        _cluster.Options = OptionsOf(lines);
+        foreach (SimulatedNode node in nodes)
+        {
+            BeginFault(node);
+            node.Crash();
+            StartCutOff(node);
+            Settle();
+        }
+    }
+
     private void StartCutOff(SimulatedNode node)
     {
         _cluster.Network.Partition(node.Id);
@@ -165,7 +212,7 @@ internal sealed class AccessRun : IDisposable
         string id = Administer("RAFT.RESTORE BEGIN REPLACE");
         Administer($"RAFT.RESTORE PIECE {id} 0 {Request.Quote(file)}");
         Administer($"RAFT.RESTORE CHECK {id}");
-        _model.Change(users, () =>
+        _model.Change(_model.Restored(users, RetiresPasswords), () =>
         {
             Administer($"RAFT.RESTORE END {id}");
             _cluster.RunFor(100); // a restore promises nothing until the nodes have applied it
@@ -200,7 +247,7 @@ internal sealed class AccessRun : IDisposable
     {
         for (int left = _random.Next(1, 4); left > 0; left--)
         {
-            ChangeUser(Pick("ann", "ann", "bob", "default"));
+            ChangeUser(Pick(Names));
             Administer($"PUBLISH a {_model.Acknowledged}");
             Administer($"PUBLISH b {_model.Acknowledged}");
             UseNodes();
@@ -228,7 +275,7 @@ internal sealed class AccessRun : IDisposable
 
         // The server refuses a change that would lock the nodes out.
         bool isOfNodes = _nodesAreAnn && name == "ann";
-        switch (_random.Next(10))
+        switch (_random.Next(name == "cat" ? 30 : 10)) // its passwords should mostly be left to its line
         {
             case 0 when name == "default":
                 Set(user with { Passwords = [] }, next => next.PasswordRules);
@@ -252,8 +299,14 @@ internal sealed class AccessRun : IDisposable
                 break;
         }
 
-        void Set(ModelUser next, Func<ModelUser, string> rules) =>
-            _model.Change(_model.Users.SetItem(name, next), () => Administer($"ACL SETUSER {name} {rules(next)}"));
+        void Set(ModelUser next, Func<ModelUser, string> rules)
+        {
+            string request = $"ACL SETUSER {name} {rules(next)}";
+            bool setsPasswords = request.Contains('>') || request.Contains("nopass", StringComparison.Ordinal)
+                || _cluster.VersionLimit < GroupVersion.CurrentPasswords;
+            ModelUser stored = next with { IsStored = true, HasOwnPasswords = next.HasOwnPasswords || setsPasswords };
+            _model.Change(_model.Users.SetItem(name, stored), () => Administer(request));
+        }
     }
 
     private string Administer(string request)
@@ -279,11 +332,14 @@ internal sealed class AccessRun : IDisposable
 
     private ModelClient Connect(SimulatedNode node)
     {
-        string name = Pick("ann", "ann", "bob", "default");
+        string name = Pick(Names);
         int version = Pick(0, _random.Next(_model.Newest + 1), _model.Newest, _model.Newest);
         ImmutableList<string> passwords = _model.History(name, version).First()?.Passwords ?? ["wrong"];
         string password = passwords.IsEmpty ? Pick("", "", "any") : Pick<string>(passwords);
-        _clients.Add(new(_model, node, name, password, _random.Next(3) == 0) { IsInFault = IsAffected(node) });
+
+        bool logsInAgain = password.Length > 0 && _random.Next(3) == 0;
+        ModelClient? first = logsInAgain ? _clients.FindLast(one => one.Node == node && one.MayLogInAgain) : null;
+        _clients.Add(new(_model, node, name, password, _random.Next(3) == 0, first) { IsInFault = IsAffected(node) });
         if (_clients.Count > MaxClients)
             _clients[^(MaxClients + 1)].Dispose();
 

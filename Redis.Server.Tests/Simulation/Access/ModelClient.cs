@@ -13,6 +13,11 @@ internal sealed class ModelClient : IDisposable
     private readonly string _user;
     private readonly string _password;
     private readonly int _loginSentAt;
+
+    // The confirmed login whose connection this one has taken over.
+    private readonly ModelClient? _first;
+    private bool _isConfirmed;
+    private bool _isTakenOver;
     private int? _loggedInAt;
     private bool _isLoginRefused;
 
@@ -22,12 +27,14 @@ internal sealed class ModelClient : IDisposable
     private bool _wasInFault;
 
     /// <summary>An empty password sends no login.</summary>
-    public ModelClient(UserModel model, SimulatedNode node, string user, string password, bool usesHello)
+    public ModelClient(
+        UserModel model, SimulatedNode node, string user, string password, bool usesHello, ModelClient? first)
     {
-        (_model, _user, _password) = (model, user, password);
+        (_model, _user, _password, _first) = (model, user, password, first);
+        first?._isTakenOver = true;
         _process = node.Process;
         _loginSentAt = model.Acknowledged;
-        _connection = node.Connect();
+        _connection = first?._connection ?? node.Connect();
         _connection.Received = reply => OnReply(SimulatedClient.Format(reply));
         _connection.Ended = OnEnded;
         if (password.Length > 0)
@@ -36,7 +43,9 @@ internal sealed class ModelClient : IDisposable
 
     public SimulatedNode Node => _connection.Node;
 
-    public bool CanSend => !_connection.IsClosed && _channel is null && !_isLoginRefused;
+    public bool CanSend => !_connection.IsClosed && _channel is null && !_isLoginRefused && !_isTakenOver;
+
+    public bool MayLogInAgain => _isConfirmed && CanSend && IsIdle;
 
     public bool IsIdle => _connection.IsClosed || _checks.Count == 0;
 
@@ -87,11 +96,19 @@ internal sealed class ModelClient : IDisposable
     /// <summary>Called once all nodes have caught up.</summary>
     public void CheckSurvival()
     {
-        if (_loggedInAt is not null && !_connection.IsClosed && !MayHaveLoggedIn(_user, _password))
+        if (_loggedInAt is null || _connection.IsClosed || _isTakenOver)
+            return;
+        if (!MayHaveLoggedIn(_user, _password))
             throw Failure("revoked login survives", "its node has caught up");
+
+        _isConfirmed = true;
     }
 
-    public void Dispose() => _connection.Dispose();
+    public void Dispose()
+    {
+        if (!_isTakenOver)
+            _connection.Dispose();
+    }
 
     private static bool IsDenial(string reply) =>
         ((string[])["NOPERM", "NOAUTH", "WRONGPASS", "ACL failure", "previous errors"])
@@ -132,12 +149,15 @@ internal sealed class ModelClient : IDisposable
 
     private void CheckAccess(string[] grants, int sentAt, string what, string rule = "revoked permission")
     {
-        // After a refused login, the pipelined requests run as the default user. The refusal may have been lost.
+        // After a refused login, the pipelined requests run as the earlier user. The refusal may have been lost.
         List<(string Name, string Password)> logins = _isLoginRefused ? [] : [(_user, _password)];
-        if (_loggedInAt is null)
+        if (_loggedInAt is null && _first is null)
             logins.Add(("default", ""));
 
         logins.RemoveAll(login => !MayHaveLoggedIn(login.Name, login.Password));
+        if (_loggedInAt is null && _first is not null)
+            logins.Add((_first._user, _first._password));
+
         if (logins.Count == 0)
             throw Failure("revoked password", what);
         if (!logins.Exists(login => _model.History(login.Name, sentAt).Any(user => Has(user, grants))))
