@@ -94,7 +94,8 @@ public sealed record RaftOptions
 
     /// <summary>
     /// How many entries stay in the log although a snapshot covers them, so that a slightly lagging follower needs no
-    /// snapshot. 0 or more, default 10000.
+    /// snapshot. 0 or more, default 10000. For a follower that is catching up after a snapshot, the leader keeps more:
+    /// up to four times the snapshot's size, or 4 MiB if that is more.
     /// </summary>
     public int KeptEntries { get; init; } = 10_000;
 

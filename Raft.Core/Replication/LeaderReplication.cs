@@ -13,6 +13,9 @@ internal sealed class LeaderReplication(
     RaftState state, AppendSender sender, SnapshotSender snapshots, CommitIndexSender commitIndex,
     LeaderQuiescence quiescence)
 {
+    // A host may be silent for this many election timeouts while it stores and loads a large snapshot.
+    private const int MaxLoadingTimeouts = 60;
+
     private Leadership Leadership => state.Leadership!;
 
     private bool IsLeaseRenewalDue => state.Options.LeaseReads && !quiescence.IsIdle
@@ -59,7 +62,11 @@ internal sealed class LeaderReplication(
     public void Periodic()
     {
         foreach (Peer peer in Leadership.Peers)
+        {
             peer.Tick(state.Now, quiescence.HeartbeatIntervalOf(peer));
+            peer.IsCatchingUp = peer.IsCatchingUp && MayStillCatchUp(peer);
+            peer.Monitor.OnTick(state, peer);
+        }
 
         if (state.Now - Leadership.QuorumContact(state.Now) >= state.Options.ElectionTimeout)
         {
@@ -142,6 +149,9 @@ internal sealed class LeaderReplication(
         peer.Snapshot!.IsForced = true;
         return true;
     }
+
+    private bool MayStillCatchUp(Peer peer) => peer.Match < state.Committed
+        && peer.RespondedWithin(state.Now, MaxLoadingTimeouts * state.Options.ElectionTimeout);
 
     private void SendPeriodicHeartbeat(Peer peer)
     {

@@ -148,6 +148,14 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public SnapshotProgress? Snapshot { get; private set; }
 
     /// <summary>
+    /// Whether the peer has begun to receive a snapshot, and has not yet caught up with the entries after it.
+    /// <see cref="Compaction"/> keeps those entries.
+    /// </summary>
+    public bool IsCatchingUp { get; set; }
+
+    public PeerMonitor Monitor { get; } = new(now);
+
+    /// <summary>
     /// The index that ends the current catch-up round (thesis, section 4.2.1). A non-voter that reaches it within an
     /// election timeout is promoted. For a voter, <see cref="WitnessReplication"/> uses it to detect lag.
     /// </summary>

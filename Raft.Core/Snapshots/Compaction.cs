@@ -5,6 +5,16 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class Compaction(RaftState state)
 {
+    private const long MinCatchUpBytes = 4 << 20;
+
+    /// <summary>
+    /// How far a peer may fall behind while it catches up, in payload bytes plus 64 per entry. If its link is faster
+    /// than the writes, it misses less than a snapshot's size during the transfer, and gains ground afterwards. The
+    /// factor allows for small entries, which count for up to three times their size on the link.
+    /// </summary>
+    public static long MaxCatchUpBytes(long snapshotBytes) =>
+        Math.Max(MinCatchUpBytes, 4 * Math.Min(snapshotBytes, long.MaxValue / 4));
+
     public void SnapshotTaken(SnapshotId id)
     {
         // A new snapshot may end at the same entry as the previous one, yet differ in its bytes. The new file has
@@ -22,6 +32,7 @@ internal sealed class Compaction(RaftState state)
         state.Configurations.CompactThrough(index);
 
         long through = LastIndexToDiscard(index);
+        through = LimitToPeersCatchingUp(through, id);
         Check.That(through <= index, "only entries that the snapshot covers are discarded");
         if (through > state.Log.Base.Index)
             state.Log.CompactThrough(new EntryId(state.Log.TermAt(through), through));
@@ -60,6 +71,37 @@ internal sealed class Compaction(RaftState state)
         }
 
         return through;
+    }
+
+    /// <summary>
+    /// Keeps what a peer needs after its snapshot. Otherwise a peer that takes longer to catch up than the leader takes
+    /// to fill its log would get snapshots without end. A peer that has fallen too far behind gets the new snapshot.
+    /// </summary>
+    private long LimitToPeersCatchingUp(long tailBase, SnapshotId snapshot)
+    {
+        long through = tailBase;
+        foreach (Peer peer in state.Leadership?.Peers ?? [])
+        {
+            long reached = peer.Snapshot?.Id.Last.Index ?? peer.Match;
+            if (peer.Snapshot is null && reached >= tailBase)
+                peer.IsCatchingUp = false;
+            else if (peer.IsCatchingUp && reached < through && IsWithinReach(reached, snapshot))
+                through = reached;
+        }
+
+        return through;
+    }
+
+    private bool IsWithinReach(long reached, SnapshotId snapshot)
+    {
+        if (reached < state.Log.Base.Index)
+            return false;
+
+        long left = MaxCatchUpBytes(snapshot.Size);
+        for (long index = snapshot.Last.Index; index > reached && left >= 0; index--)
+            left -= state.Log.SizeOf(index) + StateMachineFeed.EntryOverhead;
+
+        return left >= 0;
     }
 
     /// <summary>

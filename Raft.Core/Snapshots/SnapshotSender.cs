@@ -79,6 +79,7 @@ internal sealed class SnapshotSender(RaftState state)
         if (peer.Snapshot is not { } progress || progress.Id != reply.Snapshot)
             return;
 
+        peer.IsCatchingUp = true;
         if (reply.Installed)
         {
             peer.Acknowledge(progress.Id.Last.Index, progress.Id.Last, reply.Round);

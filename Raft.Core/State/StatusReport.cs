@@ -54,6 +54,12 @@ internal static class StatusReport
 
         foreach (PeerStatus peer in peers.Where(static peer => peer.IsWiped))
             yield return ChangedStore(peer.Id);
+
+        foreach (Peer peer in state.Leadership?.Peers ?? [])
+        {
+            if (peer.Monitor.FindWarning(state, peer) is { } warning)
+                yield return warning;
+        }
     }
 
     private static string ChangedStore(int nodeId) =>
