@@ -198,17 +198,32 @@ public sealed class DiskBudget
     /// The number of entries that an outside reader, such as an archiver, still needs. They are kept too, up to half of
     /// <see cref="LogLimit"/>.
     /// </param>
-    internal void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
+    /// <returns>Whether the log has kept more than that tail, for a follower that is catching up.</returns>
+    internal bool SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
     {
         RaftOptions configured = server.Options;
-        server.Options = LimitKeptEntries(configured, id.Last.Index, keepsTail, retained);
+        RaftOptions limited = LimitKeptEntries(configured, id.Last.Index, keepsTail, retained);
+        server.Options = limited;
         server.SnapshotTaken(id);
         server.Options = configured;
+
+        // Raft bounds the entries for such a follower by the snapshot's size, but knows nothing of the disk.
+        long tailBase = id.Last.Index - limited.KeptEntries;
+        long affordable = keepsTail ? Math.Min(CatchUpLimit(id.Size), SpaceForLog / 4 * 3) : 0;
+        if (Log.Base.Index < Math.Min(tailBase, id.Last.Index - Log.CountEntriesThatFit(affordable, id.Last.Index)))
+            server.CompactLog(tailBase);
 
         Log.LookForRoom(); // measures the free space again, and deletes spare segment files if it is low
         _hasLastSnapshotSucceeded = true;
         EstimateRequiredSpace();
+        return Log.Base.Index < tailBase;
     }
+
+    /// <summary>
+    /// The size to which the log may grow for a follower that needs a snapshot. If its link is faster than the writes,
+    /// less than the snapshot's size is written during the transfer. Thread-safe.
+    /// </summary>
+    internal long CatchUpLimit(long snapshotBytes) => Math.Min(LogLimit + (2 * snapshotBytes), SpaceForLog);
 
     /// <summary>Returns the options with which a compaction keeps no more entries than the disk can spare.</summary>
     private RaftOptions LimitKeptEntries(RaftOptions options, long snapshotIndex, bool keepsTail, long retained)

@@ -81,7 +81,8 @@ public sealed class SnapshotManager
                 return false;
 
             long limit = _format.MaxLogBytes;
-            return limit > 0 && _replica.Read(static (_, log) => log.FileSize, otherwise: 0L) > limit;
+            long size = _replica.Read(static (_, log) => log.FileSize, otherwise: 0L);
+            return limit > 0 && size - _schedule.CatchUpBytes > limit;
         }
     }
 
@@ -371,7 +372,8 @@ public sealed class SnapshotManager
 
         // Compaction reads the time of the snapshot's last entry. The log returns this value if that entry is damaged.
         _replica.Files!.Log!.SnapshotTime = _capturedTime;
-        _replica.Disk.SnapshotTaken(server, id, _keepsTail, RetainedCount(id.Last.Index));
+        bool isFollowerCatchingUp = _replica.Disk.SnapshotTaken(server, id, _keepsTail, RetainedCount(id.Last.Index));
+        _schedule.OnCompacted(isFollowerCatchingUp);
         Reported?.Invoke(server, id);
     }
 

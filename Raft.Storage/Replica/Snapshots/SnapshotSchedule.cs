@@ -27,12 +27,14 @@ internal enum SnapshotUrgency
 /// <para>
 /// The log's "share of the disk" is the size that the disk allows it (SpaceForLog). Its "limit" is the configured size,
 /// capped at that share. Its "hard limit" is 4 times the limit, but at most 25% above the share. A "transfer" is the
-/// sending of the latest snapshot to a follower.
+/// sending of the latest snapshot to a follower. The entries that a compaction has kept for a follower that is catching
+/// up count only against the share of the disk.
 /// </para>
 /// Unless a failure or a check at the top of GetUrgency rules a snapshot out, the first matching row applies:
 /// <code>
 /// mode       condition                                                      urgency
-/// by size    the log is over its hard limit                                 Immediate
+/// both       the log is within DiskBudget.CatchUpLimit, during a transfer   None
+/// by size    it is over its hard limit                                      Immediate
 /// by size    it is over its limit, during a transfer or a reader's lag      None
 /// by size    it is 50% over its limit, or over its share of the disk        Immediate
 /// by size    it is over its limit                                           InTurn
@@ -72,8 +74,13 @@ internal sealed class SnapshotSchedule(
     private long _latestIndex;
     private long _latestSize;
 
+    private long _catchUpBytes;
+
     /// <inheritdoc cref="SnapshotManager.ConsecutiveFailures"/>
     public int ConsecutiveFailures { get; private set; }
+
+    /// <summary>The log's size after the last compaction, if that kept entries for a follower; otherwise 0.</summary>
+    public long CatchUpBytes => Volatile.Read(ref _catchUpBytes);
 
     private long Now => options.TimeProvider.Milliseconds();
 
@@ -94,8 +101,12 @@ internal sealed class SnapshotSchedule(
         _replayCost.OnWritten();
     }
 
+    public void OnCompacted(bool isFollowerCatchingUp) =>
+        Volatile.Write(ref _catchUpBytes, isFollowerCatchingUp ? replica.Files!.Log!.FileSize : 0);
+
     public void OnLoaded(SnapshotId latest)
     {
+        Volatile.Write(ref _catchUpBytes, 0);
         SetLatest(latest);
         _replayCost.OnLoaded(latest.Size);
     }
@@ -157,8 +168,14 @@ internal sealed class SnapshotSchedule(
         if (urgency == SnapshotUrgency.None && IsOptionalDue(size))
             return SnapshotUrgency.Optional;
 
-        return urgency;
+        return urgency == SnapshotUrgency.Immediate && MayAwaitTransfer(size) ? SnapshotUrgency.None : urgency;
     }
+
+    // A limit that is small beside the snapshot would otherwise restart every transfer before it has ended.
+    private bool MayAwaitTransfer(long size) =>
+        size - CatchUpBytes <= replica.Disk.CatchUpLimit(Volatile.Read(ref _latestSize))
+        && size <= replica.Disk.SpaceForLog
+        && replica.Read(static server => server.IsSendingSnapshot, otherwise: false);
 
     private SnapshotUrgency UrgencyByGrowth(long interval, long size)
     {
@@ -186,23 +203,22 @@ internal sealed class SnapshotSchedule(
     /// </summary>
     private SnapshotUrgency UrgencyBySize(long size)
     {
-        // limit <= urgentSize <= hardLimit. With a limit of 100 MB on a large disk, they are 100, 150 and 400 MB.
+        // With a limit of 100 MB on a large disk, a snapshot is due at 100, urgent at 150, and forced at 400 MB.
         long limit = replica.Disk.LogLimit;
-        if (size <= limit || !MayRetry())
+        long space = replica.Disk.SpaceForLog;
+        long counted = size - CatchUpBytes;
+        if ((counted <= limit && size <= space) || !MayRetry())
             return SnapshotUrgency.None;
 
         // The hard limit is at most 25% above the log's share of the disk.
-        long space = replica.Disk.SpaceForLog;
-        long hardLimit = Math.Min(TransferLimitFactor * limit, space + (space / 4));
-        if (size > hardLimit)
+        if (counted > TransferLimitFactor * limit || size > space + (space / 4))
             return SnapshotUrgency.Immediate;
 
         if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), otherwise: false))
             return SnapshotUrgency.None;
 
         // The member waits for its turn until the log is 50% over its limit, or fills its share of the disk.
-        long urgentSize = Math.Min(limit + (limit / 2), space);
-        return size > urgentSize ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
+        return counted > limit + (limit / 2) || size > space ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
     }
 
     private bool IsOptionalDue(long size)

@@ -122,6 +122,47 @@ public sealed class SnapshotPolicyTests
         Assert.That(SnapshotsOf(away).ReceivedCount, Is.EqualTo(snapshots));
     }
 
+    /// <summary>The snapshot has about 200 KB, and the link carries 100 KB a second.</summary>
+    [TestCase("auto", 85)]
+    [TestCase("20kb", 70)]
+    [TestCase("auto", 150)]
+    [LongInGate]
+    public void AFollowerOnASlowLink_CatchesUp_OrElseTheLogStaysBounded(string limit, int loadPercent)
+    {
+        const int keys = 100, writes = 1200;
+        using SimulatedCluster cluster = Start($"--raft.log-auto-min-size 20kb --{Limit} {limit}");
+        SimulatedNode leader = cluster.Leader, slow = cluster.Followers[0];
+        slow.Crash();
+        Write(cluster, keys);
+        leader.Compact();
+        cluster.Network.Throttle(leader.Id, slow.Id, bytesPerSecond: 100_000);
+        slow.Start();
+
+        using SimulatedClient client = leader.Connect();
+        byte[] value = new byte[ValueBytes / 4 * 3];
+        TimeSpan began = cluster.Now, interval = TimeSpan.FromMilliseconds(2150.0 / loadPercent);
+        long largestLog = 0, takenBefore = SnapshotsOf(leader).TakenCount;
+        for (int i = 1; i <= writes; i++)
+        {
+            cluster.Random.NextBytes(value);
+            Assert.That(client.Call($"SET key{i % keys} {Convert.ToBase64String(value)}"), Does.Contain("OK"));
+            cluster.RunFor((int)Math.Max(0, (began + (i * interval) - cluster.Now).TotalMilliseconds));
+            largestLog = Math.Max(largestLog, leader.Server.Host.Consensus.Read((_, log) => log.FileSize, 0L));
+        }
+
+        Assert.That(largestLog, Is.LessThan(10 * keys * ValueBytes));
+        if (loadPercent < 100)
+        {
+            Assert.That(leader.LastIndex - slow.LastIndex, Is.LessThan(10));
+            Assert.That(SnapshotsOf(slow).ReceivedCount, Is.InRange(1, 2));
+        }
+
+        // A compaction normally keeps a quarter of the limit.
+        int growth = (limit == "auto" ? 2 * keys * ValueBytes : 20 * 1024) / 4 * 3;
+        Assert.That(SnapshotsOf(leader).TakenCount - takenBefore, Is.AtMost((writes * ValueBytes / growth) + 1),
+            "the entries that are kept for the follower cause no further snapshots");
+    }
+
     [Test]
     public void ASnapshotInProgress_GivesWayToTheLeaders_WithoutFailing()
     {
