@@ -8,9 +8,12 @@ namespace Raft.Core;
 public interface ISimpleRaftHost
 {
     /// <summary>
-    /// Sends a message, without waiting or throwing if the node is down. Messages may be lost, repeated or reordered.
+    /// Sends a message, without waiting. Messages may be lost, repeated or reordered, so drop one whose receiver is
+    /// down or unknown, and never throw.
     /// </summary>
-    /// <param name="to">The receiver's id.</param>
+    /// <param name="to">
+    /// The receiver's id. A reply may go to a node that <see cref="SimpleRaftServer.AddressOf"/> does not know.
+    /// </param>
     /// <param name="message">The bytes for one call of its <see cref="SimpleRaftServer.Receive"/>.</param>
     void Send(int to, ReadOnlySpan<byte> message);
 
@@ -37,7 +40,10 @@ public interface ISimpleRaftHost
 /// </summary>
 public interface ISimpleRaftSnapshotHost : ISimpleRaftHost
 {
-    /// <summary>Returns the state that results from all commands applied so far, in at most 1 GiB.</summary>
+    /// <summary>
+    /// Returns the state that results from all commands applied so far. The step waits while these bytes are copied
+    /// and stored, so a state of more than some tens of megabytes needs a longer election timeout.
+    /// </summary>
     byte[] SaveState();
 
     /// <summary>Replaces the whole state with one that this or another node has saved.</summary>

@@ -20,7 +20,7 @@ public sealed class RaftServer
     private const int TicksPerHeartbeat = 4;
 
     // The bound of a term and of the clock's ticks, so that adding to them cannot overflow.
-    private const long MaxCounter = long.MaxValue - (long.MaxValue / 4);
+    internal const long MaxCounter = long.MaxValue - (long.MaxValue / 4);
 
     private readonly RaftState _state;
     private readonly Election _election;

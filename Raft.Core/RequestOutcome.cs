@@ -6,7 +6,7 @@ public enum RequestOutcome
     /// <summary>The request may or may not take effect, now or later. Do not report it as failed.</summary>
     Unknown,
 
-    /// <summary>The command or change is committed and applied, or the state may be read now.</summary>
+    /// <summary>The request has taken effect and is applied, or the state may be read now.</summary>
     Succeeded,
 
     /// <summary>The request had no effect. Send it to <see cref="SimpleRaftServer.Leader"/>.</summary>

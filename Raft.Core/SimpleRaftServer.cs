@@ -21,11 +21,14 @@ public sealed class SimpleRaftServer
     private readonly HeldOutputs _outputs;
     private readonly HostState _state;
     private readonly MemberChanges _changes;
+    private readonly HandOvers _handOvers;
+    private readonly Recovery _recovery;
     private readonly TimeSpan _requestTimeout;
 
     private LogEntry[] _receivedEntries = [];
     private (string? Reason, TimeSpan Until) _refusal;
     private TimeSpan? _lastStep;
+    private long _clockOffset;
     private Phase _phase;
     private Exception? _failure;
 
@@ -33,7 +36,7 @@ public sealed class SimpleRaftServer
     /// <param name="nodeId">The node's id, 1 or more. A node that has lost its storage needs a new one.</param>
     /// <param name="host">The callbacks. Their state machine starts empty.</param>
     /// <param name="stored">
-    /// All that the host has stored. Without any bytes, the node waits for <see cref="Bootstrap"/> or a leader.
+    /// All that the host has stored. Without any bytes, the node waits for a bootstrap or a leader.
     /// </param>
     /// <param name="random">
     /// Usually <c>Random.Shared</c>. It also yields ids, so a simulation must not use a seed for two starts.
@@ -60,6 +63,8 @@ public sealed class SimpleRaftServer
         _server = new RaftServer(nodeId, options, _stored.Log, _outputs, random, _stored.Restart);
         _state = new HostState(host, _server, _stored, _outputs);
         _changes = new MemberChanges(_server, _outputs);
+        _handOvers = new HandOvers(_server, _outputs);
+        _recovery = new Recovery(_server, _stored, _outputs, random);
     }
 
     private enum Phase { Collecting, Persisting, Releasing, Stopped }
@@ -67,11 +72,29 @@ public sealed class SimpleRaftServer
     /// <summary>This node's id.</summary>
     public int NodeId => _server.NodeId;
 
-    /// <summary>The leader's id, or 0 if none is known. It is a hint for clients, and may be out of date.</summary>
+    /// <summary>
+    /// The leader's id, or 0 if none is known. It is a hint for clients, and may be out of date. To find out whether
+    /// this node may act as the leader, use <see cref="LeadingTerm"/>.
+    /// </summary>
     public int Leader => _server.Leader;
+
+    /// <summary>
+    /// The term in which this node leads, once it has applied all commands of earlier leaders. It is null at any other
+    /// time, and during a <see cref="HandOver"/>.
+    /// </summary>
+    /// <remarks>
+    /// A leader that is cut off or paused notices that late, so two nodes can briefly have a value. The later leader's
+    /// is higher, which makes it a fencing token for other systems. A linearizable read still needs <see cref="Read"/>.
+    /// </remarks>
+    public long? LeadingTerm =>
+        _state.Applied >= _server.State.Leadership?.FirstIndex && !_handOvers.IsInProgress && _phase != Phase.Stopped
+            ? _server.Term : null;
 
     /// <summary>Without snapshots, commands are rejected from here on, because a restart takes at most 2 GiB.</summary>
     internal long MaxStoredBytes { get; init; } = 1536 << 20;
+
+    /// <summary>The live node's copy of what it must remember.</summary>
+    internal StoredState Stored => _stored;
 
     private bool IsStorageFull => _stored.Length >= MaxStoredBytes;
 
@@ -94,8 +117,10 @@ public sealed class SimpleRaftServer
         if (elapsed < TimeSpan.Zero)
             throw new ArgumentOutOfRangeException(nameof(now), "Pass a monotonic clock's reading, not an interval.");
 
+        _recovery.BeforeTick(elapsed);
         _server.Periodic(elapsed);
         _lastStep = now;
+        AdvanceEntryClock();
         try
         {
             _phase = Phase.Persisting;
@@ -125,14 +150,21 @@ public sealed class SimpleRaftServer
         try
         {
             ReadOnlySpan<byte> frame = _messages.Open(message, out int from, out long cluster);
+            if (ownCluster != 0 && cluster != ownCluster)
+            {
+                _recovery.OnFrameOfOtherCluster(from, frame);
+                return Refuse($"Node {from} belongs to another cluster. Call Bootstrap on only one node. After "
+                    + "RecoverAlone, the other old nodes need empty storage and new ids.");
+            }
+
             _stored.ClusterId = cluster; // a new node joins the first cluster that addresses it
-            MessageCodec.Deliver(_server, from, _stored.Payloads.Copy(frame), ref _receivedEntries);
+            if (!_recovery.IsListening || _recovery.Admits(from, frame))
+                MessageCodec.Deliver(_server, from, _stored.Payloads.Copy(frame), ref _receivedEntries);
         }
         catch (Exception refusal) when (refusal is FormatException or RaftInvariantException && !_server.IsBusy)
         {
             _stored.ClusterId = ownCluster;
-            _refusal = (refusal.Message, Deadline);
-            return false;
+            return Refuse(refusal.Message);
         }
 
         if (_stored.Log.Last != last)
@@ -140,6 +172,30 @@ public sealed class SimpleRaftServer
 
         return true;
     }
+
+    /// <summary>
+    /// Reports that the connection from a node has closed. If that node was the leader, the election begins at once,
+    /// and not after the election timeout. A false report does not depose a leader that the majority still hears.
+    /// </summary>
+    /// <param name="nodeId">The other node's id.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The id is less than 1.</exception>
+    public void PeerDisconnected(int nodeId)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(nodeId);
+        ThrowIfUnavailable();
+
+        // Raft remembers each id until it hears from that node, so strangers must not fill its table.
+        if (nodeId != NodeId && _server.Configuration.Find(nodeId) is not null)
+            _server.PeerDisconnected(nodeId);
+    }
+
+    /// <summary>Returns a member's address, or null if it has none or this node knows no such member.</summary>
+    /// <remarks>
+    /// A node that joins or lags must answer a leader whose address it does not have yet. So the transport should also
+    /// carry the sender's address, and prefer that one. This method may be called from any callback.
+    /// </remarks>
+    public string? AddressOf(int nodeId) =>
+        _server.Configuration.Find(nodeId) is { Address: not "" and var address } ? address : null;
 
     /// <summary>
     /// Proposes a command at the leader. It is rejected if it is too large, or the log is full. Its outcome is unknown
@@ -184,17 +240,24 @@ public sealed class SimpleRaftServer
     /// Never call it because the storage is empty: a node that has lost its disk would found a second cluster.
     /// </summary>
     /// <param name="onOutcome">Gets <see cref="RequestOutcome.Rejected"/> if the node already has a cluster.</param>
-    public void Bootstrap(Action<RequestOutcome> onOutcome)
+    public void Bootstrap(Action<RequestOutcome> onOutcome) => Bootstrap(address: "", onOutcome);
+
+    /// <inheritdoc cref="Bootstrap(Action{RequestOutcome})"/>
+    /// <param name="address">This node's address for <see cref="AddressOf"/>, in any form that the host likes.</param>
+    /// <param name="onOutcome">Gets <see cref="RequestOutcome.Rejected"/> if the node already has a cluster.</param>
+    public void Bootstrap(string address, Action<RequestOutcome> onOutcome)
     {
+        ArgumentNullException.ThrowIfNull(address);
         BeginRequest(onOutcome);
-        bool isNew = _stored.ClusterId == 0;
-        if (isNew)
+        if (_stored.ClusterId != 0)
         {
-            _stored.ClusterId = _server.State.StoreId;
-            _server.Bootstrap(address: "");
+            _outputs.Report(onOutcome, RequestOutcome.Rejected);
+            return;
         }
 
-        _outputs.Report(onOutcome, isNew ? RequestOutcome.Succeeded : RequestOutcome.Rejected);
+        _stored.ClusterId = _server.State.StoreId;
+        _server.Bootstrap(address);
+        _outputs.Reports.Add((_stored.Log.Last.Index, onOutcome, RequestOutcome.Succeeded));
     }
 
     /// <summary>
@@ -203,28 +266,113 @@ public sealed class SimpleRaftServer
     /// </summary>
     /// <param name="nodeId">The node's id. That of a removed member, or one that lost its storage, is rejected.</param>
     /// <param name="onOutcome">Gets the outcome.</param>
-    public void AddMember(int nodeId, Action<RequestOutcome> onOutcome)
+    public void AddMember(int nodeId, Action<RequestOutcome> onOutcome) =>
+        ChangeMember(MemberChangeKind.Add, nodeId, address: null, onOutcome);
+
+    /// <inheritdoc cref="AddMember(int, Action{RequestOutcome})"/>
+    /// <param name="nodeId">The node's id. That of a removed member, or one that lost its storage, is rejected.</param>
+    /// <param name="address">
+    /// The node's address, which <see cref="AddressOf"/> then returns on all members. A member without an address gets
+    /// this one. If it has another, the call is rejected; use <see cref="MoveMember"/>.
+    /// </param>
+    /// <param name="onOutcome">Gets the outcome.</param>
+    public void AddMember(int nodeId, string address, Action<RequestOutcome> onOutcome)
     {
-        BeginRequest(onOutcome);
-        _changes.Add(new MemberChange(nodeId, IsRemoval: false, Deadline, onOutcome));
+        ArgumentNullException.ThrowIfNull(address);
+        ChangeMember(MemberChangeKind.Add, nodeId, address, onOutcome);
     }
 
-    /// <summary>Removes a member for good, at the leader. It is safe to repeat the call.</summary>
+    /// <summary>Sets or changes a member's address, at the leader. It is safe to repeat the call.</summary>
+    /// <param name="nodeId">The member's id, which may be the leader's own. Any other id is rejected.</param>
+    /// <param name="address">The address that <see cref="AddressOf"/> returns from now on.</param>
+    /// <param name="onOutcome">Gets the outcome.</param>
+    public void MoveMember(int nodeId, string address, Action<RequestOutcome> onOutcome)
+    {
+        ArgumentNullException.ThrowIfNull(address);
+        ChangeMember(MemberChangeKind.Move, nodeId, address, onOutcome);
+    }
+
+    /// <summary>
+    /// Removes a member for good, at the leader. It is safe to repeat the call. A removed follower is not notified, so
+    /// stop it yourself.
+    /// </summary>
     /// <param name="nodeId">The member's id. That of the last voter, or one that was never used, is rejected.</param>
     /// <param name="onOutcome">Gets the outcome.</param>
-    public void RemoveMember(int nodeId, Action<RequestOutcome> onOutcome)
+    public void RemoveMember(int nodeId, Action<RequestOutcome> onOutcome) =>
+        ChangeMember(MemberChangeKind.Remove, nodeId, address: null, onOutcome);
+
+    /// <summary>
+    /// Hands the leadership to another voter, so that a clean stop costs no election timeout. Call it on any node that
+    /// is about to stop, and keep stepping until the outcome arrives. Proposals may have to be tried again meanwhile.
+    /// </summary>
+    /// <param name="onOutcome">
+    /// Gets <see cref="RequestOutcome.Succeeded"/> once another node leads. A follower gets
+    /// <see cref="RequestOutcome.NotLeader"/>, and the only voter <see cref="RequestOutcome.Rejected"/>. Any other
+    /// outcome means that no voter took over in time (<see cref="RaftOptions.TransferTimeout"/>).
+    /// </param>
+    public void HandOver(Action<RequestOutcome> onOutcome)
     {
         BeginRequest(onOutcome);
-        _changes.Add(new MemberChange(nodeId, IsRemoval: true, Deadline, onOutcome));
+        _handOvers.Add(onOutcome);
+    }
+
+    /// <summary>
+    /// Makes this node the only member of a new cluster with its data, after a majority is lost for good, or to restore
+    /// a copy of its stored bytes. <b>Acknowledged commands that this node has not stored are lost</b>, and commands
+    /// whose outcome was unknown may take effect. The new cluster refuses the old nodes, so add empty ones.
+    /// </summary>
+    /// <remarks>
+    /// The node first listens for three election timeouts, without voting. It cannot tell lost members from those that
+    /// are stopped or cut off, so call this on one node, on an operator's command.
+    /// </remarks>
+    /// <param name="onOutcome">
+    /// On success, this node leads and has applied its whole log. The call is rejected if another node leads, if a
+    /// majority answers, if another survivor has been recovered already, or if this node has no data.
+    /// </param>
+    /// <param name="minTerm">
+    /// The new cluster's <see cref="LeadingTerm"/> exceeds this, and in any case the old cluster's terms. If one copy
+    /// may be restored twice, pass the Unix time in milliseconds, so that the second cluster repeats no term.
+    /// </param>
+    /// <exception cref="ArgumentOutOfRangeException">The term is so high that it could overflow.</exception>
+    public void RecoverAlone(Action<RequestOutcome> onOutcome, long minTerm = 0)
+    {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(minTerm, RaftServer.MaxCounter / 2);
+        BeginRequest(onOutcome);
+        _recovery.Add(onOutcome, minTerm);
     }
 
     /// <summary>Returns the role, members and warnings for monitoring. It includes inputs not yet persisted.</summary>
     public RaftStatus Status()
     {
         RaftStatus status = _server.Status();
+        status = status with { Peers = [.. status.Peers.Select(WithKnownLagTime)] };
         return _server.State.Now < _refusal.Until
             ? status with { Warnings = [.. status.Warnings, $"A message was refused. {_refusal.Reason}"] }
             : status;
+    }
+
+    /// <summary>Timestamps are not stored, and nodes share no clock, so only this leader's own compare.</summary>
+    private PeerStatus WithKnownLagTime(PeerStatus peer) =>
+        peer.Match < _server.State.Leadership!.FirstIndex ? peer with { LagTime = null } : peer;
+
+    /// <summary>Timestamps never decrease, so the clock continues from the latest one of an earlier leader.</summary>
+    private void AdvanceEntryClock()
+    {
+        long elapsed = _server.State.Now.Ticks / TimeSpan.TicksPerMillisecond;
+        _clockOffset = Math.Max(_clockOffset, _server.State.LastEntryTime - elapsed);
+        _server.Time = _clockOffset + elapsed;
+    }
+
+    private bool Refuse(string reason)
+    {
+        _refusal = (reason, Deadline);
+        return false;
+    }
+
+    private void ChangeMember(MemberChangeKind kind, int nodeId, string? address, Action<RequestOutcome> onOutcome)
+    {
+        BeginRequest(onOutcome);
+        _changes.Add(new MemberChange(kind, nodeId, address, Deadline, onOutcome));
     }
 
     private void PersistBatch()
@@ -232,6 +380,8 @@ public sealed class SimpleRaftServer
         long firstChanged = _server.State.Synced + 1;
         _outputs.ExpireReads(_server.State.Now);
         _outputs.ExpireProposals(_server.State.Now, Deadline);
+        _recovery.Advance();
+        _handOvers.Advance();
         _changes.Advance();
         bool hasNewSnapshot = _state.TryInstallSnapshot() || _state.TryTakeSnapshot(IsStorageFull);
 

@@ -1,4 +1,6 @@
+using System.Runtime.InteropServices;
 using System.Text;
+using Raft.Core.Simple;
 
 namespace Raft.Core.Tests.Simple;
 
@@ -8,8 +10,11 @@ internal class ListHost(int id, Random random, RaftOptions? options = null) : IS
     private TimeSpan _now;
     private bool _isInStep;
     private bool _mayPersist;
+    private (int Persists, StoredState? State) _reopened;
 
     public SimpleRaftServer Raft { get; set; } = null!;
+
+    public int Id => id;
 
     public List<byte> Stored { get; } = [];
 
@@ -34,6 +39,27 @@ internal class ListHost(int id, Random random, RaftOptions? options = null) : IS
         _isInStep = _mayPersist = true;
         Raft.Step(_now += TimeSpan.FromMilliseconds(milliseconds));
         _isInStep = _mayPersist = false;
+    }
+
+    /// <summary>Checks, after a step, that a restart would find the term, vote and log of the live node.</summary>
+    public void CheckStoredBytes()
+    {
+        if (_reopened.Persists != Persists)
+            _reopened = (Persists, new StoredState(id, CollectionsMarshal.AsSpan(Stored), new Random(0)));
+
+        StoredState stored = _reopened.State!;
+        StoredState live = Raft.Stored;
+        RaftStatus status = Raft.Status();
+        Check.That(stored.ClusterId == live.ClusterId, "the cluster id is stored");
+        Check.That(stored.Restart.Term == status.Term, "the term is stored");
+        Check.That(stored.Restart.VotedFor == status.VotedFor, "the vote is stored");
+        Check.That(stored.ImageId == live.ImageId && stored.Log.Last == live.Log.Last, "the whole log is stored");
+        for (long index = stored.Log.Base.Index + 1; index <= stored.Log.Last.Index; index++)
+        {
+            LogEntry one = stored.Log.At(index), other = live.Log.At(index);
+            Check.That(one.Id == other.Id && one.Type == other.Type, "the stored entries are the live ones");
+            Check.That(one.Payload.Span.SequenceEqual(other.Payload.Span), "the stored commands are the live ones");
+        }
     }
 
     /// <summary>Makes a request. Its outcomes appear in the returned list.</summary>

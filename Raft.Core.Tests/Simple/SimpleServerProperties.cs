@@ -9,16 +9,23 @@ namespace Raft.Core.Tests.Simple;
 public sealed class SimpleServerProperties
 {
     [FsCheck.NUnit.Property(MaxTest = 50)]
-    public Property AnyFaults_LoseNoWrite_WithSnapshots() => ForAllSchedules(hasSnapshots: true);
+    public Property AnyFaults_LoseNoWrite_WithSnapshots() =>
+        ForAllSchedules(hasSnapshots: true, run => run.HealAndCheck());
 
     [FsCheck.NUnit.Property(MaxTest = 50)]
-    public Property AnyFaults_LoseNoWrite_WithoutSnapshots() => ForAllSchedules(hasSnapshots: false);
+    public Property AnyFaults_LoseNoWrite_WithoutSnapshots() =>
+        ForAllSchedules(hasSnapshots: false, run => run.HealAndCheck());
 
-    private static Property ForAllSchedules(bool hasSnapshots)
+    [FsCheck.NUnit.Property(MaxTest = 25)]
+    public Property AnySurvivor_RecoversWhatItHasApplied() =>
+        ForAllSchedules(hasSnapshots: true, run => run.RecoverAndCheck());
+
+    private static Property ForAllSchedules(bool hasSnapshots, Action<FaultRun> finish)
     {
         Gen<(string, int)> step =
             from verb in Gen.Elements("write", "write", "write", "read", "run", "run", "wait", "crash", "restart",
-                "blackout", "isolate", "cut", "lossy", "heal", "add", "remove")
+                "blackout", "isolate", "cut", "lossy", "heal", "add", "remove", "burst", "narrow", "limit",
+                "hand over", "disconnect", "move", "recover")
             from number in Gen.Choose(0, 100_000)
             select (verb, number);
         return Prop.ForAll(Gen.Choose(1, 1_000_000).ToArbitrary(), step.ToArbitrary().Array(), (seed, steps) =>
@@ -27,7 +34,7 @@ public sealed class SimpleServerProperties
             foreach ((string verb, int number) in steps)
                 run.Take(verb, number);
 
-            run.HealAndCheck();
+            finish(run);
         });
     }
 
@@ -43,7 +50,8 @@ public sealed class SimpleServerProperties
             int id = host.Raft.NodeId;
             Action action = verb switch
             {
-                "write" => () => cluster.Hosts.ForEach(Write),
+                "write" => () => cluster.Hosts.ForEach(each => Write(each, padding: number % 50)),
+                "burst" => () => OverwriteBurst(leader, count: 3 + (number % 20)),
                 "read" => () => cluster.Hosts.ForEach(Read),
                 "run" => () => cluster.Run(1 + (number % 4)),
                 "wait" => () => cluster.Run(number % 80),
@@ -53,7 +61,14 @@ public sealed class SimpleServerProperties
                 "isolate" => () => cluster.Isolate(id),
                 "cut" => () => cluster.CutLinks.Add((id, 1 + (number / 11 % cluster.Hosts.Count))),
                 "lossy" => () => cluster.FaultRate = number % 40,
-                "heal" => cluster.CutLinks.Clear,
+                "narrow" => () => cluster.BytesPerStep = 100 + (number % 1000),
+                "limit" => () => cluster.MaxMessageBytes = 200 + (number % 400),
+                "heal" => number % 2 == 0 ? cluster.CutLinks.Clear : cluster.Heal,
+                "hand over" => () => _requests.Add((host.Raft, host.Request(host.Raft.HandOver))),
+                "disconnect" => () => cluster.Hosts.ForEach(each => each.Raft.PeerDisconnected(id)),
+                "move" => () =>
+                    _requests.Add((leader.Raft, leader.Request(done => leader.Raft.MoveMember(id, $"{number}", done)))),
+                "recover" => () => RecoverNeedlessly(host),
                 "add" => () => _requests.Add((leader.Raft, cluster.AddMember(leader))),
                 _ => () => _requests.Add((leader.Raft, leader.Request(done => leader.Raft.RemoveMember(id, done)))),
             };
@@ -62,9 +77,7 @@ public sealed class SimpleServerProperties
 
         public void HealAndCheck()
         {
-            cluster.CutLinks.Clear();
-            cluster.FaultRate = 0;
-            cluster.Hosts.ForEach(host => host.CrashAt = null);
+            cluster.Heal();
             cluster.Run(220);
             foreach ((SimpleRaftServer server, List<RequestOutcome> outcomes) in _requests)
                 Assert.That(outcomes, Has.Count.InRange(cluster[server.NodeId].Raft == server ? 1 : 0, 1));
@@ -88,9 +101,51 @@ public sealed class SimpleServerProperties
             }
         }
 
-        private void Write(ListHost host)
+        public void RecoverAndCheck()
         {
-            string command = $"c{_writes.Count}";
+            cluster.Heal();
+            ListHost survivor = cluster[1 + (_writes.Count % 3)];
+            string[] applied = [.. survivor.State];
+            cluster.LoseAllBut(survivor);
+            cluster.Run(10); // empties the links
+            Assert.That(cluster.Await(done => survivor.Raft.RecoverAlone(done)), Is.EqualTo(Succeeded));
+            Assert.That(survivor.State.Take(applied.Length), Is.EqualTo(applied));
+            Assert.That(survivor.State, Is.Unique.And.SubsetOf(_writes.Keys));
+
+            cluster.Stopped.Clear();
+            ListHost joiner = cluster.AddHost();
+            Assert.That(cluster.Await(done => survivor.Raft.AddMember(joiner.Id, done)), Is.EqualTo(Succeeded));
+            cluster.Run(40);
+            Assert.That(joiner.State, Is.EqualTo(survivor.State));
+        }
+
+        /// <summary>An isolated leader takes many commands, and its successor replaces them with fewer.</summary>
+        private void OverwriteBurst(ListHost leader, int count)
+        {
+            cluster.Isolate(leader.Id);
+            for (int i = 0; i < count; i++)
+                Write(leader, padding: i);
+
+            cluster.Run(60);
+            Write(cluster.Leader, padding: count);
+            cluster.Run(4);
+            cluster.CutLinks.Clear();
+            cluster.Run(10);
+        }
+
+        /// <summary>A member of a healthy cluster restarts with a switch that was left on.</summary>
+        private void RecoverNeedlessly(ListHost host)
+        {
+            cluster.Heal();
+            cluster.Run(100);
+            ClusterConfiguration members = cluster.Leader.Raft.Status().Configuration;
+            if (members.Members.Count > 1 && members.Find(host.Id) is not null)
+                Assert.That(cluster.Await(done => host.Start().Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        }
+
+        private void Write(ListHost host, int padding)
+        {
+            string command = $"c{_writes.Count}{new string('.', padding)}";
             _writes[command] = host.Propose(command);
             _requests.Add((host.Raft, _writes[command]));
         }

@@ -211,6 +211,19 @@ public sealed class SimpleServerTests
     }
 
     [Test]
+    public void AConfirmedRead_ReleasesNoLaterOne()
+    {
+        SimpleCluster cluster = new();
+        List<RequestOutcome> first = cluster[1].Request(cluster[1].Raft.Read);
+        cluster.Run(1);
+        List<RequestOutcome> second = cluster[1].Request(cluster[1].Raft.Read);
+        cluster.Run(1);
+        cluster.Isolate(1);
+        cluster.Run(40);
+        Assert.That((first.Single(), second.Single()), Is.EqualTo((Succeeded, TryAgain)));
+    }
+
+    [Test]
     public void AProposal_Ends_WhenOnlyHeartbeatsArrive()
     {
         SimpleCluster cluster = new(hasSnapshots: false) { MaxMessageBytes = 1000 };

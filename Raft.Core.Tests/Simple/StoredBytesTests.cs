@@ -1,3 +1,5 @@
+using System.Formats.Tar;
+using System.IO.Compression;
 using System.Text;
 using NUnit.Framework;
 using Raft.Storage;
@@ -125,6 +127,71 @@ public sealed class StoredBytesTests
         Assert.That(StateIn(Convert.FromHexString(string.Concat(lines))), Is.EqualTo("one,two,three"));
     }
 
+    /// <summary>
+    /// The members 1, 3 and 4 have 65 commands, snapshots, an overwritten command and torn appends. Node 2 is removed.
+    /// </summary>
+    [TestCase(1, 3)]
+    [TestCase(1, 4)]
+    [TestCase(3, 4)]
+    [TestCase(1, 2, 3, 4)]
+    [TestCase(4)]
+    public void TheClusterOfRelease0110_Opens_AndItsMembersGetAddresses(params int[] ids)
+    {
+        Dictionary<string, byte[]> files = ReadArchive("simple-74a18ce1.tar.gz");
+        Dictionary<int, ListHost> hosts = ids.ToDictionary(id => id, id => (ListHost)new ReleasedHost(id));
+        foreach (ListHost host in hosts.Values)
+        {
+            host.Stored.AddRange(files[$"node-{host.Id}.raft"]);
+            host.Start();
+        }
+
+        if (hosts.TryGetValue(1, out ListHost? founder))
+            Assert.That(founder.Raft.Receive(files["message.bin"]));
+        if (ids is [int survivor])
+            hosts[survivor].Raft.RecoverAlone(_ => { });
+
+        Run();
+        ListHost leader = hosts.Values.Single(host => host.Raft.LeadingTerm is not null);
+        Assert.That(leader.Raft.AddressOf(4), Is.Null);
+        leader.Raft.MoveMember(4, "four", _ => { });
+        Run();
+        foreach (ListHost host in hosts.Values.Where(host => host.Id != 2))
+        {
+            Assert.That(host.State, Is.EqualTo(Enumerable.Range(0, 65).Select(Command)));
+            Assert.That(host.Raft.AddressOf(4), Is.EqualTo("four"));
+        }
+
+        void Run()
+        {
+            for (int step = 0; step < 100 * ids.Length; step++)
+            {
+                ListHost host = hosts[ids[step % ids.Length]];
+                host.Step();
+                host.Sent.ForEach(sent => hosts.GetValueOrDefault(sent.To)?.Raft.Receive(sent.Bytes));
+                host.Sent.Clear();
+            }
+        }
+
+        static string Command(int number) => number switch
+        {
+            61 => "",
+            63 => "\0\u00D2AFT\n\u00FF",
+            _ => $"ticket {number} {new string('x', number % 7 * 5)}",
+        };
+    }
+
+    private static Dictionary<string, byte[]> ReadArchive(string name)
+    {
+        Dictionary<string, byte[]> files = [];
+        string path = SourceTree.PathOf("Raft.Core.Tests", "Releases", name);
+        using GZipStream tar = new(File.OpenRead(path), CompressionMode.Decompress);
+        using TarReader reader = new(tar);
+        while (reader.GetNextEntry() is { } entry)
+            entry.DataStream?.ReadExactly(files[Path.GetFileName(entry.Name)] = new byte[entry.Length]);
+
+        return files;
+    }
+
     private static ListHost Open(byte[] stored)
     {
         ListHost host = new(1, new Random(7));
@@ -142,4 +209,11 @@ public sealed class StoredBytesTests
 
     private static void AssertRefused(byte[] stored, string reason) =>
         Assert.That(() => Open(stored), Throws.TypeOf<InvalidDataException>().With.Message.Contains(reason));
+
+    private sealed class ReleasedHost(int id) : ListHost(id, new Random(id)), ISimpleRaftSnapshotHost
+    {
+        public byte[] SaveState() => Encoding.Latin1.GetBytes(string.Join('|', State));
+
+        public void LoadState(ReadOnlySpan<byte> state) => State = [.. Encoding.Latin1.GetString(state).Split('|')];
+    }
 }

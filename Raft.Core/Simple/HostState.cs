@@ -9,34 +9,37 @@ internal sealed class HostState(ISimpleRaftHost host, RaftServer server, StoredS
     private const long MaxLogBytes = 256 << 20;
 
     private readonly ISimpleRaftSnapshotHost? _snapshotHost = host as ISimpleRaftSnapshotHost;
-    private long _applied;
     private long _bytesSinceSnapshot;
 
-    private ISimpleRaftSnapshotHost SnapshotHost => _snapshotHost ?? throw new InvalidOperationException(
-        "This cluster has snapshots, so the host of every node must implement ISimpleRaftSnapshotHost.");
+    /// <summary>The last index that the host's state includes.</summary>
+    public long Applied { get; private set; }
+
+    // A node is silent while a long step runs, so one that has begun to catch up need not have answered just now.
+    private bool IsSendingSnapshot => server.State.Leadership is { } leadership
+        && leadership.Peers.Exists(static peer => peer is { IsCatchingUp: true, Snapshot: not null });
 
     public void ApplyThrough(long index)
     {
-        if (_applied < stored.ImageId.Last.Index)
+        if (Applied < stored.ImageId.Last.Index)
         {
-            SnapshotHost.LoadState(stored.Image.AsSpan(1));
-            _applied = stored.ImageId.Last.Index;
+            RequireSnapshotHost().LoadState(stored.Image.AsSpan(1));
+            Applied = stored.ImageId.Last.Index;
             _bytesSinceSnapshot = 0;
         }
 
-        while (_applied < index)
+        while (Applied < index)
         {
-            ref readonly LogEntry entry = ref stored.Log.At(++_applied);
+            ref readonly LogEntry entry = ref stored.Log.At(++Applied);
             _bytesSinceSnapshot += entry.Payload.Length + StateMachineFeed.EntryOverhead;
             if (entry.Type == EntryType.Application)
-                host.Apply(_applied, entry.Payload.Span);
+                host.Apply(Applied, entry.Payload.Span);
         }
     }
 
     public bool TryInstallSnapshot()
     {
         // Delivered entries are applied first, because the snapshot discards them, and outcomes may depend on them.
-        if (server.State.Installing is not { Id: var id } || _applied < server.State.Delivered)
+        if (server.State.Installing is not { Id: var id } || Applied < server.State.Delivered)
             return false;
 
         byte[] image = outputs.ReceivedSnapshot.Written.ToArray();
@@ -47,7 +50,7 @@ internal sealed class HostState(ISimpleRaftHost host, RaftServer server, StoredS
             return false;
         }
 
-        _ = SnapshotHost; // any other host does not expect to replace its bytes
+        RequireSnapshotHost(); // any other host does not expect to replace its bytes
         stored.SetImage(id.Last, image);
         server.SnapshotInstalled(id);
         return true;
@@ -60,18 +63,22 @@ internal sealed class HostState(ISimpleRaftHost host, RaftServer server, StoredS
             return false;
 
         // The entries after the snapshot are written again, so a backlog must drain first.
-        bool hasBacklog = stored.Log.Last.Index - _applied > _applied - stored.ImageId.Last.Index;
+        bool hasBacklog = stored.Log.Last.Index - Applied > Applied - stored.ImageId.Last.Index;
         if (hasBacklog)
             return false;
 
         // A new snapshot restarts a transfer, but one that never ends must not let the log grow without end.
-        if (!isStorageFull && server.IsSendingSnapshot)
+        bool mayWait = !isStorageFull && _bytesSinceSnapshot <= Compaction.MaxCatchUpBytes(stored.Image.Length);
+        if (mayWait && IsSendingSnapshot)
             return false;
 
         byte[] state = _snapshotHost.SaveState() ?? throw new InvalidOperationException("SaveState returned null.");
-        stored.SetImage(stored.Log.At(_applied).Id, [0, .. state]);
+        stored.SetImage(stored.Log.At(Applied).Id, [0, .. state]);
         server.SnapshotTaken(stored.ImageId);
         _bytesSinceSnapshot = 0;
         return true;
     }
+
+    private ISimpleRaftSnapshotHost RequireSnapshotHost() => _snapshotHost ?? throw new InvalidOperationException(
+        "This cluster has snapshots, so the host of every node must implement ISimpleRaftSnapshotHost.");
 }

@@ -55,8 +55,8 @@ internal sealed class MessageBatch(StoredState stored)
             throw new FormatException($"The host of node {from} must send it to node {to}, not {stored.NodeId}.");
         if (from <= 0 || from == to || cluster == 0)
             throw new FormatException("It has no valid sender.");
-        if (stored.ClusterId != 0 && cluster != stored.ClusterId)
-            throw new FormatException($"Node {from} belongs to another cluster. Call Bootstrap on only one node.");
+        if (message.Length < EnvelopeSize + MessageCodec.HeaderSize)
+            throw new FormatException("It has no frame.");
 
         return message[EnvelopeSize..];
     }

@@ -38,7 +38,7 @@ internal sealed class StoredState
 
     public int NodeId { get; }
 
-    /// <summary>The store id of the cluster's founder, or 0 while this node has no cluster.</summary>
+    /// <summary>The founder's store id, or a random id after a recovery; 0 while there is no cluster.</summary>
     public long ClusterId { get; set; }
 
     /// <summary>How many bytes the host has stored.</summary>
