@@ -22,6 +22,7 @@ public sealed class ExampleListingTests
 
     [TestCase("../README.md")]
     [TestCase("../Raft.Core/README.md")]
+    [TestCase("three-callbacks.md")]
     [TestCase("raft-core.md")]
     [TestCase("library/raft-differences.md")]
     [TestCase("embedding.md")]

@@ -35,6 +35,14 @@ public sealed class ExampleTests
         ThreeCallbacksProcesses.Check(ProgramOf("ThreeCallbacks"), addresses, directory));
 
     [Test]
+    public void ThreeCallbacks_ReplacesANode_StopsItsLeader_AndRecoversFromOneSurvivor()
+    {
+        using TemporaryDirectory directory = new();
+        ThreeCallbacksProcesses.CheckOperations(
+            ProgramOf("ThreeCallbacks"), TestCluster.FreeAddresses(5), directory.Path);
+    }
+
+    [Test]
     public async Task KeyValueStore_LosesNoWrite_WhenItsNodesAreKilledInTurn()
     {
         using TemporaryDirectory directory = new();

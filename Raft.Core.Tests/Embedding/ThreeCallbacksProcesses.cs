@@ -1,8 +1,11 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
 using NUnit.Framework;
 
 namespace Raft.Core.Tests.Embedding;
 
-/// <summary>Types commands into three processes of the example ThreeCallbacks.</summary>
+/// <summary>Types commands into processes of the example ThreeCallbacks.</summary>
 internal sealed class ThreeCallbacksProcesses(string program, string[] addresses, string directory) : IDisposable
 {
     private static readonly string Padding = new('x', 50_000); // 25 writes cause a snapshot
@@ -16,6 +19,12 @@ internal sealed class ThreeCallbacksProcesses(string program, string[] addresses
         cluster.Run();
     }
 
+    public static void CheckOperations(string program, string[] addresses, string directory)
+    {
+        using ThreeCallbacksProcesses cluster = new(program, addresses, directory);
+        cluster.Operate();
+    }
+
     public void Dispose() => Kill([.. _nodes.Keys]);
 
     private void Run()
@@ -23,8 +32,7 @@ internal sealed class ThreeCallbacksProcesses(string program, string[] addresses
         Start(1, 2, 3);
         Assert.That(_nodes[1].Ask("set a b", ""), Is.EqualTo("NotLeader"), "empty storage founds no cluster");
         Assert.That(_nodes[1].Ask("bootstrap", ""), Is.EqualTo("Succeeded"));
-        AskLeader("add 2");
-        AskLeader("add 3");
+        Add(2, 3);
         Write(5);
         Kill(AskLeader("set a b"));
         Write(30);
@@ -46,6 +54,47 @@ internal sealed class ThreeCallbacksProcesses(string program, string[] addresses
             Assert.That(File.ReadAllText(Path.Combine(directory, $"node-{id}", "raft")), Does.Not.Contain("set 0 "));
     }
 
+    private void Operate()
+    {
+        Start(1, 2, 3);
+        Assert.That(_nodes[1].Ask("bootstrap", ""), Is.EqualTo("Succeeded"));
+        Add(2, 3);
+        AskLeader("set color blue");
+        SendHalfALine(AskLeader("set a b"), "set color gre");
+
+        // No other node is told the address of node 4, and it is told none of theirs.
+        Kill(3);
+        Start(4);
+        Add(4);
+        int leader = AskLeader("remove 3");
+        Assert.That(_nodes[4].Ask("recover", ""), Is.EqualTo("Rejected"), "the cluster lives");
+
+        _nodes[leader].Terminate();
+        Assert.That(OperatingSystem.IsWindows() || _nodes[leader].WaitForExit() == 0, _nodes[leader].Output);
+        Kill(leader);
+        AskLeader("set size large");
+        int survivor = _nodes.Keys.Max();
+        _nodes[survivor].AskUntil("get size", "=large");
+
+        Kill([.. _nodes.Keys]);
+        Start(survivor, 5);
+        Assert.That(_nodes[survivor].Ask("recover", ""), Is.EqualTo("Succeeded"));
+        Add(5);
+        _nodes[5].AskUntil("get color", "=blue");
+        _nodes[5].AskUntil("get size", "=large");
+    }
+
+    private void SendHalfALine(int id, string text)
+    {
+        using TcpClient client = new() { ReceiveTimeout = 90_000 };
+        client.Connect(IPEndPoint.Parse(addresses[id - 1]));
+        client.Client.Send(Encoding.UTF8.GetBytes(text));
+        client.Client.Shutdown(SocketShutdown.Send);
+        Assert.That(client.Client.Receive(new byte[100]), Is.Zero, "the node closes without a reply");
+    }
+
+    private void Add(params int[] ids) => Array.ForEach(ids, id => AskLeader($"add {id} {addresses[id - 1]}"));
+
     private void Write(int count)
     {
         for (int end = _written + count; _written < end; _written++)
@@ -64,7 +113,7 @@ internal sealed class ThreeCallbacksProcesses(string program, string[] addresses
     {
         foreach (int id in ids)
         {
-            _nodes[id] = new ExampleProcess(program, [$"{id}", .. addresses], directory);
+            _nodes[id] = new ExampleProcess(program, [$"{id}", addresses[id - 1]], directory);
             _nodes[id].Expect("Type 'set");
         }
     }

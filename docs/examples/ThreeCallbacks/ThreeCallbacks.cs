@@ -1,51 +1,88 @@
 // A durable key-value service on Raft.Core alone. Start it three times, with the ids 1, 2 and 3 as its argument.
-// Node N listens on port 7000 + N, unless the addresses of all nodes follow the id. It trusts whoever connects.
+// Node N listens on port 7000 + N, unless its IP address and port follow the id. It trusts whoever connects.
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using System.Threading.Channels;
 using Raft.Core;
 
 int id = args.Length > 0 ? int.Parse(args[0], provider: null) : 1;
-using TcpListener listener = new(AddressOf(id));
+string self = args.ElementAtOrDefault(1) ?? DefaultAddress(id);
+using TcpListener listener = new(IPEndPoint.Parse(self));
 listener.Start();
 string path = Path.Combine(Directory.CreateDirectory($"node-{id}").FullName, "raft");
-Host host = new(path, AddressOf);
+Host host = new(path, sender: $"{id} {self}");
 using BlockingCollection<Action> inbox = new(boundedCapacity: 1000); // only the main thread may call the server
 Stopwatch clock = Stopwatch.StartNew();
 SimpleRaftServer raft = new(id, host, File.Exists(path) ? File.ReadAllBytes(path) : [], Random.Shared);
+Dictionary<int, string> senders = []; // a joiner must answer a leader that it does not know yet
+host.AddressOf = node => senders.GetValueOrDefault(node) ?? raft.AddressOf(node) ?? DefaultAddress(node);
 
+bool isStopped = false;
+using PosixSignalRegistration onTerminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
+using PosixSignalRegistration onInterrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
 Console.WriteLine("Type 'set KEY VALUE' or 'get KEY'. A new cluster needs 'bootstrap', 'add 2' and 'add 3' at node 1.");
 _ = Task.Run(() => ServeAsync(Console.OpenStandardInput(), Console.OpenStandardOutput()));
 _ = Task.Run(async () =>
 {
-    while ((await listener.AcceptTcpClientAsync()).GetStream() is var stream)
-        _ = Task.Run(() => ServeAsync(stream, stream));
+    while (!isStopped)
+    {
+        Task<TcpClient> client = listener.AcceptTcpClientAsync();
+        if (await Task.WhenAny(client) is { IsCompletedSuccessfully: true })
+            _ = Task.Run(() => ServeAsync(client.Result.GetStream(), client.Result.GetStream()));
+        else
+            await Task.Delay(100); // for example, until a file descriptor is free
+    }
 });
 
-while (true)
+while (!isStopped)
 {
     for (int count = 0; count < 1000 && inbox.TryTake(out Action? input, count == 0 ? 10 : 0); count++)
         input();               // calls raft.Receive, raft.Propose or raft.Read
     raft.Step(clock.Elapsed);  // persists the batch, and then sends, applies and reports
 }
 
-IPEndPoint AddressOf(int node) => IPEndPoint.Parse(args.ElementAtOrDefault(node) ?? $"127.0.0.1:{7000 + node}");
+static string DefaultAddress(int node) => $"127.0.0.1:{7000 + node}";
 
-// The console, clients and other nodes all send lines of text.
+void Stop(PosixSignalContext signal)
+{
+    signal.Cancel = true;
+    inbox.Add(() => raft.HandOver(_ => isStopped = true));
+}
+
+// The console, clients and other nodes all send lines of text. The unfinished line of a dead client is dropped.
 async Task ServeAsync(Stream input, Stream output)
 {
-    using StreamReader reader = new(input);
-    while (await reader.ReadLineAsync() is { } line)
+    int peer = 0;
+    try
     {
-        if (line.Split(' ') is ["raft", string base64])
+        List<byte> unread = [];
+        for (byte[] buffer = new byte[65536]; await input.ReadAsync(buffer) is > 0 and int count;)
         {
+            unread.AddRange(buffer.AsSpan(0, count));
+            for (int end; (end = unread.IndexOf((byte)'\n')) >= 0; unread.RemoveRange(0, end + 1))
+                await ServeLineAsync(Encoding.UTF8.GetString([.. unread[..end]]).TrimEnd('\r'));
+        }
+    }
+    finally
+    {
+        await input.DisposeAsync();
+        if (peer > 0)
+            inbox.Add(() => { senders.Remove(peer); raft.PeerDisconnected(peer); });
+    }
+
+    async Task ServeLineAsync(string line)
+    {
+        if (line.Split(' ') is ["raft", string from, string address, string base64])
+        {
+            peer = int.Parse(from, provider: null);
             byte[] message = Convert.FromBase64String(base64);
-            inbox.Add(() => raft.Receive(message));
-            continue;
+            inbox.Add(() => { senders[peer] = address; raft.Receive(message); });
+            return;
         }
 
         TaskCompletionSource<string> reply = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -57,29 +94,36 @@ async Task ServeAsync(Stream input, Stream output)
 void Handle(string line, Action<string> reply)
 {
     string[] words = line.Split(' ', 3);
+    int node = int.TryParse(words.ElementAtOrDefault(1), out int number) ? number : 0;
     if (words is ["set", _, _])
         raft.Propose(Encoding.UTF8.GetBytes(line), Report);
     else if (words is ["get", string key])
         raft.Read(outcome => reply(outcome == RequestOutcome.Succeeded ? $"={host.Find(key)}" : $"{outcome}"));
     else if (words is ["bootstrap"])
-        raft.Bootstrap(Report);
-    else if (words is ["add", _] && int.TryParse(words[1], out int added))
-        raft.AddMember(added, Report);
-    else if (words is ["remove", _] && int.TryParse(words[1], out int removed))
-        raft.RemoveMember(removed, Report);
+        raft.Bootstrap(self, Report);
+    else if (words is ["add", _, ..])
+        raft.AddMember(node, words.ElementAtOrDefault(2) ?? DefaultAddress(node), Report);
+    else if (words is ["move", _, string address])
+        raft.MoveMember(node, address, Report);
+    else if (words is ["remove", _])
+        raft.RemoveMember(node, Report);
+    else if (words is ["recover"])
+        raft.RecoverAlone(Report, minTerm: DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
     else
-        reply($"The leader is {raft.Leader}. {string.Join(' ', raft.Status().Warnings)}");
+        reply($"leader={raft.Leader} leading-term={raft.LeadingTerm} {string.Join(' ', raft.Status().Warnings)}");
 
     void Report(RequestOutcome outcome) => reply($"{outcome}");
 }
 
-internal sealed class Host(string path, Func<int, IPEndPoint> addressOf) : ISimpleRaftHost, ISimpleRaftSnapshotHost
+internal sealed class Host(string path, string sender) : ISimpleRaftHost, ISimpleRaftSnapshotHost
 {
-    private readonly Dictionary<int, (Channel<string> Lines, Task Sending)> _links = [];
+    private readonly Dictionary<string, (Channel<string> Lines, Task Sending)> _links = [];
     private Dictionary<string, string> _values = [];
 
+    public Func<int, string> AddressOf { get; set; } = null!;
+
     public void Send(int to, ReadOnlySpan<byte> message) =>
-        LinkTo(to).TryWrite($"raft {Convert.ToBase64String(message)}\n");   // may be lost
+        LinkTo(AddressOf(to)).TryWrite($"raft {sender} {Convert.ToBase64String(message)}\n");   // may be lost
 
     public void Persist(ReadOnlySpan<byte> bytes, bool replace)
     {
@@ -117,16 +161,16 @@ internal sealed class Host(string path, Func<int, IPEndPoint> addressOf) : ISimp
     }
 
     // A connection that fails loses its queue, and the next message opens a new one.
-    private ChannelWriter<string> LinkTo(int node)
+    private ChannelWriter<string> LinkTo(string address)
     {
-        if (_links.TryGetValue(node, out var link) && !link.Sending.IsCompleted)
+        if (_links.TryGetValue(address, out var link) && !link.Sending.IsCompleted)
             return link.Lines;
 
         Channel<string> lines = Channel.CreateBounded<string>(100);
-        _links[node] = (lines, Task.Run(async () =>
+        _links[address] = (lines, Task.Run(async () =>
         {
             using TcpClient client = new() { NoDelay = true };
-            await client.ConnectAsync(addressOf(node)).WaitAsync(TimeSpan.FromSeconds(2));
+            await client.ConnectAsync(IPEndPoint.Parse(address)).WaitAsync(TimeSpan.FromSeconds(2));
             await foreach (string line in lines.Reader.ReadAllAsync())
                 await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(line));
         }));
