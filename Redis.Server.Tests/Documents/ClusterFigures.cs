@@ -50,7 +50,7 @@ internal static class ClusterFigures
     private static string AgainstRedisRaft(JsonElement run) => Section("Against RedisRaft",
         $"""
         Release {Text(run, "release")} and RedisRaft ade4aa8 on Redis 7.2.11 each have three nodes with their defaults.
-        The ratios are from a separate run on a machine with two cores:
+        The ratios are from a separate run of that load on a machine with two cores. To measure them, run
         `dotnet cake --target=ClusterBenchmark --rounds=3 --redisraft=MODULE --redisraft-server=PROGRAM`.
         """,
         ["load", "rate, as a multiple of RedisRaft's"],
