@@ -1,6 +1,6 @@
 # For a running stack whose names end in .host (release 0.2.0 and earlier). Deploy it once, on top of stack.yml:
 #   docker stack deploy -c docs/deploy/stack.yml -c docs/deploy/stack-upgrade.yml redisraft
-# docs/upgrades.md, "Upgrade a stack from 0.2.0", has all steps. Use an image of 0.3.0 to 0.5.0 for this one.
+# docs/older-releases.md, "Upgrade a stack from 0.2.0", has all steps. Use an image of 0.3.0 to 0.5.0 for this one.
 version: "3.8"
 
 services:

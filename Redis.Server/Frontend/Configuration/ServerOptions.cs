@@ -90,7 +90,8 @@ internal sealed class ServerOptions(OptionTable table)
     public UnixFileMode UnixSocketPermissions => (UnixFileMode)Convert.ToInt32(_unixSocketPermissions.Value, 8);
 
     private readonly DirectoryOption _dir = table.BeginSection(OptionSection.General).Add(new DirectoryOption(
-        "dir", Environment.CurrentDirectory, DataPath, "The data directory."));
+        "dir", Environment.CurrentDirectory, DataPath,
+        "The data directory. CONFIG SET refuses it as protected, whatever enable-protected-configs says."));
 
     /// <summary>The full path of the data directory.</summary>
     public string Directory => _dir.Value;
