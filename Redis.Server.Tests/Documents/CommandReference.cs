@@ -6,7 +6,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Documents;
 
-/// <summary>Generates the chapter "All commands" of docs/commands.md from the command table.</summary>
+/// <summary>Generates the chapter "All commands" of docs/command-reference.md from the command table.</summary>
 internal static class CommandReference
 {
     public const string Begin = "<!-- The table of commands is generated: run the tests with REWRITE_DOCS=1. -->\n";

@@ -8,7 +8,7 @@ internal sealed class CommandReferenceTests
     [Test]
     public void TheChapter_MatchesTheCommandTable()
     {
-        string path = SourceTree.PathOf("docs", "commands.md");
+        string path = SourceTree.PathOf("docs", "command-reference.md");
         string page = File.ReadAllText(path).ReplaceLineEndings("\n");
         int begin = page.IndexOf(CommandReference.Begin, StringComparison.Ordinal);
         int end = page.IndexOf(CommandReference.End, StringComparison.Ordinal) + CommandReference.End.Length;
@@ -20,7 +20,7 @@ internal sealed class CommandReferenceTests
         else
         {
             Assert.That(page[begin..end], Is.EqualTo(made),
-                "Run the tests once with REWRITE_DOCS=1 and commit docs/commands.md.");
+                "Run the tests once with REWRITE_DOCS=1 and commit docs/command-reference.md.");
         }
     }
 }
