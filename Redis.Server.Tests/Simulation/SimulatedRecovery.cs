@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Raft.Storage;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tools.Subcommands;
@@ -8,6 +9,7 @@ namespace Redis.Server.Tests.Simulation;
 /// Runs the real subcommand <c>recover</c> on a stopped node's machine, with simulated time, threads, randomness and
 /// connections. Only its files are real: it gets a copy of the node's directory, which then replaces the original.
 /// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "The subcommand disposes of the nodes that it creates.")]
 internal sealed class SimulatedRecovery
 {
     private static readonly TimeSpan SyncInterval = TimeSpan.FromMilliseconds(1);
