@@ -103,6 +103,52 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    public void ARewrite_WhileOtherMembersStillDemandARemovedPassword_DoesNotSaveIt([Values] bool rewrites)
+    {
+        Start(2, "requirepass old");
+        Administer("ACL SETUSER default -flushall");
+        Cluster.RunFor(100);
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            Assert.That(Accepted("default"), Is.All.EqualTo("old"));
+            Assert.That(Ask(node, "CONFIG SET requirepass \"\""), Is.EqualTo("OK"));
+            if (rewrites)
+                Assert.That(Ask(node, "CONFIG REWRITE"), Is.EqualTo("OK"));
+        }
+
+        Cluster.RunFor(100);
+        Assert.That(Warnings(), Is.All.Empty);
+        Restart(Cluster[1], rewrites ? File.ReadAllText(Cluster[1].ConfigFile!) : "");
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void ARequirePassThatResetPassHasRevoked_IsRefusedByANewNodeWithTheRewrittenFile()
+    {
+        Start(1, "requirepass old");
+        Administer("ACL SETUSER default resetpass", "CONFIG REWRITE");
+        string[] lines = Array.FindAll(File.ReadAllLines(Cluster[1].ConfigFile!),
+            line => line.Split(' ') is ["requirepass", ..] or ["user", "default", ..]);
+        Assert.That(lines, Has.Length.EqualTo(2));
+
+        Cluster.Dispose();
+        Start(1, string.Join('\n', lines));
+        Assert.That(Accepted("default"), Is.All.Empty);
+    }
+
+    [Test]
+    public void AnInheritingDefaultUser_HasRequirePass_IfItsLineHasNoPassword()
+    {
+        Start(1, "user default on ~* +@all");
+        Administer("ACL SETUSER default -flushall");
+        RestartAll("user default on ~* +@all\nrequirepass new");
+        Assert.That(Accepted("default"), Is.All.EqualTo("new"));
+
+        RestartAll("");
+        Assert.That(Accepted("default"), Is.All.EqualTo("new"));
+    }
+
+    [Test]
     public void ABackupAfterConfigSet_HasOnlyTheNewPassword()
     {
         Start(1, "requirepass old");

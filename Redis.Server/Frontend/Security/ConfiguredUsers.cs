@@ -134,10 +134,10 @@ internal static class ConfiguredUsers
         return users.HasReplicatedPasswords(UserDirectory.DefaultName) && stored?.Passwords.Contains(hash) != true;
     }
 
-    // Find returns null for a user that ACL DELUSER has deleted, and OfType drops it.
+    // FindForFile returns null for a user that ACL DELUSER has deleted, and OfType drops it.
     private static IEnumerable<AclUser> Rewritable(UserDirectory users, IReadOnlySet<string>? omitted) =>
         users.LocalUsers.Where(own => omitted?.Contains(own.Name) != true)
-            .Select(own => users.Find(own.Name)).OfType<AclUser>();
+            .Select(own => users.FindForFile(own.Name)).OfType<AclUser>();
 
     /// <summary>Whether a command has changed the user outside the log, so that a restart would undo it.</summary>
     private static bool HasLocalChange(UserDirectory users, Directive line, List<Directive> atStartup)
@@ -154,10 +154,11 @@ internal static class ConfiguredUsers
 
     /// <summary>
     /// Unlike in Redis, requirepass counts even beside "user default nopass". CONFIG REWRITE writes that line for a
-    /// default user that has no password yet, so it does not say that none is wanted.
+    /// default user that has no password yet, so it does not say that none is wanted. A line with neither "nopass" nor
+    /// a password is what "resetpass" leaves, so it has revoked requirepass.
     /// </summary>
     private static AclRights WithRequirePass(UserDirectory users, string name, AclRights rights) =>
-        name == UserDirectory.DefaultName && rights.Passwords.Count == 0 && users.RequirePassHash is { } hash
+        name == UserDirectory.DefaultName && rights.NeedsNoPassword && users.RequirePassHash is { } hash
             ? rights.WithPasswords([hash]) : rights;
 
     private static string NameOf(Directive user) => AclText.FromOption(user.Words[1]);

@@ -35,6 +35,10 @@ internal enum LoginVerdict : byte
 /// </code>
 /// ApplyTimeAclCheck judges the headers, and LoginGuard arranges the waits. Only a barrier that began after a login
 /// confirms it. As in Redis, a confirmed login outlives its password, but not its user.
+/// <para>
+/// There are two exceptions, so that an operator can recover a node. If no barrier can pass, an unconfirmed login is
+/// served stale reads, SYNC and MONITOR. Credentials that match only the nodes' options are confirmed at once.
+/// </para>
 /// </remarks>
 internal sealed class ConnectionLogins(UserDirectory users)
 {

@@ -149,15 +149,21 @@ internal sealed class UserDirectory
         return needs | LoginNeeds.StoredPassword;
     }
 
-    /// <summary>The hashes that a replicated user inherits.</summary>
-    public IReadOnlyList<string> ConfiguredPasswordsOf(string name) => FindLocal(name)?.Passwords ?? [];
+    /// <summary>The hashes that a replicated user inherits: those of its line, or else that of requirepass.</summary>
+    public IReadOnlyList<string> ConfiguredPasswordsOf(string name)
+    {
+        if (FindLocal(name) is { Passwords.Count: > 0 } local)
+            return local.Passwords;
+
+        return name == DefaultName && RequirePassHash is { } hash ? [hash] : [];
+    }
 
     /// <summary>The local users that the log has too, for <see cref="MemberPasswords"/>.</summary>
     public IEnumerable<(string Name, IReadOnlyList<string> Hashes)> Announcement()
     {
-        foreach ((string name, AclRights rights) in LocalUsers.Where(local => IsReplicated(local.Name)))
+        foreach ((string name, _) in LocalUsers.Where(local => IsReplicated(local.Name)))
         {
-            List<string> hashes = Replicated.InheritsPasswords(name) ? rights.Passwords : [];
+            IReadOnlyList<string> hashes = Replicated.InheritsPasswords(name) ? ConfiguredPasswordsOf(name) : [];
             if (name == DefaultName && _isRemovingPassword)
                 yield return (name, [MemberPasswords.NoPassword]);
             else if (name != DefaultName || hashes.Count > 0) // every node has the default user
@@ -179,6 +185,13 @@ internal sealed class UserDirectory
     }
 
     public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Decode(name));
+
+    /// <summary>
+    /// A user as this node's file should describe it. A password that is being removed still applies until all members
+    /// have removed it, but in the file it would return with the next restart.
+    /// </summary>
+    public AclUser? FindForFile(string name) => name == DefaultName && _isRemovingPassword
+        ? new AclUser(name, Default.Rights.WithCredentials([], isOpen: true)) : Find(name);
 
     /// <summary>Looks up a local user, even if a replicated user hides it.</summary>
     public AclRights? FindLocal(string name)
@@ -253,7 +266,7 @@ internal sealed class UserDirectory
         _ = Rules.Apply(before, rules, out AclRights rights);
         _isRemovingPassword = password.Length == 0;
         SetLocal(DefaultName, rights);
-        MarkSaved([Default]);
+        MarkSaved([FindForFile(DefaultName)!]);
     }
 
     /// <summary>Updates the effective user after a local or replicated change, then raises its event.</summary>
