@@ -161,7 +161,9 @@ const cases = {
     await redis.set('text', 'a');
     await assert.rejects(redis.incr('text'), /not an integer/);
     await assert.rejects(redis.call('nothing'), /unknown command 'nothing'/);
-    await assert.rejects(redis.eval("return redis.error_reply('TRYAGAIN later')", 0), /TRYAGAIN later/);
+    for (const message of ['TRYAGAIN later', 'HELD by another', 'TIMEOUT of mine']) {
+      await assert.rejects(redis.eval('return redis.error_reply(ARGV[1])', 0, message), { message });
+    }
     await assert.rejects(redis.multi().set('text').exec(), /EXECABORT/);
     assert.match(results(await redis.multi().incr('text').exec())[0], /not an integer/);
     const id = await redis.client('id');

@@ -17,7 +17,8 @@ const NO_TOKEN = anyOf(`[ps]?(un)?subscribe (un)?watch auth hello client select 
   lolwut hotkeys himport raft([.].*)?`);
 const ENDS_TRANSACTION = anyOf('exec discard reset');
 const TRY_AGAIN = /^(TIMEOUT|TRYAGAIN|CLUSTERDOWN|NOTLEADER|LOADING|HELD|NOCLUSTER|UNBLOCKED(?! client unblocked))\b/;
-const SCRIPTS_OWN_ERROR = /^(TIMEOUT (?!not committed|no reply|no quorum)|TRYAGAIN (?!Leadership|Too many))/;
+const SCRIPTS_OWN_ERROR =
+  /^(HELD(?! This node)|TIMEOUT(?! not committed| no reply| no quorum)|TRYAGAIN (?!Leadership|Too many))/;
 const TRY_OTHER_NODE = /^(LOADING|HELD|NOCLUSTER|MOVED)\b/;
 const MAX_RELEASED = 1000;
 

@@ -40,7 +40,9 @@ NOT_WRITES = READS | NO_TOKEN
 BLOCKING = re.compile(r"B[LRZ]|XREAD")
 TRY_AGAIN = re.compile(r"(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b")
 FROM_SCRIPT = re.compile(r"HELD(?! This node)|TIMEOUT(?! no)|TRYAGAIN (?!Leadership|Too many|[Tt]his shard|$)")
-STRIPPED_CODES = {exceptions.ClusterDownError: "CLUSTERDOWN ", exceptions.TryAgainError: "TRYAGAIN "}
+INCONCLUSIVE = ("BUSY Redis", "MOVED ")  # they say nothing about an earlier attempt
+STRIPPED_CODES = {exceptions.ClusterDownError: "CLUSTERDOWN ", exceptions.TryAgainError: "TRYAGAIN ",
+                  exceptions.MovedError: "MOVED "}
 LOGIN_FAILED = re.compile(r"Authentication|Authorization|CERTIFICATE_|_ALERT_")
 POOL_EXHAUSTED = re.compile(r"Too many connections|No connection available")
 OUTCOME_UNKNOWN = "exactly_once.py has stopped resending, and the outcome is unknown"
@@ -51,8 +53,8 @@ unspent_token: ContextVar[tuple[Command, str] | None] = ContextVar("unspent_toke
 is_reading: ContextVar[bool] = ContextVar("is_reading", default=False)
 
 
-class OutcomeUnknownError(redis.ConnectionError):
-    """The call may or may not have taken effect."""
+class OutcomeUnknownError(redis.ConnectionError, redis.TimeoutError):
+    """The call may or may not have taken effect. Without the hook, its caller would get one of the two base errors."""
 
 
 class AttemptFailed(Exception):
@@ -65,12 +67,12 @@ def name_of(word: str | bytes) -> str:
     return name.partition(" ")[0].partition(".")[0].upper()
 
 
-def says_try_again(reply: Any, name: str = "") -> bool:
+def says_try_again(reply: Any, name: str = "", is_resent: bool = True) -> bool:
     if not isinstance(reply, redis.ResponseError):
         return False
     text = STRIPPED_CODES.get(type(reply), "") + str(reply)
     is_from_script = name.startswith(("EVAL", "FCALL")) and FROM_SCRIPT.match(text)
-    return bool(TRY_AGAIN.match(text)) and not is_from_script
+    return bool(TRY_AGAIN.match(text)) and not is_from_script or is_resent and text.startswith(INCONCLUSIVE)
 
 
 async def resolve(result: Any) -> Any:
@@ -144,11 +146,11 @@ class Request:
         once = [(b"RAFT.ONCE", token)] if is_write else []
         return Request("MULTI", [(b"MULTI",), *once, *commands, (b"EXEC",)], token)
 
-    def on_replies(self, replies: list[Any]) -> None:
+    def on_replies(self, replies: list[Any], is_resent: bool) -> None:
         self.replies = replies
         self.refusal = None
         if isinstance(replies[-1], Exception):
-            self.refusal = next((reply for reply in replies if says_try_again(reply, self.name)), None)
+            self.refusal = next((reply for reply in replies if says_try_again(reply, self.name, is_resent)), None)
         if self.name == "MULTI" and self.token:
             del replies[1]
             if isinstance(replies[-1], list):
@@ -194,7 +196,8 @@ class Call:
             return False
         if POOL_EXHAUSTED.match(str(error)):
             return self.sends > 0
-        return isinstance(error, (redis.ConnectionError, redis.TimeoutError, OSError)) or says_try_again(error)
+        is_lost = isinstance(error, (redis.ConnectionError, redis.TimeoutError, OSError))
+        return is_lost or says_try_again(error, is_resent=self.sends > 0)
 
     async def attempt(self, connection: Any) -> None:
         connection = getattr(connection, "_conn", connection)  # bypass a client-side cache
@@ -247,7 +250,7 @@ class Call:
                 if isinstance(reply, Exception) and not says_try_again(reply):
                     self.releases.paused_until = time.monotonic() + 60  # the cluster may be upgraded by then
             for request in self.pending:
-                request.on_replies(await read(connection, len(request.frames), request.is_binary))
+                request.on_replies(await read(connection, len(request.frames), request.is_binary), self.sends > 1)
                 answered.append(request)
         except redis.RedisError:
             self.settle(answered)

@@ -24,6 +24,7 @@ module ExactlyOnce
   BLOCKING = /\A(B[LRZ]|XREAD)/
   TRY_AGAIN = /\A(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b/
   FROM_SCRIPT = /\A(HELD(?! This node)|TIMEOUT(?! no)|TRYAGAIN (?!Leadership|Too many|[Tt]his shard))/
+  INCONCLUSIVE = ['BUSY Redis', 'MOVED '].freeze # they say nothing about an earlier attempt
   BAD_CERTIFICATE = /certificate verify failed|server certificate|(ssl|tls)\S* alert/
 
   class << self
@@ -48,7 +49,10 @@ module ExactlyOnce
 
     def now = Process.clock_gettime(Process::CLOCK_MONOTONIC)
     def name_of(command) = Array(command.first).first.to_s.upcase[/[^.]*/]
-    def try_again?(reply) = reply.is_a?(StandardError) && TRY_AGAIN.match?(reply.message.b)
+
+    def try_again?(reply, resent: true)
+      reply.is_a?(StandardError) && reply.message.b.start_with?(TRY_AGAIN, *(INCONCLUSIVE if resent))
+    end
   end
 
   # A command, or a transaction from MULTI to EXEC, with the token that it keeps.
@@ -102,8 +106,8 @@ module ExactlyOnce
       [replies.first, *replies[2...-1], replies.last.is_a?(Array) ? replies.last.drop(1) : replies.last]
     end
 
-    def refusal(replies)
-      error = replies.find { |reply| ExactlyOnce.try_again?(reply) }
+    def refusal(replies, resent)
+      error = replies.find { |reply| ExactlyOnce.try_again?(reply, resent: resent) }
       error unless error && name.start_with?('EVAL', 'FCALL') && FROM_SCRIPT.match?(error.message.b)
     end
   end
@@ -175,7 +179,8 @@ module ExactlyOnce
     def transient?(error)
       return false if @pending.empty? || BAD_CERTIFICATE.match?(error.message.b)
 
-      ExactlyOnce.try_again?(error) || @client.once_lost?(error, @pending.first.commands.first, @timeouts.first)
+      ExactlyOnce.try_again?(error, resent: @sends.positive?) ||
+        @client.once_lost?(error, @pending.first.commands.first, @timeouts.first)
     end
 
     def attempt(connection)
@@ -213,7 +218,8 @@ module ExactlyOnce
         last = @replies.size - 1
         @pending.each do |request|
           last += request.commands.size
-          answered << [request, request.frames.map { @client.once_read(connection, @timeouts[last]) }]
+          replies = request.frames.map { @client.once_read(connection, @timeouts[last]) }
+          answered << [request, replies, request.refusal(replies, @sends > 1)]
         end
       ensure
         refusal = settle(answered)
@@ -223,19 +229,18 @@ module ExactlyOnce
 
     # Keeps the replies that are final, and returns the error at which the next attempt begins.
     def settle(answered)
-      final = answered.take_while { |request, replies| !request.refusal(replies) }
+      final = answered.take_while { |_, _, refusal| !refusal }
       # To resend a request after a later write has taken effect would reorder them.
-      if answered.drop(final.size).any? { |request, replies| request.token && !request.refusal(replies) }
+      if answered.drop(final.size).any? { |request, _, refusal| request.token && !refusal }
         @stopped = @sends > 1 || answered.size < @pending.size
         final = answered unless @stopped
       end
-      final.each { |request, replies| keep(request, replies) }
+      final.each { |answer| keep(*answer) }
       @pending = @pending.drop(final.size)
-      request, replies = answered[final.size]
-      request&.refusal(replies)
+      answered[final.size]&.last
     end
 
-    def keep(request, replies)
+    def keep(request, replies, refusal)
       @replies.concat(request.without_token(replies))
       error = replies.last if replies.last.is_a?(StandardError)
       @client.once_select = request.commands.first if request.name == 'SELECT' && !error
@@ -243,7 +248,7 @@ module ExactlyOnce
 
       request.leave_token if @sends > 1 && error&.message&.start_with?('NOSCRIPT')
       # A late copy of a request that was sent twice would run after the release.
-      @releases.add(request.token) if @sends == 1 && !request.refusal(replies)
+      @releases.add(request.token) if @sends == 1 && !refusal
     end
   end
 

@@ -79,6 +79,14 @@ class Synchronous(unittest.TestCase):
             fault("REPLY", "EXEC", 1, text)
             self.assertEqual(self.wait(self.redis.pipeline().incr("n").execute()), [2 * count + 2])
 
+    def test_an_error_that_hides_an_earlier_attempt_is_not_final(self) -> None:
+        for count, text in enumerate(("BUSY Redis is busy running a script.", "MOVED 1 127.0.0.1:1"), start=1):
+            fault("REPLY", "INCRBY", 1, text)
+            self.assertRaises(redis.ResponseError, lambda: self.wait(self.redis.incr("n")))
+            fault("CUT", "INCRBY", 1)
+            fault("REPLY", "INCRBY", 1, text)
+            self.assertEqual(self.wait(self.redis.incr("n")), count)
+
     def test_a_read_is_resent_without_a_token(self) -> None:
         fault("REPLY", "GET", 1, "TIMEOUT no quorum for read")
         self.assertIsNone(self.wait(self.redis.get("n")))
@@ -191,6 +199,10 @@ class Synchronous(unittest.TestCase):
 
     def test_a_wait_longer_than_the_sockets_timeout_ends(self) -> None:
         self.assertIsNone(self.wait(self.connect(port=PORT, socket_timeout=0.6).blpop("jobs", 1)))
+
+    def test_an_endless_wait_still_ends_with_a_timeout(self) -> None:
+        with self.assertRaises(redis.TimeoutError):
+            self.wait(self.connect(port=PORT, retry_for=1, socket_timeout=0.3).blpop("none", 0))
 
     def test_the_limit_of_a_wait_counts_from_each_loss(self) -> None:
         later(2.5, fault, "CLOSE")

@@ -49,6 +49,16 @@ class Cases < Minitest::Test
     end
   end
 
+  def test_an_error_that_hides_an_earlier_attempt_is_not_final
+    ['BUSY Redis is busy running a script.', 'MOVED 1 127.0.0.1:1'].each.with_index(1) do |text, count|
+      fault('REPLY', 'INCR', 1, text)
+      assert_raises(Redis::CommandError) { @redis.incr('n') }
+      fault('CUT', 'INCR', 1)
+      fault('REPLY', 'INCR', 1, text)
+      assert_equal count, @redis.incr('n')
+    end
+  end
+
   def test_a_read_is_resent_without_a_token
     fault('REPLY', 'GET', 1, 'TIMEOUT no quorum for read')
     assert_nil @redis.get('n')
