@@ -104,12 +104,23 @@ class Releases:
     def __init__(self) -> None:
         self.pid = os.getpid()
         self.tokens: deque[str] = deque()
+        self.unused: list[str] = []
         self.created = self.due = self.paused_until = time.monotonic()
+
+    def new_token(self) -> str:
+        try:
+            return self.unused.pop()
+        except IndexError:  # many at a time, because each system call switches threads
+            self.unused = re.findall(".{32}", os.urandom(4096).hex())
+            return self.new_token()
+
+    def is_due(self, now: float) -> bool:
+        is_young = now < self.created + 1  # a forked job may end at any moment
+        return is_young or now >= self.due or len(self.tokens) >= 1000
 
     def take(self) -> list[Command]:
         now = time.monotonic()
-        is_young = now < self.created + 1  # a forked job may end at any moment
-        if not (is_young or now >= self.due or len(self.tokens) >= 1000):
+        if not self.is_due(now):
             return []
         self.due = now + 0.25
         tokens = []
@@ -160,7 +171,7 @@ class Request:
 class Call:
     """A command, pipeline or transaction of the application, through all its attempts."""
 
-    def __init__(self, client: Any, requests: list[Request], sends: int = 0) -> None:
+    def __init__(self, client: Any, requests: list[Request], began: float, sends: int = 0) -> None:
         pool = client.connection_pool
         if getattr(pool, "once_releases", None) is None or pool.once_releases.pid != os.getpid():
             pool.once_releases = Releases()
@@ -170,13 +181,15 @@ class Call:
         self.replies: list[Any] = []
         self.sends = sends
         self.retry_for: float = pool.once_retry_for
-        self.deadline = time.monotonic() + self.retry_for
+        self.deadline = began + self.retry_for
         self.longer_timeout = 0.0
 
-    async def repeat(self, attempt: Callable[[], Any], sleep: Callable[[float], Any]) -> Any:
+    async def repeat(self, attempt: Callable[[], Any], sleep: Callable[[float], Any], failed: Any = None) -> Any:
         pause = 0.1
         while True:
             try:
+                if failed:
+                    raise failed
                 return await resolve(attempt())
             except AttemptFailed as failure:
                 error = failure.__cause__
@@ -189,7 +202,7 @@ class Call:
             if time.monotonic() + pause > self.deadline:
                 raise OutcomeUnknownError(OUTCOME_UNKNOWN) from error
             await resolve(sleep(pause))
-            pause = min(2 * pause, 1)
+            pause, failed = min(2 * pause, 1), None
 
     def is_transient(self, error: Any) -> bool:
         if isinstance(error, OutcomeUnknownError) or LOGIN_FAILED.search(f"{type(error).__name__} {error}"):
@@ -320,7 +333,7 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
             return await wrapper(original, self, *args, **options)
         setattr(owner, method, functools.wraps(original)(adapt(hooked)))
 
-    async def command(original: Any, client: Any, *args: Any, **options: Any) -> Any:
+    async def command(original: Any, client: Any, *args: Any, once_failed: Any = None, **options: Any) -> Any:
         name = name_of(args[0])
         if name in ("MULTI", "EXEC", "DISCARD"):
             client.once_in_multi = name == "MULTI"
@@ -328,14 +341,15 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
         is_cached = name in READS and getattr(client.connection_pool, "cache", None) is not None
         if name in NO_TOKEN or is_in_transaction or is_cached:
             return await resolve(original(client, *args, **options))
-        token = ""
+        token, began, failed = once_failed or ("", time.monotonic(), None)
+        sends = int(isinstance(failed, AttemptFailed))
         if name.startswith("EVAL") and (unspent := unspent_token.get()):
-            token = unspent[1] if unspent[0] == args[2:] else ""
+            token, sends = (unspent[1], 1) if unspent[0] == args[2:] else ("", 0)
             unspent_token.set(None)
         request = Request.of_command(args, options, token)
-        call = Call(client, [request], sends=1 if token else 0)
+        call = Call(client, [request], began, sends)
         try:
-            return await call.repeat(lambda: original(client, *args, once_call=call, **options), sleep)
+            return await call.repeat(lambda: original(client, *args, once_call=call, **options), sleep, failed)
         except exceptions.NoScriptError:
             unspent_token.set((args[2:], request.token) if call.sends > 1 else None)
             raise
@@ -364,7 +378,7 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
         def attempt() -> Any:  # a failure resets the pipeline
             pipeline.command_stack, pipeline.scripts, pipeline.explicit_transaction = stack, scripts, is_explicit
             return original(pipeline, raise_on_error)
-        pipeline.once_call = Call(pipeline, requests)
+        pipeline.once_call = Call(pipeline, requests, time.monotonic())
         try:
             return await pipeline.once_call.repeat(attempt, sleep)
         finally:
@@ -382,6 +396,47 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
     around(module.Pipeline, "execute", execute)
     around(module.Pipeline, "_execute_pipeline", send_pipeline)
     around(module.Pipeline, "_execute_transaction", send_pipeline)
+
+
+def add_shortcut(owner: Any) -> None:
+    """Makes the first attempt of an ordinary call without the coroutines, which cost as much as redis-py itself."""
+    general, general_send = owner.execute_command, owner._send_command_parse_response
+
+    def is_final(error: Exception, name: str) -> bool:
+        return isinstance(error, redis.ResponseError) and not says_try_again(error, name, is_resent=False)
+
+    @functools.wraps(general)
+    def command(client: Any, *args: Any, **options: Any) -> Any:
+        pool, name, began = client.connection_pool, name_of(args[0]), time.monotonic()
+        releases = getattr(pool, "once_releases", None)
+        if (not releases or releases.is_due(began) or releases.pid != os.getpid() or name in NO_TOKEN
+                or name == "SELECT" or BLOCKING.match(name) or getattr(client, "once_in_multi", False)
+                or unspent_token.get() or getattr(pool, "cache", None) is not None):
+            return general(client, *args, **options)
+        token = "" if name in READS else releases.new_token()
+        try:
+            result = general.__wrapped__(client, *args, once_token=token, **options)
+        except (AttemptFailed, redis.RedisError, OSError) as error:
+            if not is_final(error, name):
+                return general(client, *args, once_failed=(token, began, error), **options)
+            releases.tokens += [token] if token else []
+            raise
+        releases.tokens += [token] if token else []
+        return result
+
+    def send(client: Any, connection: Any, name: str, *args: Any, once_token: str | None = None, **options: Any) -> Any:
+        if once_token is None:
+            return general_send(client, connection, name, *args, **options)
+        try:
+            connection.send_command(*((b"RAFT.ONCE", once_token, *args[0].split(), *args[1:]) if once_token else args))
+            return client.parse_response(connection, name, **options)
+        except (redis.RedisError, OSError) as error:
+            if is_final(error, name_of(name)):
+                raise
+            connection.disconnect()
+            raise AttemptFailed from error
+
+    owner.execute_command, owner._send_command_parse_response = command, send
 
 
 def refuse_cluster(*args: Any, **options: Any) -> None:
@@ -406,4 +461,5 @@ def install(client: Any = None, *, retry_for: float = 300) -> None:
 for parser in (redis.connection.DefaultParser, redis.asyncio.connection.DefaultParser):
     parser.EXCEPTION_CLASSES["LOADING"] = loading_error
 patch(redis.client, synchronous, time.sleep)
+add_shortcut(redis.Redis)
 patch(redis.asyncio.client, lambda function: function, asyncio.sleep)

@@ -1,6 +1,7 @@
 """The edge cases of exactly_once.py, which must be on the path. Arguments: a node's port, and those of unittest."""
 import asyncio
 import inspect
+import math
 import os
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import time
 import unittest
 import uuid
 from typing import Any
+from unittest import mock
 
 import exactly_once
 import redis
@@ -61,6 +63,9 @@ class Synchronous(unittest.TestCase):
 
     def wait(self, result: Any) -> Any:
         return self.loop.run_until_complete(result) if inspect.isawaitable(result) else result
+
+    def make_release_due(self) -> None:
+        time.sleep(0.3)
 
     def test_a_cut_write_runs_once_with_its_callback(self) -> None:
         fault("CUT", "INCRBYFLOAT", 2)
@@ -233,7 +238,8 @@ class Synchronous(unittest.TestCase):
         fault("CUT", "twice", 1)
         for key in ("once", "twice"):
             self.wait(self.redis.incr(key))
-        time.sleep(0.3)
+        self.assertRaises(redis.ResponseError, lambda: self.wait(self.redis.incr("once", "no number")))
+        self.make_release_due()
         self.wait(self.redis.get("once"))
         log = [line.split() for line in fault("LOG")]
         released = [token for words in log if words[0] == "RAFT.RELEASE" for token in words[1:]]
@@ -253,13 +259,53 @@ class Synchronous(unittest.TestCase):
 
     def test_a_server_without_releases_is_asked_once(self) -> None:
         fault("REPLY", "RAFT.RELEASE", 100, "ERR unknown command 'RAFT.RELEASE'")
-        self.assertEqual([self.wait(self.redis.incr("n")) for _ in range(5)], [1, 2, 3, 4, 5])
+        for count in range(1, 5):
+            self.assertEqual(self.wait(self.redis.incr("n")), count)
+            self.make_release_due()
         self.assertEqual(len(sent("RAFT.RELEASE")), 1)
 
 
 class WithRetries(Synchronous):
     options = {"retry": redis.retry.Retry(NoBackoff(), -1), "retry_on_timeout": True, "health_check_interval": 1,
                "retry_on_error": [redis.ConnectionError], **({"protocol": 3} if HAS_RESP3 else {})}
+
+
+class Shortcut(Synchronous):
+    """A client that is no longer new skips the coroutines while no release is due."""
+
+    def connect(self, **options: Any) -> Any:
+        client = super().connect(**options)
+        releases = client.connection_pool.once_releases = exactly_once.Releases()
+        releases.created, releases.due = -math.inf, math.inf
+        return client
+
+    def make_release_due(self) -> None:
+        self.redis.connection_pool.once_releases.due = -math.inf
+
+    def test_an_answered_call_needs_no_coroutine(self) -> None:
+        with mock.patch.object(exactly_once, "Call", side_effect=AssertionError):
+            self.assertEqual([self.redis.incr("n") for _ in range(300)], [*range(1, 301)])
+            self.assertEqual(self.redis.get("n"), "300")
+
+    def test_a_forked_process_has_its_own_tokens(self) -> None:
+        self.redis.incr("n")
+        if (child := os.fork()) == 0:
+            try:
+                self.redis.incr("n")
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        self.assertEqual(self.redis.incr("n"), 3)
+
+    def test_an_exhausted_pool_fails_at_once(self) -> None:
+        client = self.connect(max_connections=1)
+        with client.pipeline() as pipeline:
+            pipeline.watch("n")
+            self.assertRaisesRegex(redis.ConnectionError, "Too many connections", client.incr, "n")
+
+
+class ShortcutWithRetries(Shortcut):
+    options = WithRetries.options
 
 
 class Asynchronous(Synchronous):
