@@ -52,6 +52,33 @@ internal sealed class BrokenLinkStatusTests : FreshSimulation
         Assert.That(views.Status(Cluster[1]).Text, Does.Contain(areStopped ? "Start the nodes" : "seem to run"));
     }
 
+    [Test]
+    public void AMachineThatVanishesWithoutClosingItsConnections_IsToBeStarted()
+    {
+        using HealthViews views = new(Cluster);
+        Vanish(3);
+        Cluster.RunFor(20_000);
+
+        Assert.That(views.Status(Cluster[1]).Text, Does.Match($"Node 3 .* has not answered .*{StartIt}"));
+    }
+
+    [Test]
+    public void AMajorityThatVanishes_IsToBeStarted([Values(1, 2)] int survivor)
+    {
+        using HealthViews views = new(Cluster);
+        Vanish(3 - survivor);
+        Vanish(3);
+        Cluster.RunFor(20_000);
+
+        Assert.That(views.Status(Cluster[survivor]).Text, Does.Contain("Start the nodes"));
+    }
+
+    private void Vanish(int node)
+    {
+        foreach (int other in (int[])[1, 2, 3, Cluster.Outsiders[0].Id])
+            Cut(node, other);
+    }
+
     private void Cut(int one, int other)
     {
         Cluster.Network.Cut(one, other);

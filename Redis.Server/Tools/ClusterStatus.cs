@@ -146,7 +146,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     /// <summary>Whether this tool, or one of the given members, is in contact with a member.</summary>
     private static bool IsReached(MemberStatus member, IEnumerable<MemberStatus> observers) => IsRunning(member)
         || observers.SelectMany(observer => observer.Info?.Members ?? [])
-            .Any(link => link.Id == $"{member.Id}" && link.State == "connected");
+            .Any(link => link.Id == $"{member.Id}" && link.Answers);
 
     /// <summary>Whether a member has caught up with a leader. RAFT.HEALTH reports that without a login.</summary>
     private bool IsReady(MemberStatus member)
@@ -214,7 +214,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             ShowOtherWarnings(output, members, leader);
             if (leader == 0 && seed.Number("raft_num_nodes") > 0)
             {
-                Reading advice = members.All(member => IsReached(member, members)) ? NoLeaderThoughAllRun : NoLeader;
+                // Without a leader, the members do not check whether their connections still work.
+                Reading advice = members.All(IsRunning) ? NoLeaderThoughAllRun : NoLeader;
                 ShowGroupWarning(output, Conditions.NoLeader.Describe([advice], node: ""));
             }
         }

@@ -116,6 +116,9 @@ internal sealed class RaftMember
 
     public string State => _fields.GetValueOrDefault("state", "");
 
+    /// <summary>Being connected is not enough: an idle connection outlasts a machine that has lost its power.</summary>
+    public bool Answers => State == "connected" && !_fields.ContainsKey("silent");
+
     public bool IsVoting => _fields.GetValueOrDefault("voting", "") == "yes";
 
     public string Address => $"{_fields.GetValueOrDefault("addr", "")}:{_fields.GetValueOrDefault("port", "")}";

@@ -186,6 +186,8 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         long clockOffset = clocks.OffsetOf(member.Id);
         if (clockOffset != 0)
             fields += string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={clockOffset}");
+        if (link is { IsConnected: true } && group.IsSilent(member.Id))
+            fields += ",silent=yes";
         Field(text, $"node{number}", fields);
     }
 
