@@ -165,6 +165,19 @@ internal sealed class StoppedNodeTests : IDisposable
     }
 
     [Test]
+    public void Recover_LeavesNoUnusedSegmentOfTheOldLog()
+    {
+        string[] unused = ["redisraft.db.0000000007.spare", "redisraft.db.0000000009.tmp"];
+        Run(ExitCode.Success, $"skip {_index}");
+        Array.ForEach(unused, name => Write(name, []));
+
+        Run(ExitCode.Success, "recover --yes");
+
+        Assert.That(unused.Where(name => File.Exists(_directory[name])), Is.Empty);
+        AssertUnchanged(_aside, unused);
+    }
+
+    [Test]
     public void Recover_WithoutACluster_IsRefused()
     {
         Array.ForEach(Directory.GetFiles(_directory.Path), File.Delete);

@@ -382,8 +382,8 @@ internal sealed class Recovery(
     private string SwapInRecoveredFiles(RecoverySwap swap, string oldClusterId)
     {
         // The marker would make the only node wait for a leader's snapshot, and a damaged lease would stop its start.
-        // The new cluster has no peers.
-        IEnumerable<string> oldFiles = _files.In(directory)
+        // The new cluster has no peers. The names of unused segments would suggest that the new log has lost some.
+        IEnumerable<string> oldFiles = _files.In(directory).Concat(_files.UnusedSegmentsIn(directory))
             .Concat(FilesNamed(StateDigests.MarkerFileName, LeaseFile.FileName, ReplicaFiles.PeersName));
         return swap.Run(oldClusterId, NamesOf(oldFiles), NamesOf(_files.In(_scratch)));
 

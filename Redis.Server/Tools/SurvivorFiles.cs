@@ -1,5 +1,6 @@
 using Raft.Storage;
 using Raft.Storage.Driver;
+using Raft.Storage.Log;
 
 namespace Redis.Server.Tools;
 
@@ -76,6 +77,11 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             .Where(name => Path.GetFileNameWithoutExtension(name) == Log)
             .Select(name => Path.Combine(directory, name)),
     ];
+
+    /// <summary>The paths of the log's spare and unfinished segments, which hold no entries.</summary>
+    public IEnumerable<string> UnusedSegmentsIn(string directory) => Directory.EnumerateFiles(directory).Where(file =>
+        Path.GetExtension(file) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix
+        && SegmentFile.TryParseName(Log, Path.GetFileNameWithoutExtension(file), out _));
 
     /// <summary>The name that the node has recorded, unless that file is gone while other snapshots exist.</summary>
     private static string? RecordedSnapshotName(string directory, Dictionary<string, long> snapshots)
