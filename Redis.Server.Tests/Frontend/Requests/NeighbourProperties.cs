@@ -16,8 +16,9 @@ internal sealed class NeighbourProperties
     private const int Few = 3;
     private const int Many = 30;
 
-    // A bystander's own round trip, and the two of a neighbour's read that needs an entry.
-    private const int MaxRounds = 3;
+    // A bystander's own round trip, and the three of a neighbour that finds nobody queued. It submits a read that needs
+    // an entry (two) together with a subscription (one), and keeps its place until both are answered.
+    private const int MaxRounds = 4;
     private const string Subscribe = "SUBSCRIBE c%";
     private const string Unsubscribe = "UNSUBSCRIBE c%";
     private const string Reading = "\"return redis.call('pfcount', KEYS[1])\"";
@@ -143,12 +144,13 @@ internal sealed class NeighbourProperties
     }
 
     /// <summary>Each subscription needs a log entry of its own here, because writes lie between them.</summary>
-    [Test]
-    public void HundredsOfSubscribers_CostOthersAFixedNumberOfRounds()
+    [TestCase(2, Subscribe, true, 3)]
+    [TestCase(1, "GET e%; SSUBSCRIBE c%; GET k%; SUNSUBSCRIBE", false, MaxRounds)]
+    public void HundredsOfSubscribers_CostOthersAFixedNumberOfRounds(int node, string requests, bool isNew, int limit)
     {
-        using Trial trial = new(node: 2);
+        using Trial trial = new(node);
 
-        Assert.That(trial.CountBeside(300, Subscribe, isNew: true).Bystander, Is.LessThanOrEqualTo(MaxRounds));
+        Assert.That(trial.CountBeside(300, requests, isNew).Bystander, Is.LessThanOrEqualTo(limit));
     }
 
     /// <summary>A follower of five nodes needs two round trips where the leader needs one.</summary>
@@ -171,7 +173,7 @@ internal sealed class NeighbourProperties
         const string requests = $"CLIENT TRACKING on; {Subscribe}; SET k% v";
 
         Assert.That(trial.CountBeside(Many, requests, isNew: true, "CLIENT PAUSE 40 ALL").Bystander,
-            Is.LessThanOrEqualTo(MaxRounds));
+            Is.LessThanOrEqualTo(3));
     }
 
     private static Property CheckNeighbours() => Prop.ForAll(
