@@ -204,6 +204,25 @@ internal sealed class ArrivalOrderTests
         Assert.That(publisher.Read(), Is.EqualTo("1"));
     }
 
+    /// <summary>Clients such as redis-py do not wait for the confirmation of a change of subscriptions.</summary>
+    [Test]
+    public void ASubscriptionBehindAQueuedChange_GetsALaterMessage(
+        [Values("pause", "election", "slow link")] string circumstance,
+        [Values("SUBSCRIBE second", "UNSUBSCRIBE first")] string earlier)
+    {
+        Start();
+        SimulatedClient subscriber = Connect(2), writer = Connect(2), publisher = Connect(2), other = Connect(2);
+        subscriber.Call("SUBSCRIBE first");
+        Arrange(circumstance, 2);
+        other.Send("HELLO 3 AUTH app secret", "SUBSCRIBE other");
+        _cluster.RunFor(1);
+        SendInOrder((subscriber, earlier), (writer, "SET k v"), (subscriber, "SUBSCRIBE news"),
+            (publisher, "PUBLISH news m"));
+        Recover(circumstance);
+
+        Assert.That(publisher.Read(), Is.EqualTo("1"));
+    }
+
     [Test]
     public void AmongBusyNeighbours_NoSubscriptionAtTheFrontIsOvertaken([Values(1, 2)] int node)
     {

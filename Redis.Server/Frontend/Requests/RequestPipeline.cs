@@ -464,11 +464,16 @@ internal sealed class RequestPipeline
     /// <summary>Takes a request through the ArrivalOrder. Returns why it must wait, or None.</summary>
     private WaitReason TakeTurn(Command? command, CommandArgs args, Ordering ordering, long endInInput)
     {
+        // A subscription shares the turn of the change that is staged before it. Otherwise it would await that reply at
+        // the end of the queue, and miss the messages that have arrived after it.
+        bool joinsStagedSubscription = _lastSubscription > _requests.LastPublished;
+        if (joinsStagedSubscription && command is LocalCommand { Subscription: (_, Subscribes: true) })
+            return WaitReason.None;
+
         // After its turn, a request such as SUBSCRIBE blocks all writes until it has run. If others are queued, it
         // therefore ends its own round trips first. In an outage, that would delay the errors of those others.
         if ((ordering & Ordering.Observer) != 0 && _node.Clients.Order.HasQueue && !_node.Group.CannotCommit)
         {
-            bool joinsStagedSubscription = _lastSubscription > _requests.LastPublished;
             if (_arrival.AwaitsRemoteReply && !joinsStagedSubscription)
                 return WaitReason.Replies;
             if (command is LocalCommand { Role: LocalRole.Observe } && _gate.NeedsBarrier(command, args))
