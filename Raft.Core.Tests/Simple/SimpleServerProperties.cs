@@ -25,7 +25,7 @@ public sealed class SimpleServerProperties
         Gen<(string, int)> step =
             from verb in Gen.Elements("write", "write", "write", "read", "run", "run", "wait", "crash", "restart",
                 "blackout", "isolate", "cut", "lossy", "heal", "add", "remove", "burst", "narrow", "limit",
-                "hand over", "disconnect", "move", "recover")
+                "hand over", "disconnect", "move", "recover", "rivals")
             from number in Gen.Choose(0, 100_000)
             select (verb, number);
         return Prop.ForAll(Gen.Choose(1, 1_000_000).ToArbitrary(), step.ToArbitrary().Array(), (seed, steps) =>
@@ -68,6 +68,7 @@ public sealed class SimpleServerProperties
                 "disconnect" => () => cluster.Hosts.ForEach(each => each.Raft.PeerDisconnected(id)),
                 "move" => () =>
                     _requests.Add((leader.Raft, leader.Request(done => leader.Raft.MoveMember(id, $"{number}", done)))),
+                "rivals" => () => VoteInAKnownTerm(leader, voter: cluster[1 + (leader.Id % 3)]),
                 "recover" => () => RecoverNeedlessly(host),
                 "add" => () => _requests.Add((leader.Raft, cluster.AddMember(leader))),
                 _ => () => _requests.Add((leader.Raft, leader.Request(done => leader.Raft.RemoveMember(id, done)))),
@@ -131,6 +132,18 @@ public sealed class SimpleServerProperties
             cluster.Run(4);
             cluster.CutLinks.Clear();
             cluster.Run(10);
+        }
+
+        /// <summary>A voter learns the next term from a candidate that it refuses, and then grants a vote.</summary>
+        private void VoteInAKnownTerm(ListHost leader, ListHost voter)
+        {
+            long term = voter.Raft.Status().Term + 1;
+            VoteRequest hopeless = new(term, leader.Id, EntryId.None, IsPreVote: false, IsTransfer: true);
+            cluster.CutLinks.Add((voter.Id, leader.Id));
+            new Sender(leader.Id, voter).Send(to => to.Send(voter.Id, hopeless));
+            _requests.Add((leader.Raft, leader.Request(leader.Raft.HandOver)));
+            cluster.Run(8);
+            cluster.CutLinks.Remove((voter.Id, leader.Id));
         }
 
         /// <summary>A member of a healthy cluster restarts with a switch that was left on.</summary>
