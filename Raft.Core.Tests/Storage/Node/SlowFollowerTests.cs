@@ -45,4 +45,26 @@ public sealed class SlowFollowerTests
 
         long AppliedBy(int id) => cluster[id].Node.Member.Replica.Loop.AppliedIndex;
     }
+
+    [Test]
+    public void ALeaderWithANearlyFullDisk_RefusesNoWriteForASlowFollower([Values(300_000, 600_000)] int spareBytes)
+    {
+        const int reserve = 1 << 20;
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
+            3, _ => new ScriptedMachine { OnSave = snapshot => snapshot.Write(new byte[StateBytes]) },
+            options => options with { SnapshotInterval = 8000, Raft = options.Raft with { KeptEntries = 10 } });
+        cluster[3].Crash();
+        cluster[1].Propose(1);
+        cluster[1].Call(node => node.Member.Replica.Snapshots.TakeAsync(keepsTail: false));
+        cluster[1].FillDisk(freeBytes: reserve + StateBytes + spareBytes);
+        cluster.Network.Throttle(1, 3, bytesPerSecond: 100_000);
+        cluster[3].Start();
+
+        for (int i = 0; i < 300; i++)
+        {
+            cluster[1].Propose(new byte[CommandBytes]);
+            cluster.RunFor(15);
+            Assert.That(cluster[1].Node.Member.Replica.Disk.IsFull, Is.False, $"after write {i}");
+        }
+    }
 }

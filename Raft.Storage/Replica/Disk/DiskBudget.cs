@@ -68,7 +68,13 @@ public sealed class DiskBudget
     /// second third is for the next snapshot's growth, and the last for the entries written while it is taken.
     /// Thread-safe.
     /// </summary>
-    internal long SpaceForLog => Math.Max(SpaceBesideSnapshotsAndReserve() / 3, MinLogLimit);
+    internal long SpaceForLog => Math.Max(SpaceForCatchUp, MinLogLimit);
+
+    /// <summary>
+    /// <see cref="SpaceForLog"/> without its minimum, which a nearly full disk does not have. Entries that are kept for
+    /// a follower must not make the leader refuse writes. Thread-safe.
+    /// </summary>
+    internal long SpaceForCatchUp => SpaceBesideSnapshotsAndReserve() / 3;
 
     /// <summary>Whether the disk space, and not the configuration, limits the log. Thread-safe.</summary>
     internal bool IsLimitedByDisk => _isLimitedByDisk;
@@ -209,7 +215,7 @@ public sealed class DiskBudget
 
         // Raft bounds the entries for such a follower by the snapshot's size, but knows nothing of the disk.
         long tailBase = id.Last.Index - limited.KeptEntries;
-        long affordable = keepsTail ? Math.Min(CatchUpLimit(id.Size), SpaceForLog / 4 * 3) : 0;
+        long affordable = keepsTail ? Math.Min(CatchUpLimit(id.Size), SpaceForCatchUp / 4 * 3) : 0;
         if (Log.Base.Index < Math.Min(tailBase, id.Last.Index - Log.CountEntriesThatFit(affordable, id.Last.Index)))
             server.CompactLog(tailBase);
 
@@ -223,7 +229,7 @@ public sealed class DiskBudget
     /// The size to which the log may grow for a follower that needs a snapshot. If its link is faster than the writes,
     /// less than the snapshot's size is written during the transfer. Thread-safe.
     /// </summary>
-    internal long CatchUpLimit(long snapshotBytes) => Math.Min(LogLimit + (2 * snapshotBytes), SpaceForLog);
+    internal long CatchUpLimit(long snapshotBytes) => Math.Min(LogLimit + (2 * snapshotBytes), SpaceForCatchUp);
 
     /// <summary>Returns the options with which a compaction keeps no more entries than the disk can spare.</summary>
     private RaftOptions LimitKeptEntries(RaftOptions options, long snapshotIndex, bool keepsTail, long retained)

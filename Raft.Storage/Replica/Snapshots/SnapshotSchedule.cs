@@ -174,7 +174,7 @@ internal sealed class SnapshotSchedule(
     // A limit that is small beside the snapshot would otherwise restart every transfer before it has ended.
     private bool MayAwaitTransfer(long size) =>
         size - CatchUpBytes <= replica.Disk.CatchUpLimit(Volatile.Read(ref _latestSize))
-        && size <= replica.Disk.SpaceForLog
+        && size <= replica.Disk.SpaceForCatchUp
         && replica.Read(static server => server.IsSendingSnapshot, otherwise: false);
 
     private SnapshotUrgency UrgencyByGrowth(long interval, long size)
