@@ -472,6 +472,7 @@ public sealed class RaftServer
         ArgumentOutOfRangeException.ThrowIfGreaterThan(minTerm, MaxCounter);
         BeginInputWith(() => _membership.RecoverAlone(minTerm));
         _state.NeedsSnapshot = false; // no member is left that could send a snapshot
+        _state.ClearLostEntry(_state.Log.Last.Index); // nor a lost entry, and the new term's entry ranks above that
         _election.Campaign(isTransfer: false, "forced recovery as the only member");
         FinishInput();
     }

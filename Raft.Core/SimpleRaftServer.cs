@@ -327,11 +327,12 @@ public sealed class SimpleRaftServer
     /// </remarks>
     /// <param name="onOutcome">
     /// On success, this node leads and has applied its whole log. The call is rejected if another node leads, if a
-    /// majority answers, if another survivor has been recovered already, or if this node has no data.
+    /// majority answers, if a member that this node does not know yet asks for its vote, if another survivor has been
+    /// recovered already, or if this node has no data.
     /// </param>
     /// <param name="minTerm">
-    /// The new cluster's <see cref="LeadingTerm"/> exceeds this, and in any case the old cluster's terms. If one copy
-    /// may be restored twice, pass the Unix time in milliseconds, so that the second cluster repeats no term.
+    /// The new cluster's <see cref="LeadingTerm"/> exceeds this, and in any case the old cluster's terms. A copy knows
+    /// nothing of later recoveries, so if terms are fencing tokens, always pass the Unix time in microseconds.
     /// </param>
     /// <exception cref="ArgumentOutOfRangeException">The term is so high that it could overflow.</exception>
     public void RecoverAlone(Action<RequestOutcome> onOutcome, long minTerm = 0)

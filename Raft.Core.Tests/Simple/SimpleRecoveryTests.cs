@@ -77,6 +77,68 @@ public sealed class SimpleRecoveryTests
     }
 
     [Test]
+    public void ASwitchThatWasLeftOn_IsHarmless_AlsoIfOnlyAnUnknownMemberAsksForItsVote()
+    {
+        SimpleCluster cluster = Start();
+        cluster.Stopped.Add(3);
+        cluster.AddHost();
+        Assert.That(cluster.Await(done => cluster[1].Raft.AddMember(4, done)), Is.EqualTo(Succeeded));
+        Assert.That(cluster.Await(done => cluster[1].Raft.RemoveMember(1, done)), Is.EqualTo(Succeeded));
+        cluster.Stopped.UnionWith([1, 2]);
+        cluster.Run(50);
+
+        // Nodes 3 and 4 are a majority of 2, 3 and 4, but node 3 still believes in 1, 2 and 3.
+        cluster.Stopped.Remove(3);
+        Assert.That(cluster.Await(done => cluster[3].Start().Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        cluster.RunUntil(() => cluster[4].Raft.LeadingTerm is not null);
+    }
+
+    [Test]
+    public void ACopyThatHasHeardOfItsLostEntries_StillCampaignsAfterItsRecovery()
+    {
+        SimpleCluster cluster = Start(hasSnapshots: false);
+        ListHost host = cluster[3];
+        byte[] copy = [.. host.Stored];
+        cluster[1].Propose("c");
+        cluster.Run(10);
+        host.Stored.Clear();
+        host.Stored.AddRange(copy);
+        host.Start().Step(); // persists, so that the check of the stored bytes opens them again
+        cluster.RunUntil(() => host.Raft.Status().HasForgotten);
+        cluster.LoseAllBut(host);
+        Assert.That(cluster.Await(done => host.Raft.RecoverAlone(done)), Is.EqualTo(Succeeded));
+        Assert.That(cluster.Await(done => host.Raft.AddMember(cluster.AddHost().Id, done)), Is.EqualTo(Succeeded));
+
+        // The recovered node steps down with the longer log, so only it can be elected.
+        cluster.Isolate(4);
+        Assert.That(cluster.Await(done => host.Raft.Propose("d"u8, done)), Is.EqualTo(Unknown));
+        cluster.Heal();
+        cluster.RunUntil(() => host.Raft.LeadingTerm is not null);
+    }
+
+    [Test]
+    public void TermsFromAClock_Rise_AlsoIfAnOlderCopyIsRestoredAfterRecoveries()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Found("a");
+        byte[] copy = [.. host.Stored];
+        long microseconds = 1_800_000_000_000_000;
+        List<long> terms = [Recover(), Recover(), Recover()];
+        host.Stored.Clear();
+        host.Stored.AddRange(copy);
+        terms.Add(Recover());
+        Assert.That(terms, Is.Ordered.And.Unique);
+
+        long Recover()
+        {
+            host.Start().Raft.RecoverAlone(_ => { }, microseconds);
+            for (int step = 0; step <= 60; step++, microseconds += 50_000)
+                host.Step();
+
+            return host.Raft.LeadingTerm!.Value;
+        }
+    }
+
+    [Test]
     public void APause_DoesNotCountAsListening()
     {
         SimpleCluster cluster = Start();

@@ -16,8 +16,9 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
     private const int ListeningTimeouts = 3;
     private const long ProbeTerm = 0;
 
-    // Terms are fencing tokens, so the new cluster skips more of them than the lost members can have used.
-    private const long SkippedTerms = 1 << 30;
+    // Terms are fencing tokens, so the new cluster skips more of them than the lost members can have used. As
+    // microseconds, they pass while the node listens, so terms never get ahead of a clock that is passed as minTerm.
+    private const long SkippedTerms = 1 << 20;
 
     private readonly List<Action<RequestOutcome>> _requests = [];
     private readonly VoteTally _answers = new();
@@ -69,6 +70,8 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
                 _isClusterAlive |= AreMessagesFresh;
                 return true;
             case MessageKind.VoteRequest:
+                // An unknown candidate has joined since this node's last entry, so the two may well be a majority.
+                _isClusterAlive |= AreMessagesFresh && !server.Configuration.UsedIds.Contains(from);
                 OnAnswer(from);
                 return false;
             case MessageKind.VoteReply:

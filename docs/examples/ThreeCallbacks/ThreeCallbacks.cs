@@ -108,9 +108,10 @@ void Handle(string line, Action<string> reply)
     else if (words is ["remove", _])
         raft.RemoveMember(node, Report);
     else if (words is ["recover"])
-        raft.RecoverAlone(Report, minTerm: DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        raft.RecoverAlone(Report, minTerm: DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1000);
     else
-        reply($"leader={raft.Leader} leading-term={raft.LeadingTerm} {string.Join(' ', raft.Status().Warnings)}");
+        reply($"leader={raft.Leader} leading-term={raft.LeadingTerm} last-entry={raft.Status().LastEntry} "
+            + string.Join(' ', raft.Status().Warnings));
 
     void Report(RequestOutcome outcome) => reply($"{outcome}");
 }
