@@ -123,6 +123,22 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    public void ThePasswordOfTheNodes_IsRemovedOnlyAfterNoPass_SoThatARestartedNodeAdmitsThem()
+    {
+        Start(2, "requirepass old", options: "");
+        Administer("ACL SETUSER default -flushall");
+        Assert.That(Ask(Cluster.Leader, "CONFIG SET requirepass \"\""), Does.Contain("ACL SETUSER default"));
+
+        Administer("ACL SETUSER default nopass");
+        Cluster.RunFor(100);
+        foreach (SimulatedNode node in Cluster.Nodes)
+            Assert.That(node.Connect().Pipeline("CONFIG SET requirepass \"\"", "CONFIG REWRITE"), Is.All.EqualTo("OK"));
+
+        Restart(Cluster[1], File.ReadAllText(Cluster[1].ConfigFile!));
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    [Test]
     public void ARequirePassThatResetPassHasRevoked_IsRefusedByANewNodeWithTheRewrittenFile()
     {
         Start(1, "requirepass old");

@@ -54,7 +54,7 @@ internal static class ConfiguredUsers
     public static void FollowRequirePass(UserDirectory users, ServerOptions options)
     {
         Option requirePass = options.Table.Find("requirepass")!;
-        options.Table.OnApply(option => option == requirePass, _ => WouldIgnoreRequirePass(users)
+        options.Table.OnApply(option => option == requirePass, _ => WouldIgnoreRequirePass(users, options)
             ? "ACL SETUSER has made the default user replicated: change its password with ACL SETUSER default" : null);
         options.Table.Changed += option =>
         {
@@ -122,12 +122,15 @@ internal static class ConfiguredUsers
         return null;
     }
 
-    private static bool WouldIgnoreRequirePass(UserDirectory users)
+    private static bool WouldIgnoreRequirePass(UserDirectory users, ServerOptions options)
     {
         if (users.UsesFile || !users.Replicated.TryFind(UserDirectory.DefaultName, out AclRights? stored))
             return false;
 
-        bool mayRemove = stored is { NeedsNoPassword: true } || users.Replicated.FollowsMembers(AclUser.DefaultName);
+        // The stored password stays in force until all members have removed it, and even longer in their snapshots.
+        bool losesPeerLogin = options.PeerCredentials is null && users.Replicated.Announced.Members.Length > 1;
+        bool mayRemove = stored is { NeedsNoPassword: true }
+            || (users.Replicated.FollowsMembers(AclUser.DefaultName) && !losesPeerLogin);
         if (users.RequirePassHash is not { } hash)
             return !mayRemove;
 
