@@ -93,6 +93,28 @@ internal sealed class SharedReadEntryTests() : FreshSimulation("--enable-debug-c
         Assert.That((client.Read(), client.Read()), Is.EqualTo(("nil", "nil")));
     }
 
+    [Test]
+    public void CountsThatAFullDiskCannotStore_CostNoMoreInALongerPipeline()
+    {
+        SimulatedClient client = Cluster[1].Connect();
+        client.Pipeline("PFADD p a b");
+        Cluster[1].FillDisk(freeBytes: 500_000);
+        Cluster.RunFor(500);
+
+        long BytesPerCount(int counts)
+        {
+            string[] requests = Repeat("PFCOUNT p", counts);
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            string[] replies = client.Pipeline(requests);
+            long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+            Assert.That(replies, Is.All.EqualTo("2"));
+            return allocated / counts;
+        }
+
+        Assert.That(BytesPerCount(1000), Is.LessThan(2 * BytesPerCount(50)));
+        Assert.That(client.Pipeline("BITFIELD_RO p GET u8 120"), Is.EqualTo(["[128]"]), "no estimate was stored");
+    }
+
     private static string[] Repeat(string request, int count) => [.. Enumerable.Range(0, count)
         .Select(number => request.Replace("%", $"{number}", StringComparison.Ordinal))];
 }

@@ -32,7 +32,7 @@ internal sealed class ReadRetries(IProposer proposer, WriteBacks writeBacks, Act
     public bool TryWaitForTick(RequestQueue queue, ClientRequest read, bool isLeader)
     {
         WaitingRead waiter = PrepareSecondAttempt(queue, read);
-        long last = LastToShareWait(queue);
+        long last = ShareAttempt(queue);
         if (isLeader && last > read.Number)
             ProposeUnawaited(writeBacks.Build(queue, last, includesHead: false));
 
@@ -41,7 +41,7 @@ internal sealed class ReadRetries(IProposer proposer, WriteBacks writeBacks, Act
         else if (!TryProposeTick([waiter]))
             return false;
 
-        BeginWait(queue, read, last);
+        read.MarkRepeating();
         return true;
     }
 
@@ -52,36 +52,31 @@ internal sealed class ReadRetries(IProposer proposer, WriteBacks writeBacks, Act
     public bool TryWaitForWriteBack(RequestQueue queue, ClientRequest read)
     {
         WaitingRead waiter = PrepareSecondAttempt(queue, read);
-        long last = LastToShareWait(queue);
+        long last = ShareAttempt(queue);
         List<byte[]> entries = writeBacks.Build(queue, last, includesHead: true);
         ProposeUnawaited(entries[..^1]);
 
         byte[] entry = entries[^1];
         bool waits = proposer.ProposeAsLeader(entry, _ => Wake([waiter]));
         if (waits)
-            BeginWait(queue, read, last);
+            read.MarkRepeating();
 
         return waits;
     }
 
     /// <summary>
-    /// The last request before the client's next write, which may change what the reads after it need. Call it before
-    /// proposing, so that all these requests have arrived by the entry's timestamp.
+    /// Lets the requests before the client's next write share the first one's entry, and returns the last one's number.
+    /// That write may change what later reads need. Call it before proposing, so that all have arrived by the entry's
+    /// timestamp.
     /// </summary>
-    private static long LastToShareWait(RequestQueue queue)
+    /// <remarks>They share a failed proposal too, because otherwise each would scan the rest of the pipeline.</remarks>
+    private static long ShareAttempt(RequestQueue queue)
     {
         long last = queue.Head!.Number;
         while (queue.Find(last + 1) is { Kind: not RequestKind.Write })
-            last++;
+            queue[++last].UsesClusterTime = true;
 
         return last;
-    }
-
-    private static void BeginWait(RequestQueue queue, ClientRequest read, long last)
-    {
-        read.MarkRepeating();
-        for (long number = read.Number + 1; number <= last; number++)
-            queue[number].UsesClusterTime = true;
     }
 
     /// <summary>These entries precede the awaited one in the log. If they fail, only a cache stays empty.</summary>
