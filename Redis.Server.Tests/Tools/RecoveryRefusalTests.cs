@@ -19,6 +19,7 @@ internal sealed class RecoveryRefusalTests() : FreshSimulation("--raft.digest-in
         string output = AssertRefused(Cluster[3], $"{Cluster[2].Address}, {StartIt}");
 
         Assert.That(LinesAbout(output, Cluster[1], Cluster[2]), Is.All.EqualTo(1));
+        Assert.That(output, Does.Not.Contain("Make sure"), "the cluster should run");
         Cluster[3].Start();
         Cluster.RunUntil(() => Cluster[3].KnowsLeader);
         Assert.That(Cluster[3].Call("GET order"), Is.EqualTo("paid"));

@@ -171,12 +171,12 @@ internal sealed class Recovery(
             if (!IsForced && others.FindRefusal() is { } refusal)
             {
                 Output.WriteLine(refusal);
-                DescribeOthers(others);
+                DescribeOthers(others, isRefused: true);
                 return null;
             }
 
             Describe(survivor, status);
-            DescribeOthers(others);
+            DescribeOthers(others, isRefused: false);
             if (!isConfirmed && !Confirm())
                 return null;
 
@@ -276,7 +276,7 @@ internal sealed class Recovery(
     }
 
     /// <summary>Prints one line for each node that was asked.</summary>
-    private void DescribeOthers(RunningCluster others)
+    private void DescribeOthers(RunningCluster others, bool isRefused)
     {
         if (others.Answers.Count > 0)
         {
@@ -290,7 +290,9 @@ internal sealed class Recovery(
             return;
 
         Output.WriteLine();
-        Output.WriteLine("These nodes could not be asked whether the cluster still runs. Make sure that it does not:");
+        Output.WriteLine(isRefused
+            ? "These nodes could not be asked:"
+            : "These nodes could not be asked whether the cluster still runs. Make sure that it does not:");
         foreach (string failure in others.Failures)
             Output.WriteLine($"  {failure}");
 
