@@ -273,7 +273,7 @@ internal sealed class ProductionWalkTests
     public async Task AnEntryThatHoldsTheNodes_IsSkipped()
     {
         const string section = "A node is held";
-        Page page = Page.ReadAll("troubleshooting.md");
+        Page page = Page.ReadAll("rare-faults.md");
         string Request(string beginning) =>
             $"redis-cli -h node1.example {page.Block(section, $"> {beginning}").Split('\n')[0][2..]}";
         await Ledger.StartAsync(Cluster.Sample);
