@@ -98,7 +98,8 @@ internal sealed class SharedReadEntryTests() : FreshSimulation("--enable-debug-c
     {
         SimulatedClient client = Cluster[1].Connect();
         client.Pipeline("PFADD p a b");
-        Cluster[1].FillDisk(freeBytes: 500_000);
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.FillDisk(freeBytes: 190_000); // too little even for entries that add no data
         Cluster.RunFor(500);
 
         long BytesPerCount(int counts)
