@@ -52,6 +52,22 @@ public sealed class MessageOrderTests
     }
 
     [Test]
+    public void OverwrittenCommands_StayOverwritten_AfterARestart([Values(1, 2, 20)] int overwritten)
+    {
+        ListHost host = new SimpleCluster(hasSnapshots: false)[1];
+        EntryId common = host.Raft.Status().LastEntry;
+        for (int i = 0; i < overwritten; i++)
+            host.Propose("lost");
+
+        host.Step();
+        Assert.That(host.Raft.Status().LastEntry.Index, Is.EqualTo(common.Index + overwritten));
+        LogEntry kept = Command(common.Index + 1, "kept");
+        new Sender(2, host).Send(to => to.Send(1, new AppendRequest(LaterTerm, 2, common, 0, 0, new[] { kept })));
+        host.Step();
+        Assert.That(host.Start().Raft.Status().LastEntry, Is.EqualTo(kept.Id));
+    }
+
+    [Test]
     public void AnOutcome_SeesItsOwnCommand_AlsoIfASnapshotArrivesInItsBatch()
     {
         SimpleCluster cluster = new();
