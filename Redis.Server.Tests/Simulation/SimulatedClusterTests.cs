@@ -65,6 +65,9 @@ public sealed class SimulatedClusterTests
         cluster.Converge();
 
         Assert.That(cluster[3].Call("GET k"), Is.EqualTo("v"));
+        cluster[3].Restart();
+        cluster.Converge();
+        Assert.That(cluster[3].ReceivedSnapshots, Is.EqualTo(1), "the checkers count across restarts");
     }
 
     [TestCase(true)]

@@ -35,6 +35,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     private ServerOptions? _options;
     private Completion _stopRequested = null!;
     private bool _isApplyStalled;
+    private long _snapshotsOfEarlierProcesses;
 
     /// <summary>Its raft.addr.</summary>
     public string Address => $"{(Cluster.Settings.UsesNames ? Name : Host)}:{Port}";
@@ -129,6 +130,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>Whether it is loading a snapshot that the leader has sent.</summary>
     public bool IsInstallingSnapshot => IsUp && Server.Host.Status.IsInstalling;
 
+    /// <summary>Counts across restarts, because a client can read a reply after its sender has ended.</summary>
+    public long ReceivedSnapshots => _snapshotsOfEarlierProcesses + (_server?.Host.Snapshots.ReceivedCount ?? 0);
+
     public override ReplicaFiles? OpenFiles => Server.Host.Startup.Files;
 
     private SimulatedCluster Cluster => (SimulatedCluster)World;
@@ -149,7 +153,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             _options.Heap = _options.Heap with { Bytes = Memory, EarlierBytes = EarlierMemory };
             _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
+            long receivedSnapshots = ReceivedSnapshots;
             _server = new Node(_options, new NodeLogger(Cluster, this, process), sink: null);
+            _snapshotsOfEarlierProcesses = receivedSnapshots;
             _server.Host.ApplyLoop.ScriptAnswers.Overdue += what =>
             {
                 Past.Note(Condition.ScriptOverdue);

@@ -68,7 +68,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
 
     private Moment Now(SimulatedNode node) => new(
         cluster.Now, history.Log.Count, node.AppliedIndex,
-        node.IsInstallingSnapshot ? -1 : node.Server.Host.Snapshots.ReceivedCount);
+        node.IsInstallingSnapshot ? -1 : node.ReceivedSnapshots);
 
     private void Send(ClientHistory client, IReadOnlyList<Request> requests)
     {
