@@ -5,7 +5,7 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Tests.Modules.RedisReplication;
 
-/// <summary>A whole value gets a new key, and another engine replays the stream for Redis replicas later.</summary>
+/// <summary>Whole values are copied or reset, and another engine replays the stream for Redis replicas later.</summary>
 internal sealed class CopiedValueEffectTests
 {
     private static readonly string[] Values =
@@ -70,6 +70,27 @@ internal sealed class CopiedValueEffectTests
         Replay([.. stream], replica);
 
         Assert.That(ReplyText.Of(replica.Run("DUMP", "to")), Is.EqualTo(ReplyText.Of(master.Run("DUMP", "to"))));
+    }
+
+    [Test]
+    public void AfterATrimWithAcked_TheReplicaAcceptsALowerLastId(
+        [Values("XTRIM s MAXLEN 0 ACKED", "XADD s ACKED MAXLEN 0 9-0 f v", "XDEL s 2-0, XTRIM s MINID 9 ACKED")]
+        string trim,
+        [Values("0-0", "0-1", "2-0")] string lastId)
+    {
+        using LocalExecutor master = new(), replica = new() { Now = master.Now };
+        List<byte> stream = [];
+        EffectStream.Of(master.Context).EntryApplied += commands => stream.AddRange(commands);
+        string lines =
+            $"XADD s 2-0 f v, XADD s 8-0 f v, XGROUP CREATE s g $, {trim}, XSETID s {lastId}, XADD s 3-0 f v";
+        foreach (string line in lines.Split(", "))
+            master.Run(Request.Parse(line));
+
+        Replay([.. stream], replica);
+
+        bool isRefused = trim.StartsWith("XDEL", StringComparison.Ordinal) && lastId != "2-0";
+        foreach (LocalExecutor engine in new[] { master, replica })
+            Assert.That(engine.Run("XRANGE", "s", "-", "+").Elements, Has.Length.EqualTo(isRefused ? 0 : 1));
     }
 
     private static void Replay(ReadOnlySpan<byte> stream, LocalExecutor replica)

@@ -187,7 +187,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// True for commands such as PUBLISH, XGROUP and XCFGSET, whose effect OnModified may not report.
     /// </summary>
     private static bool IsRecordedWithoutChangedKey(EffectForm form) =>
-        form is EffectForm.AlwaysVerbatim or EffectForm.RestoredFunctions or EffectForm.Group or EffectForm.Producers;
+        form is EffectForm.AlwaysVerbatim or EffectForm.RestoredFunctions or EffectForm.Group or EffectForm.Producers
+            or EffectForm.StreamLastId;
 
     /// <summary>
     /// Returns how a command is recorded. All nodes must record the same, so until all support RedisTieOrder, a command
@@ -217,7 +218,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.SortedSetStore when SortedSetAlgebraQuery.UsesAggregateCount(args):
                 RecordValue(_context.Keyspace.Number, args[1]);
                 break;
-            case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.BitOp or EffectForm.SortedSetStore:
+            case EffectForm.StreamLastId when _streamCommands.MayRefuseLastId(args[1]):
+                RecordValue(_context.Keyspace.Number, args[1]);
+                break;
+            case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.BitOp or EffectForm.SortedSetStore
+                or EffectForm.StreamLastId:
                 DeleteExpiredSources(command, args);
                 RecordVerbatim(args);
                 break;

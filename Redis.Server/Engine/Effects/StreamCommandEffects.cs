@@ -17,6 +17,9 @@ namespace Redis.Server.Engine.Effects;
 /// </remarks>
 internal sealed class StreamCommandEffects(CommandContext context, EffectWriter output)
 {
+    // XSETID ignores MAXDELETEDID 0-0, so this is the lowest value to which it can return.
+    private static readonly StreamId LowestDeletedId = new(0, 1);
+
     private int _removedCount;
 
     /// <summary>The stream entries that the current command has deleted.</summary>
@@ -36,7 +39,7 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
         StreamValue stream = FindStream(args[1]);
         int idIndex = SkipXAddOptions(args, out bool isTrimmed, out bool keepsUnacknowledged);
 
-        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemovedIds records an XDEL instead.
+        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordTrimmedIds records an XDEL instead.
         bool recordsMaxLen = isTrimmed && !keepsUnacknowledged;
 
         int idAndFieldWords = args.Count - idIndex;
@@ -56,7 +59,7 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
             StreamStateCommands.Add(output.Commands, last.Producer, last.Id, stream.LastId);
         }
 
-        RecordRemovedIds(args[1]);
+        RecordTrimmedIds(args[1]);
     }
 
     /// <summary>Records XGROUP CREATE or SETID, with "$" replaced by the actual stream id.</summary>
@@ -85,10 +88,18 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
     {
         // Entries that were reported one by one may not be the oldest, so a length cannot describe them.
         if (_removedCount > 0)
-            RecordRemovedIds(key);
+            RecordTrimmedIds(key);
         else
             output.Begin(5, "XTRIM"u8).With(key).With("MAXLEN"u8).With("="u8).With(FindStream(key).Count);
     }
+
+    /// <summary>
+    /// Whether a replica may refuse the id that XSETID has just set, because a trim has left it with
+    /// <see cref="LowestDeletedId"/>. Such a stream is empty. Redis 7.0 could not restore one with producers.
+    /// </summary>
+    public bool MayRefuseLastId(ReadOnlySpan<byte> key) =>
+        context.Version >= GroupVersion.TrimsWithoutDeletedIds
+        && FindStream(key) is { Producers: null } stream && stream.LastId < LowestDeletedId;
 
     /// <summary>XCFGSET changes a stream's deduplication limits, and XIDMPRECORD adds one idempotency id.</summary>
     public void RecordDeduplication(Command command, CommandArgs args)
@@ -100,6 +111,19 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
         BeginProducers(args[1], ids: addsId ? 1 : 0);
         if (addsId)
             output.With(args, from: 2, to: 5); // the producer, the idempotency id and the stream id
+    }
+
+    /// <summary>XDEL raises the highest deleted id, which a trim does not, so XSETID lowers it again.</summary>
+    private void RecordTrimmedIds(ReadOnlySpan<byte> key)
+    {
+        if (_removedCount == 0)
+            return;
+
+        RecordRemovedIds(key);
+        StreamValue stream = FindStream(key);
+        StreamId maxDeleted = stream.MaxDeletedId < LowestDeletedId ? LowestDeletedId : stream.MaxDeletedId;
+        if (context.Version >= GroupVersion.TrimsWithoutDeletedIds && maxDeleted <= stream.LastId)
+            output.Begin(5, "XSETID"u8).With(key).With(stream.LastId).With("MAXDELETEDID"u8).With(maxDeleted);
     }
 
     /// <summary>Returns the position of XADD's id argument, which follows the options.</summary>

@@ -413,4 +413,7 @@ internal static class GroupVersion
     /// FUNCTION RESTORE with the version of Redis 7.0.
     /// </summary>
     public const int FuturePayloads = 12;
+
+    /// <summary>After a trim with ACKED, Redis replicas accept every XSETID that the group accepts.</summary>
+    public const int TrimsWithoutDeletedIds = 12;
 }

@@ -46,6 +46,33 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
         }
     }
 
+    [TestCase(RealRedis.Redis8)]
+    [TestCase(RealRedis.Valkey)]
+    [TestCase(RealRedis.RedisServer)]
+    public async Task AReplica_AcceptsALowerLastId_AfterATrimWithAcked(string program)
+    {
+        using RealRedis replica = await RealRedis.StartAsync(program, ClientProfile.Plain);
+        TestNode node = Cluster.Nodes[0];
+        await node.AskAsync("SET", "copy:done", "1");
+        await replica.AskAsync("REPLICAOF", "127.0.0.1", $"{node.Port}");
+        await ArrivedAsync(replica, "copy");
+        using TestClient client = await node.ConnectAsync();
+        foreach (string lastId in new[] { "0-0", "2-0" })
+        {
+            string key = $"reset-to-{lastId}";
+            string[] lines =
+            [
+                $"XADD {key} 8-0 a 1", $"XGROUP CREATE {key} g $", $"XTRIM {key} MAXLEN 0 ACKED",
+                $"XSETID {key} {lastId}", $"XADD {key} 3-0 a 1", $"SET {key}:done 1",
+            ];
+            await client.PipelineAsync([.. lines.Select(Request.Parse)]);
+            await ArrivedAsync(replica, key);
+            Assert.That(await replica.AskAsync("XLEN", key), Is.EqualTo(":1"));
+        }
+
+        Assert.That(replica.Log, Does.Not.Contain("CRITICAL"));
+    }
+
     [Test]
     public async Task AnAutomaticIdOfRedis_IsRecognizedAfterMigration()
     {

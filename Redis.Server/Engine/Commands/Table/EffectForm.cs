@@ -92,6 +92,9 @@ internal enum EffectForm
     /// <summary>XDELEX or XACKDEL becomes XDEL of the removed entries.</summary>
     StreamRemovals,
 
+    /// <summary>XSETID is sent verbatim, or as the whole stream if it resets the id to 0-0.</summary>
+    StreamLastId,
+
     /// <summary>XGROUP CREATE or SETID is sent with the consumer group's resulting id, in place of "$".</summary>
     Group,
 

@@ -29,7 +29,7 @@ internal static class StreamCommands
         { Effect = EffectForm.StreamLength, Since = GroupVersion.Streams },
         new("xsetid", -3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Stream, XSetId,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
-        { Effect = EffectForm.AlwaysVerbatim, Since = GroupVersion.Streams },
+        { Effect = EffectForm.StreamLastId, Since = GroupVersion.Streams },
     ];
 
     private static void XLen(CommandContext context, CommandArgs args)
