@@ -67,6 +67,28 @@ internal sealed class ArrivalOrderTests
             ["[message, news, 0]", "[unsubscribe, news, 0]", "[subscribe, news, 1]", "[message, news, 2]"]));
     }
 
+    /// <summary>The node would refuse the subscription, so it first catches up, which takes a round trip.</summary>
+    [Test]
+    public void AWrite_FollowsAnEarlierSubscription_ThatALaggingNodeWouldRefuse([Values(1, 3)] int subscriberCount)
+    {
+        Start();
+        _cluster[1].Call("ACL SETUSER app resetchannels");
+        SimulatedClient[] subscribers = [.. Enumerable.Range(0, subscriberCount).Select(_ => Connect(2, true))];
+        SimulatedClient first = Connect(2), publisher = Connect(2);
+        _cluster[2].Call("CLIENT PAUSE 100 ALL");
+        _cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(150));
+        _cluster[1].Call("ACL SETUSER app allchannels");
+        SendInOrder([(first, "SET k v"), .. subscribers.Select(one => (one, "SUBSCRIBE news")),
+            (publisher, "PUBLISH news m")]);
+
+        Assert.That(publisher.Read(), Is.EqualTo($"{subscriberCount}"));
+        foreach (SimulatedClient subscriber in subscribers)
+        {
+            Assert.That(subscriber.Read(), Is.EqualTo("[subscribe, news, 1]"));
+            Assert.That(subscriber.Read(), Is.EqualTo("[message, news, m]"));
+        }
+    }
+
     [Test]
     public void AWriteThatWaitsThroughAnOutage_FollowsAnEarlierSubscription(
         [Values("MULTI; PUBLISH news m; EXEC", "EVAL \"return redis.call('publish', 'news', 'm')\" 0")] string write,

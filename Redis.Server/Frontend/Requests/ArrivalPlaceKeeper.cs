@@ -52,6 +52,9 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
         RenewPlace(); // all paused connections resume together
     }
 
+    /// <summary>Lets the connection keep its place for one more round trip.</summary>
+    public void RenewPlace() => _hasAskedForTurn = _hasHeldForRoundTrip = false;
+
     /// <summary>Returns true if a request may proceed. Otherwise the connection is queued for its turn.</summary>
     public bool TryTakeTurn(Ordering ordering, long requestEnd)
     {
@@ -123,8 +126,6 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
         if (client.WaitsFor == WaitReason.Turn)
             client.WaitsFor = WaitReason.Replies;
     }
-
-    private void RenewPlace() => _hasAskedForTurn = _hasHeldForRoundTrip = false;
 
     private bool TryHoldPlace()
     {
