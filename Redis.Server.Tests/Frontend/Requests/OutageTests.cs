@@ -1,6 +1,7 @@
 using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
@@ -479,6 +480,29 @@ internal sealed class OutageTests
         _cluster.RunFor(1000);
         Assert.That(clients.Select(one => one.IsClosed), Has.All.True);
         Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+    }
+
+    /// <summary>Below version 11, the login of a client that connects in an outage must wait for a barrier.</summary>
+    [Test]
+    public void WhatMustGetNoError_OutlastsAnOutage_AtANodeWhoseScriptHasStalled(
+        [Values(GroupVersion.CurrentPasswords - 1, GroupVersion.Newest)] int version, [Values] bool logsIn)
+    {
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = LongTimeout, VersionLimit = version });
+        _cluster[1].Call("ACL SETUSER app on >secret ~* &* +@all");
+        _cluster[1].Call("RPUSH jobs a");
+        Stall(_cluster[1], _cluster[1].Connect(), Isolate);
+        _cluster.RunFor(8500); // beyond the election's pause
+        string[] requests = [Script, "MULTI; GET m; EXEC", "SUBSCRIBE news", "SET lock 1 PX 500 NX", "BRPOP jobs 0"];
+        SimulatedClient[] clients =
+            SendEach(1, [.. requests.Select(request => logsIn ? $"AUTH app secret; {request}" : request)]);
+        _cluster.RunFor(100);
+        Assert.That(requests.Where((_, i) => clients[i].IsClosed), Is.Empty);
+
+        _cluster.Network.Heal();
+        _cluster.RunFor(3000);
+        Assert.That(requests.Where((_, i) => clients[i].IsClosed), Is.Empty);
+        Assert.That(clients.Select(client => Received(client).LastOrDefault()).ToArray(),
+            Is.EqualTo(["1", "[nil]", "[subscribe, news, 1]", "OK", "[jobs, a]"]));
     }
 
     [Test]

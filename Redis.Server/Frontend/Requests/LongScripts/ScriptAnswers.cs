@@ -52,6 +52,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     /// </summary>
     public bool IsStale { get; private set; }
 
+    /// <summary>
+    /// Whether a script waits for an answer that an outage has delayed, and that wait has not expired. It stays true
+    /// under the next leader, until the answer arrives. Apply thread only.
+    /// </summary>
+    public bool IsStalledByOutage { get; private set; }
+
     /// <summary>Whether a committed answer comes after the entry that is being applied. Thread-safe.</summary>
     public bool HasUnapplied => _hasUnapplied;
 
@@ -108,6 +114,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             // again after each timeout.
             timer ??= new StallTimer(Platform.Time);
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
+            bool hasExpired = timeouts >= OutageRules.TimeoutsUntilExpiry;
+            IsStalledByOutage = (IsStalledByOutage || group.CannotCommit) && !hasExpired;
             scriptMonitor.ServeOtherClients(isOverdue);
             if (isOverdue)
             {
@@ -116,6 +124,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             }
         }
 
+        IsStalledByOutage = false;
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
         return answer.Value;
     }

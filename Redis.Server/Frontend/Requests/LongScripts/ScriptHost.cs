@@ -20,6 +20,9 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     // How many items of the apply loop's queue have been examined during the current script.
     private int _visitedCount;
 
+    // Whether a request was left to wait through an outage, so that its client must be found again.
+    private bool _hasPatientRequest;
+
     public long BusyThreshold => (long)options.BusyReplyThreshold.TotalMilliseconds;
 
     public long Milliseconds => Platform.TickCount;
@@ -37,15 +40,16 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     {
         Affinity.Require(ThreadRole.Apply);
         responder.Flush(); // replies from before the script
-        FindWaitingClients(isFirst);
+        FindWaitingClients(fromStart: isFirst || _hasPatientRequest);
+        _hasPatientRequest = false;
         AnswerWaitingClients();
         FailScriptIfSkipped();
         responder.Flush();
     }
 
-    private void FindWaitingClients(bool isFirstCallOfScript)
+    private void FindWaitingClients(bool fromStart)
     {
-        if (isFirstCallOfScript)
+        if (fromStart)
         {
             _visitedCount = 0;
             foreach (ref readonly Work work in loop.RestOfBatch)
@@ -106,13 +110,18 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     private bool TryWriteReply(RequestQueue queue, ClientRequest request)
     {
         BeginReply(queue);
+        bool mayRun = request.Command is { } command && (command.Has(CommandFlags.AllowBusy) || command.RunsOnReceipt);
+        if (!mayRun && WaitsThroughOutage(queue, request))
+        {
+            _hasPatientRequest = true;
+            return false;
+        }
 
         // These reads wait for a read index (Confirming) or for a log entry (Repeating). During a script they need not
         // wait: most reads get BUSY, and the few commands that are allowed do not read the dataset.
         if (request.State is RequestState.Confirming or RequestState.Repeating)
             request.MarkReady();
 
-        bool mayRun = request.Command is { } command && (command.Has(CommandFlags.AllowBusy) || command.RunsOnReceipt);
         switch (request.State)
         {
             // The reply already exists, and does not come from another shard group.
@@ -137,6 +146,15 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
                 return false;
         }
     }
+
+    /// <summary>
+    /// In an outage, BUSY would close the connection of a request such as SUBSCRIBE or EXEC. It waits instead, as it
+    /// would without the script, until the script continues or the outage has expired.
+    /// </summary>
+    private bool WaitsThroughOutage(RequestQueue queue, ClientRequest request) =>
+        request.State is RequestState.Ready or RequestState.Confirming or RequestState.Repeating
+        && (group.CannotCommit || answers.IsStalledByOutage)
+        && OutageRules.Waits(OutageEvent.Timeout, request.Policy) && OutageRules.MayRepeatRead(queue, group);
 
     /// <summary>
     /// Runs SCRIPT KILL, FUNCTION KILL, FUNCTION STATS or WATCH. The command borrows the script's context, whose state

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Security;
 
@@ -107,10 +108,12 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
 
     private Wait WaitOf(Command command, CommandArgs args)
     {
-        if (!IsActive || !barrier.CanPassWithALeader)
+        if (!IsActive)
             return Wait.None;
         if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))
             return Wait.None;
+        if (!barrier.CanPassWithALeader)
+            return WaitsForStalledScript(command, args) ? Wait.Outage : Wait.None;
 
         if (command is LocalCommand { Role: not (LocalRole.SetUser or LocalRole.DeleteUser or LocalRole.Unblock) } own)
             return barrier.IsDue && _login is not null && ReachesData(own, args) ? Wait.Barrier : Wait.None;
@@ -129,6 +132,12 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         // The login's own barrier may cover the request, but an election may have made that one fail.
         return barrier.CanPass && (!_hasWaitedForLeader || barrier.IsDue) ? Wait.Leader : Wait.None;
     }
+
+    /// <summary>A script that an outage has stalled may end with the outage, and the barrier can then pass.</summary>
+    private bool WaitsForStalledScript(Command command, CommandArgs args) =>
+        IsUnchecked && node.Status.State == NodeState.Up && node.Group.CannotCommit
+        && (command is not LocalCommand || TransactionControl.IsExec(command))
+        && OutlastsTimeout(command, args) && MayWaitThroughOutage();
 
     private static bool OutlastsTimeout(Command command, CommandArgs args) => TransactionControl.IsExec(command)
         || command is ScriptCommand || command.MayWait(args)
