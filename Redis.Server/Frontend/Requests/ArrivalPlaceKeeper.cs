@@ -26,6 +26,8 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
     // What the connection has done since it took its place.
     private bool _hasAskedForTurn;
     private bool _hasHeldForRoundTrip;
+
+    private bool _isSubscriptionAtBarrier;
     private Lookahead? _lookahead;
 
     /// <summary>Whether the latest request is one like BLPOP or WAIT, whose reply may take long.</summary>
@@ -42,7 +44,11 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
     private bool IsHolding => _heldInputEnd != NoPosition;
 
-    public void OnBatchStarting() => _waitingRequestEnd = NoPosition;
+    public void OnBatchStarting()
+    {
+        _waitingRequestEnd = NoPosition;
+        _isSubscriptionAtBarrier = false;
+    }
 
     /// <summary>Queues the connection until a pause ends. Requests that the pause allows may overtake it.</summary>
     public void QueueForPause(long requestEnd)
@@ -52,8 +58,12 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
         RenewPlace(); // all paused connections resume together
     }
 
-    /// <summary>Lets the connection keep its place for one more round trip.</summary>
-    public void RenewPlace() => _hasAskedForTurn = _hasHeldForRoundTrip = false;
+    /// <summary>Keeps the place for that barrier, even in an outage, because no write may overtake it.</summary>
+    public void OnSubscriptionNeedsBarrier()
+    {
+        _isSubscriptionAtBarrier = true;
+        RenewPlace();
+    }
 
     /// <summary>Returns true if a request may proceed. Otherwise the connection is queued for its turn.</summary>
     public bool TryTakeTurn(Ordering ordering, long requestEnd)
@@ -127,6 +137,8 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
             client.WaitsFor = WaitReason.Replies;
     }
 
+    private void RenewPlace() => _hasAskedForTurn = _hasHeldForRoundTrip = false;
+
     private bool TryHoldPlace()
     {
         if (!MayHoldPlace())
@@ -157,7 +169,7 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
         // Other clients wait for a held place.
         bool mayWaitLong = AwaitsSlowReply || pipeline.IsWindowFull || client.Requests.IsBackedUp;
-        if (mayWaitLong || pipeline.AwaitsBarrierInOutage)
+        if (mayWaitLong || (pipeline.AwaitsBarrierInOutage && !_isSubscriptionAtBarrier))
             return false;
 
         return client.Session.ModulePort is null && !pipeline.IsRoutedToOtherGroup;

@@ -478,13 +478,14 @@ internal sealed class RequestPipeline
                 return WaitReason.Replies;
             if (command is LocalCommand { Role: LocalRole.Observe } && _gate.NeedsBarrier(command, args))
                 return WaitReason.Barrier;
+        }
 
-            // A subscription needs a barrier only if this node would refuse it, perhaps because it lags.
-            if (command is LocalCommand { Subscription: not null } && _gate.NeedsBarrier(command, args))
-            {
-                _arrival.RenewPlace();
-                return WaitReason.Barrier;
-            }
+        // A subscription needs a barrier only if this node would refuse it, perhaps because it lags after an outage.
+        bool isSubscription = ordering == Ordering.Observer && command is LocalCommand { Subscription: not null };
+        if (isSubscription && _gate.NeedsBarrier(command!, args))
+        {
+            _arrival.OnSubscriptionNeedsBarrier();
+            return WaitReason.Barrier;
         }
 
         return _arrival.TryTakeTurn(ordering, endInInput) ? WaitReason.None : WaitReason.Turn;
