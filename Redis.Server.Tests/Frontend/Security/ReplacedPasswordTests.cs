@@ -200,7 +200,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     public void WithAnAclFile_NoPasswordIsAnnounced()
     {
         File.WriteAllText(_directory["users.acl"], $"{LineOf("app", "old")}\nuser admin on >admin +@all");
-        Cluster = SimulatedCluster.Start(new() { Nodes = 1, Options = $"--aclfile {_directory["users.acl"]}" });
+        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1 });
+        Cluster[1].Arguments = ["--aclfile", _directory["users.acl"]];
+        Cluster.Form();
         Administer("ACL SETUSER app +set", "CONFIG SET requirepass new");
 
         Assert.That(ReplicatedUsers.Of(Cluster[1].Server.Context).Announced.ByNode, Is.Empty);
