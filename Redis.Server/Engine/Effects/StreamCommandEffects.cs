@@ -95,11 +95,16 @@ internal sealed class StreamCommandEffects(CommandContext context, EffectWriter 
 
     /// <summary>
     /// Whether a replica may refuse the id that XSETID has just set, because a trim has left it with
-    /// <see cref="LowestDeletedId"/>. Such a stream is empty. Redis 7.0 could not restore one with producers.
+    /// <see cref="LowestDeletedId"/>. Such a stream is empty. One that Redis 7.0 could not restore is left out.
     /// </summary>
-    public bool MayRefuseLastId(ReadOnlySpan<byte> key) =>
-        context.Version >= GroupVersion.TrimsWithoutDeletedIds
-        && FindStream(key) is { Producers: null } stream && stream.LastId < LowestDeletedId;
+    public bool MayRefuseLastId(ReadOnlySpan<byte> key)
+    {
+        if (context.Version < GroupVersion.TrimsWithoutDeletedIds)
+            return false;
+
+        StreamValue stream = FindStream(key);
+        return stream.LastId < LowestDeletedId && StreamSerializer.FitsRedis70(stream);
+    }
 
     /// <summary>XCFGSET changes a stream's deduplication limits, and XIDMPRECORD adds one idempotency id.</summary>
     public void RecordDeduplication(Command command, CommandArgs args)

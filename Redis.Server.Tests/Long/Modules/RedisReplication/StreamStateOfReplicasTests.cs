@@ -49,25 +49,33 @@ internal sealed class StreamStateOfReplicasTests() : FreshCluster(1)
     [TestCase(RealRedis.Redis8)]
     [TestCase(RealRedis.Valkey)]
     [TestCase(RealRedis.RedisServer)]
-    public async Task AReplica_AcceptsALowerLastId_AfterATrimWithAcked(string program)
+    public async Task AReplica_AcceptsALowerLastId_AfterATrim(string program)
     {
+        // The last two leave state that only Redis 8.8 can restore.
+        string[] trims =
+        [
+            "XGROUP CREATE {0} g $, XTRIM {0} MAXLEN 0 ACKED",
+            "XGROUP CREATE {0} g 0, XREADGROUP GROUP g c STREAMS {0} >, XNACK {0} g FAIL IDS 1 8-0, XTRIM {0} MAXLEN 0",
+            "XADD {0} IDMP till order * a 1, XTRIM {0} MAXLEN 0",
+        ];
         using RealRedis replica = await RealRedis.StartAsync(program, ClientProfile.Plain);
         TestNode node = Cluster.Nodes[0];
         await node.AskAsync("SET", "copy:done", "1");
         await replica.AskAsync("REPLICAOF", "127.0.0.1", $"{node.Port}");
         await ArrivedAsync(replica, "copy");
         using TestClient client = await node.ConnectAsync();
-        foreach (string lastId in new[] { "0-0", "2-0" })
+        foreach ((int number, string trim) in trims.Index())
         {
-            string key = $"reset-to-{lastId}";
-            string[] lines =
-            [
-                $"XADD {key} 8-0 a 1", $"XGROUP CREATE {key} g $", $"XTRIM {key} MAXLEN 0 ACKED",
-                $"XSETID {key} {lastId}", $"XADD {key} 3-0 a 1", $"SET {key}:done 1",
-            ];
-            await client.PipelineAsync([.. lines.Select(Request.Parse)]);
-            await ArrivedAsync(replica, key);
-            Assert.That(await replica.AskAsync("XLEN", key), Is.EqualTo(":1"));
+            foreach (string lastId in new[] { "0-0", "2-0" })
+            {
+                string key = $"trim-{number}-to-{lastId}";
+                string lines = $"XADD {key} 8-0 a 1, {trim.Replace("{0}", key, StringComparison.Ordinal)}, "
+                    + $"XSETID {key} {lastId}, XADD {key} 3-0 a 1, SET {key}:done 1";
+                Reply[] replies = await client.PipelineAsync([.. lines.Split(", ").Select(Request.Parse)]);
+                Assert.That(replies.Select(reply => ReplyText.Of(reply)), Has.None.StartsWith("-"), key);
+                await ArrivedAsync(replica, key);
+                Assert.That(await replica.AskAsync("XLEN", key), Is.EqualTo(":1"), key);
+            }
         }
 
         Assert.That(replica.Log, Does.Not.Contain("CRITICAL"));

@@ -13,6 +13,9 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
 
     public override ReadOnlySpan<byte> Name => "stream"u8;
 
+    /// <summary>Redis 7.0 knows neither idempotent producers nor released entries.</summary>
+    public static bool FitsRedis70(StreamValue stream) => stream.Producers is null && !HasReleased(stream);
+
     /// <summary>
     /// Selects Redis 7.0's format (StreamListPacks2). Only a DUMP payload may need a newer format: StreamListPacks4 for
     /// the state of idempotent producers, and StreamListPacks5 for pending entries that were released with XNACK.
@@ -31,8 +34,7 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     /// or released entries.
     /// </summary>
     protected override IEnumerable<bool>? Rebuild(StreamValue value, byte[] key, RespWriter output) =>
-        value is { Count: > 0, Producers: null } && !HasReleased(value)
-            ? WriteStream(key, (StreamValue)value.Freeze(), output) : null;
+        value.Count > 0 && FitsRedis70(value) ? WriteStream(key, (StreamValue)value.Freeze(), output) : null;
 
     protected override void Digest(StreamValue value, RedisDigest digest)
     {
