@@ -30,6 +30,8 @@ internal sealed class EarlierClusterWalkTests
         await cluster.FollowAsync(cluster.Page.Steps(BalancerSection, "ssh"));
         await cluster.Ledger.StartAsync(cluster.Sample);
 
+        // Of two backups that begin in the same second, one fails, so the first scheduled one must be complete.
+        await cluster.ExpectAsync("ls /mnt/backup/*.tar", "/mnt/backup/redis-raft-");
         await cluster.RunAsync("redis-raft-server backup node1.example:6379 --to /mnt/backup");
         await cluster.UnpackAsync(ServerProcess.Program);
         await cluster.FollowAsync(page.Steps(section, "cp /usr/local/bin"));
