@@ -148,6 +148,25 @@ internal sealed class ReshardGuardTests
     }
 
     [Test]
+    public void ARestoredGroup_WhoseNewIdHasArrivedBeforeItsNodes_CountsAsLinked([Values] bool reverts)
+    {
+        using SimulatedShards shards = Start("0:9999", "10000:16383");
+        string formerId = shards[1].Id;
+        byte[] snapshot = shards[1].TakeSnapshot()!;
+        shards[1].Stop();
+        shards.Cut(0, 1);
+        shards.Restore(1, snapshot);
+        shards.Cluster.Network.Heal();
+        shards.Cluster.RunUntil(() => shards[0].State.Table!.Find(shards[1].Id) is not null);
+        Assert.That(shards[0].State.Table!.Find(shards[1].Id)!.Nodes[0].Id, Does.StartWith(formerId));
+
+        bool hasSucceeded = shards.Reshard(reverts ? [] : [Slot], to: 1, reverts: reverts);
+
+        Assert.That(hasSucceeded, shards.ToolFailure);
+        Assert.That(shards[0].Call("CLUSTER NODES"), Does.Contain(shards[1].Id).And.Not.Contain(formerId));
+    }
+
+    [Test]
     public void GroupsWhoseUsersHaveDiverged_AreNotJoined()
     {
         using SimulatedShards shards = Start("0:9999", "10000:16383");

@@ -98,7 +98,7 @@ internal sealed class GroupLink : IDisposable
 
                 // A restored group has a new id. If found[i] still lists the old id, tell it the new one.
                 if (found.Find(one => one.IsSuccessorOf(other.Id, found[i])) is { } successor)
-                    found[i].AddToTable(successor);
+                    found[i].AddToTable(successor, formerId: other.Id);
                 else
                     Add(new GroupLink(access, other, mayBeUnreachable: allowsUnreachable || other.Ranges.Count == 0));
             }
@@ -219,12 +219,14 @@ internal sealed class GroupLink : IDisposable
     }
 
     /// <summary>Makes this group list the other one, with RAFT.SHARDGROUP LINK.</summary>
-    private void AddToTable(GroupLink other)
+    private void AddToTable(GroupLink other, string formerId)
     {
         if (GroupLinking.Link(_leader, other.Group.Address!, IsListed) is { } error)
             throw new IOException($"{Name} answers: {error}");
 
-        bool IsListed() => FetchOtherGroups().Any(known => known.Id == other.Group.Id);
+        // This group may have adopted the new id by itself. CLUSTER NODES shows it only once the new nodes are known.
+        bool IsListed() => RequestDigest().Successors.GetValueOrDefault(formerId) == other.Group.Id
+            || FetchOtherGroups().Any(known => known.Id == other.Group.Id);
     }
 
     /// <summary>The other groups in this group's slot table, with the slots that they serve.</summary>
