@@ -59,7 +59,8 @@ internal static class Program
                 Console.WriteLine($"Redis on Raft server v={ServerVersion.Text} sha={ServerVersion.GitSha1} redis={RedisVersion.Text} runtime={Environment.Version}");
                 return ExitCode.Success;
             case ["--help" or "-h", ..]:
-                OptionHelp.Write(ModuleList.All, Subcommands.Select(one => (one.Name, one.Summary)), Console.Out);
+                OptionHelp.Write(ModuleList.All, Subcommands.Select(one => (one.Name, one.Summary)),
+                    listsAll: args is [_, "all" or "--all", ..], Console.Out);
                 return ExitCode.Success;
             case ["--check-config", .. string[] rest]:
                 ConfigurationErrors errors = new();

@@ -29,10 +29,22 @@ internal sealed class PublishedProgramTests
         Assert.That(output, Does.Contain($"redis-raft-server {command} "));
     }
 
-    [Test]
-    public async Task Help_HasEveryOption_ByGroup_WithItsDefault()
+    [TestCase("--help")]
+    [TestCase("-h")]
+    public async Task Help_FitsOnTwoScreens_AndSaysHowToListAllOptions(string option)
     {
-        (int code, string output) = await ExternalProcess.RunAsync(Bare("--help"));
+        const int LinesOfAScreen = 24;
+        (int code, string output) = await ExternalProcess.RunAsync(Bare(option));
+        Assert.That(code, Is.Zero, output);
+        Assert.That(output.TrimEnd().Split('\n'), Has.Length.AtMost(2 * LinesOfAScreen));
+        Assert.That(output, Does.StartWith("Usage: redis-raft-server ").And.Contain("\n  local-cluster ")
+            .And.Contain("\n  restore ").And.Contain("\n  --raft.bootstrap <").And.Contain(" --help all' "));
+    }
+
+    [Test]
+    public async Task HelpAll_HasEveryOption_ByGroup_WithItsDefault()
+    {
+        (int code, string output) = await ExternalProcess.RunAsync(Bare("--help", "all"));
         Assert.That(code, Is.Zero, output);
         Assert.Multiple(() =>
         {

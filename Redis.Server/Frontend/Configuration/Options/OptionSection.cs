@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>The sections of --help and of the configuration reference, in display order.</summary>
+/// <summary>The sections of "--help all" and of the configuration reference, in display order.</summary>
 internal enum OptionSection
 {
     Raft,
