@@ -18,7 +18,6 @@ internal static class ClusterFigures
         using JsonDocument report = JsonDocument.Parse(json);
         JsonElement root = report.RootElement;
         return $"{Begin}\n{Circumstances(root)}\n"
-            + AgainstRedisRaft(root.GetProperty("redisRaft"))
             + AgainstReplicatedRedis(root)
             + AgainstOneRedis(root)
             + ProcessorTime(root)
@@ -40,21 +39,12 @@ internal static class ClusterFigures
     {
         JsonElement run = root.GetProperty("circumstances");
         return $"""
-            Except for RedisRaft's, these comparisons are from one run of release {Text(run, "version")}
+            The next comparisons are from one run of release {Text(run, "version")}
             on {Text(run, "time")[..10]}, with {Text(run, "cores")} cores, {Text(run, "os")},
             {Text(run, "runtime")} and Redis {Text(root, "redis")}.
             Rates are the medians of {Text(root, "rounds")} interleaved rounds.
             """;
     }
-
-    private static string AgainstRedisRaft(JsonElement run) => Section("Against RedisRaft",
-        $"""
-        Release {Text(run, "release")} and RedisRaft ade4aa8 on Redis 7.2.11 each have three nodes with their defaults.
-        The ratios are from a separate run of that load on a machine with two cores. To measure them, run
-        `dotnet cake --target=ClusterBenchmark --rounds=3 --redisraft=MODULE --redisraft-server=PROGRAM`.
-        """,
-        ["load", "rate, as a multiple of RedisRaft's"],
-        Loads(run).Select(load => Row(Label(load), Ratio(load))));
 
     private static string AgainstReplicatedRedis(JsonElement root) => Section("Against Redis with two replicas",
         """

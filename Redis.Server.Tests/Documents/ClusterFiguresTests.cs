@@ -28,6 +28,23 @@ internal sealed class ClusterFiguresTests
         }
     }
 
+    /// <summary>The table of RedisRaft is written by hand, because it also has figures of other runs.</summary>
+    [Test]
+    public void TheTableOfRedisRaft_HasTheRatiosOfTheChart()
+    {
+        JsonNode run = JsonNode.Parse(Figures)!["redisRaft"]!;
+        string page = File.ReadAllText(SourceTree.PathOf("docs", "performance.md"));
+        string[] columns = ["c=1 P=1", "c=50 P=1", "c=50 P=16"];
+        Assert.That(page, Does.Contain($"Release {run["release"]} and RedisRaft"));
+        foreach (string command in (string[])["SET", "GET"])
+        {
+            IEnumerable<string> cells = columns
+                .Select(column => run["loads"]!.AsArray().Single(load => $"{load!["name"]}" == $"{command} {column}"))
+                .Select(load => $@"\| {RatioLabel.OfRate((double)load!["ratio"]!)} [^|]*");
+            Assert.That(page, Does.Match($"{command} at the leader {string.Concat(cells)}"));
+        }
+    }
+
     [TestCase(1.06, "1.0", "1.1")]
     [TestCase(0.29, "0.29", "0.29")]
     [TestCase(0.816, "0.81", "0.82")]

@@ -7,7 +7,7 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Cluster.Membership;
 
 /// <summary>
-/// The operations that found or replace a history (docs/failures.md), when they are repeated, left switched on, or
+/// The operations that create or replace a cluster (docs/failures.md), when they are repeated, left switched on, or
 /// run beside a healthy cluster.
 /// </summary>
 internal sealed class FoundingOperationTests : FreshSimulation

@@ -76,10 +76,11 @@ internal sealed class NeighbourProperties
     ];
 
     /// <summary>The first column of the manual's table of requests that hold up a connection.</summary>
-    private static string Listed => field ??= string.Join('\n', File.ReadLines(SourceTree.PathOf("docs", "clients.md"))
-        .SkipWhile(line => line != "## Shared connections").Skip(1)
-        .TakeWhile(line => !line.StartsWith('#'))
-        .Where(line => line.StartsWith('|')).Select(row => row.Split('|')[1]));
+    private static string Listed => field ??=
+        string.Join('\n', File.ReadLines(SourceTree.PathOf("docs", "more-clients.md"))
+            .SkipWhile(line => line != "## Shared connections").Skip(1)
+            .TakeWhile(line => !line.StartsWith('#'))
+            .Where(line => line.StartsWith('|')).Select(row => row.Split('|')[1]));
 
     [FsCheck.NUnit.Property(MaxTest = 5)]
     public Property AnyPipeline_CostsOthersAFixedNumberOfRounds() => CheckNeighbours();

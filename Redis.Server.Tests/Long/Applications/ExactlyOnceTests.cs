@@ -6,7 +6,7 @@ using Redis.Server.Tests.Documents.Walks;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// The samples of the manual, with and without their hooks, run side by side through one sequence of faults. After
+/// The samples of docs/clients.md, with and without their hooks, run side by side through one sequence of faults. After
 /// each kind of fault, the test counts doubled, lost and failed calls. The regular expressions EXACTLY_ONCE_OF and
 /// EXACTLY_ONCE_FAULTS select rows and faults.
 /// </summary>
@@ -22,7 +22,7 @@ internal sealed class ExactlyOnceTests
 {
     private const string Restart = "restart";
     private const string Cut = "cut";
-    private const string Balanced = "Apply a hook";
+    private const string Balanced = "Exactly once";
     private const string Direct = "Libraries";
     private const string DotNet = "dotnet";
     private const int WritesBeforeCut = 4;
@@ -151,7 +151,7 @@ internal sealed class ExactlyOnceTests
     private static async Task StartAsync(Course course, TestCluster cluster, int balancerPort)
     {
         Row row = course.Row;
-        Page page = Page.ReadAll("hooks.md", "clients.md", "more-clients.md");
+        Page page = Page.ReadAll("hooks.md", "more-clients.md");
         await course.Callers.FillAsync(await cluster.LeaderAsync());
         if (row.Interpreter == DotNet)
         {

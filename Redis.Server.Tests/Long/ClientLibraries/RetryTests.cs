@@ -6,8 +6,8 @@ using StackExchange.Redis;
 namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>
-/// The example clients that docs/clients.md links to count, pop, run transactions and scripts while connections are cut
-/// and leaders are killed. Each call takes effect once, and is answered.
+/// The example clients that docs/more-clients.md links to count, pop, run transactions and scripts while connections
+/// are cut and leaders are killed. Each call takes effect once, and is answered.
 /// </summary>
 [Category("Long")]
 [TestFixture]

@@ -8,7 +8,7 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Modules.Sharding;
 
 /// <summary>
-/// The operations that found or replace a history (docs/failures.md), in the second of two groups. Those of recover are
+/// The operations that create or replace a cluster (docs/failures.md), in the second of two groups. Those of recover are
 /// in <see cref="RecoveredGroupTests"/>.
 /// </summary>
 internal sealed class FoundingAmongGroupsTests

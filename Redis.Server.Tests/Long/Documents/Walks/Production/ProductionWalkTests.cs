@@ -117,7 +117,7 @@ internal sealed class ProductionWalkTests
 
         string program = $$"""
             const Redis = require('ioredis'), { createClient } = require('redis'), { readFileSync } = require('fs');
-            {{Page.ReadAll("clients.md").Block("TLS and passwords", "const tls")}}
+            {{Page.ReadAll("more-clients.md").Block("TLS and passwords", "const tls")}}
             const sentinel = new Redis({ name: 'mymaster', sentinels: [{ host: 'node2.example', port: 6379 }],
                 tls, ...login, enableTLSForSentinelMode: true, sentinelTLS: tls,
                 sentinelUsername: 'app', sentinelPassword: login.password });
@@ -401,11 +401,11 @@ internal sealed class ProductionWalkTests
     private static Example Plain(Example step) => Regex.IsMatch(step.Command, "^redis-cli -h (old|new)")
         ? step with { Command = $"env -u REDISCLI_AUTH {step.Command}" } : step;
 
-    /// <summary>The Sentinel client of clients.md, with the production page's settings twice, as it advises.</summary>
+    /// <summary>The Sentinel client of more-clients.md, with the settings for TLS twice, as it advises.</summary>
     private string SentinelSample()
     {
         string secure = Regex.Match(Cluster.Sample, @"(?s)username=.*app\.key""").Value;
-        string withHook = Page.ReadAll("clients.md").Block("Libraries", "# redis-py");
+        string withHook = Page.ReadAll("more-clients.md").Block("Libraries", "# redis-py");
         string sample = Regex.Replace(withHook, "import exactly_once.*", ""); // it would hide failed calls
         return "import os\n" + Regex.Replace(
             Regex.Replace(sample, @"node\d", "$0.example"), "socket_timeout=", $"{secure}, $0");
