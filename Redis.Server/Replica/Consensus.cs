@@ -264,7 +264,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     private void ProbeInOutage()
     {
-        if (_isProbing || Group.Outage == OutageStage.None)
+        if (_isProbing || !Group.Is(NodeCondition.Overdue))
             return;
 
         _isProbing = true;
@@ -349,7 +349,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         // So does a plain write that may commit, if it follows a transaction of reads. Take MULTI, GET k, EXEC and then
         // SET k v. Failing the SET would fail the transaction too, whose GET must not see it (ResolveLostWrite).
         // Waiting costs the SET nothing, because its error could be sent only after the transaction's reply.
-        if (Group.Outage != OutageStage.Expired && waiter.Request!.Action == OutageAction.Wait)
+        if (!Group.Is(NodeCondition.Expired) && waiter.Request!.Action == OutageAction.Wait)
         {
             return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit)
                 || (mayCommit && OutageRules.HasPatientRead(queue, waiter.Number));

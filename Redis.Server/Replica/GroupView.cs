@@ -8,6 +8,7 @@ namespace Redis.Server.Replica;
 internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
     : IGroupView
 {
+    private readonly ScriptMonitor _scripts = Scripts.Of(context).Monitor;
     private volatile bool _hasPassedBarrier;
 
     public event Action<RaftChange>? StateChanged;
@@ -66,8 +67,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public bool HasPassedBarrier => _hasPassedBarrier;
 
-    public bool IsReplayingLog => !_hasPassedBarrier && (nodeStatus.State is NodeState.Loading or NodeState.Up)
-        && (!IsStarted || AppliedIndex < EndOfReplay);
+    public bool IsReplayingLog => !_hasPassedBarrier && !IsDetached && (!IsStarted || AppliedIndex < EndOfReplay);
 
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     public bool IsUpToDateLeader =>
@@ -79,17 +79,6 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     /// </summary>
     public bool MayTrailFollower =>
         Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, otherwise: false);
-
-    /// <summary>
-    /// For how long this node has been unable to commit, in multiples of raft.proxy-response-timeout. When the outage
-    /// is Overdue, plain requests fail. When it has Expired, clients are disconnected.
-    /// </summary>
-    public OutageStage Outage => (Replica.OutageDuration / options.ProxyResponseTimeout) switch
-    {
-        >= OutageRules.TimeoutsUntilExpiry => OutageStage.Expired,
-        >= 1 => OutageStage.Overdue,
-        _ => OutageStage.None,
-    };
 
     /// <summary>
     /// Whether entries may carry proposal ids, which forwarding needs. This is false only while a group that is new, or
@@ -116,6 +105,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     private long AppliedIndex => consensus.ApplyLoop.AppliedIndex;
 
+    private double TimeoutsInOutage => Replica.OutageDuration / options.ProxyResponseTimeout;
+
+    private bool IsDetached => nodeStatus.State is not (NodeState.Loading or NodeState.Up);
+
     private long EndOfReplay =>
         nodeStatus.Held is { } held ? Math.Min(LastIndexAtStartup, held.Index - 1) : LastIndexAtStartup;
 
@@ -124,6 +117,18 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     public long ReadTime() => State.Role == RaftRole.Leader ? Time : Replica.LeaderTime ?? Time;
+
+    /// <summary>Derives the node's condition. It reads only the signals that the caller asks about.</summary>
+    public bool Is(NodeCondition any) =>
+        (any.HasFlag(NodeCondition.Detached) && IsDetached)
+        || (any.HasFlag(NodeCondition.Loading) && nodeStatus.State == NodeState.Loading)
+        || (any.HasFlag(NodeCondition.Replaying) && IsReplayingLog)
+        || (any.HasFlag(NodeCondition.Busy) && _scripts.BusyError is not null)
+        || (any.HasFlag(NodeCondition.NoLeader) && State.Leader == 0)
+        || (any.HasFlag(NodeCondition.Paused) && consensus.ElectionPause.IsActive)
+        || (any.HasFlag(NodeCondition.Overdue) && TimeoutsInOutage >= 1)
+        || (any.HasFlag(NodeCondition.Expired) && TimeoutsInOutage >= OutageRules.TimeoutsUntilExpiry)
+        || (any.HasFlag(NodeCondition.NotForwarding) && !ForwardsRequests);
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
 

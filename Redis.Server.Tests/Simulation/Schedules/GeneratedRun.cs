@@ -285,7 +285,7 @@ internal sealed class GeneratedRun : IDisposable
         TimeSpan timeoutAgo = _cluster.Now - ResponseTimeout + TimeSpan.FromMilliseconds(1); // the node's clock rounds
         node.Past.Note(Condition.OverdueAtStart, isStarting && node.Process!.StartedAt <= timeoutAgo
             && node.Past.HasHeldSince(Condition.Unhealthy, timeoutAgo));
-        if (group.Outage != OutageStage.Expired)
+        if (!group.Is(NodeCondition.Expired))
             return;
 
         // A node sends its clients away only when it or the cluster has been disturbed for twice the timeout.

@@ -46,13 +46,13 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// </summary>
     public void OnTick()
     {
-        if (group.Outage != OutageStage.Expired || Interlocked.Exchange(ref _isSweepPosted, true))
+        if (!group.Is(NodeCondition.Expired) || Interlocked.Exchange(ref _isSweepPosted, true))
             return;
 
         applyLoop.Post(() =>
         {
             Volatile.Write(ref _isSweepPosted, false);
-            if (group.Outage != OutageStage.Expired)
+            if (!group.Is(NodeCondition.Expired))
                 return;
 
             foreach (ClientConnection client in clients.All)

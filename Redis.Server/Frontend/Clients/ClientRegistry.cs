@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Statistics;
 
@@ -9,9 +10,9 @@ namespace Redis.Server.Frontend.Clients;
 /// <remarks>
 /// Applications pass client ids between connections, so an id must not name another client at another node or after a
 /// restart. Ids are needed before the node has a cluster or a leader, so each process counts from a random number.
+/// That is the hash of the seed, a text that differs for each process.
 /// </remarks>
-/// <param name="seed">A text that differs for each process. Its hash selects the first id.</param>
-internal sealed class ClientRegistry(string seed)
+internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause pause)
 {
     // Ids have 14 digits, which is the most that Lua's tostring and cjson keep.
     private const long MinId = 10_000_000_000_000;
@@ -37,10 +38,10 @@ internal sealed class ClientRegistry(string seed)
     private readonly ConcurrentDictionary<RequestQueue, long> _relayed = [];
     private long _lastRelayedNumber;
 
-    public ClientPause Pause { get; } = new();
+    public ClientPause Pause => pause;
 
     /// <summary>Keeps the writes and subscriptions of different connections in the order of their arrival.</summary>
-    public ArrivalOrder Order { get; } = new();
+    public ArrivalOrder Order { get; } = new(group, pause);
 
     public bool IsStopping { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 

@@ -60,7 +60,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     // operators must stay connected. After a data command, it closes once the outage has expired.
     private bool ClosesAfterOutageError => Requests.Head?.Command is LocalCommand local
         ? local.Subscription is { Subscribes: true }
-        : node.Group.Outage == OutageStage.Expired;
+        : node.Group.Is(NodeCondition.Expired);
 
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
         ? node.Options.OutputBufferLimits.PubSub : node.Options.OutputBufferLimits.Normal;
@@ -179,7 +179,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     /// <summary>
     /// Disconnects the client if it has subscriptions, uses tracking or is blocked, so that it tries another node.
-    /// Called repeatedly in <see cref="OutageStage.Expired"/>.
+    /// Called repeatedly in <see cref="NodeCondition.Expired"/>.
     /// </summary>
     public void OnOutageExpired()
     {

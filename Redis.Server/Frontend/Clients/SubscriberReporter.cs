@@ -15,7 +15,7 @@ namespace Redis.Server.Frontend.Clients;
 /// node has proposed, the next report is a complete one. That rule covers a lost proposal, a restart, a snapshot, the
 /// end of an upgrade, and a leader that wrongly presumed this node dead.
 /// </remarks>
-internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, NodeStatus nodeStatus, Channels channels,
+internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, Channels channels,
     SubscriberCounts replicated, RaftSection options)
 {
     // A complete report must fit in a log entry, and those of all nodes in one field of a snapshot.
@@ -112,7 +112,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     public bool TryReport(bool isAwaited, Action<ProposalFate> done)
     {
         Affinity.Require(ThreadRole.Apply);
-        int limit = isAwaited && !group.CannotCommit ? MaxAwaitedInFlight : MaxInFlight;
+        int limit = isAwaited && !group.Is(NodeCondition.CannotCommit) ? MaxAwaitedInFlight : MaxInFlight;
         if (!IsSupported || _inFlight >= limit)
             return false;
 
@@ -125,8 +125,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
         ForgetUnchangedTopics();
         bool isNeeded = HasAnythingToReport(node);
-        bool isDue = isAwaited || (isNeeded && group.State.Leader != 0);
-        if (!isDue || nodeStatus.State != NodeState.Up)
+        bool isDue = isAwaited || (isNeeded && !group.Is(NodeCondition.NoLeader));
+        if (!isDue || group.Is(NodeCondition.NotUp))
             return false;
 
         return TryProposeReport(node, done);

@@ -40,7 +40,6 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 internal sealed class SubscriptionBarrier
 {
     private readonly ClientRegistry _clients;
-    private readonly ElectionPause _pause;
     private readonly IGroupView _group;
     private readonly IReadBarrier _readBarrier;
     private readonly ServerApplyLoop _applyLoop;
@@ -68,7 +67,7 @@ internal sealed class SubscriptionBarrier
 
     public SubscriptionBarrier(IGroupView group, IProposer proposer, IReadBarrier readBarrier,
         ServerApplyLoop applyLoop, NodeStatus nodeStatus, CommandContext context, Channels channels,
-        ClientRegistry clients, ElectionPause pause, RaftSection options)
+        ClientRegistry clients, RaftSection options)
     {
         _group = group;
         _readBarrier = readBarrier;
@@ -76,10 +75,8 @@ internal sealed class SubscriptionBarrier
         _nodeStatus = nodeStatus;
         _channels = channels;
         _clients = clients;
-        _pause = pause;
         _options = options;
-        Reporter = new SubscriberReporter(group, proposer, nodeStatus, _channels, SubscriberCounts.Of(context),
-            options);
+        Reporter = new SubscriberReporter(group, proposer, _channels, SubscriberCounts.Of(context), options);
         context.State.VersionRaised += _ => SubmitSoon(); // the new group version may support reports
         _channels.NodeId = () => group.Self.NodeId;
         _channels.Changed = topic =>
@@ -91,16 +88,13 @@ internal sealed class SubscriptionBarrier
 
     public SubscriberReporter Reporter { get; }
 
-    private bool HasLeader => _group.State.Leader != 0;
-
-    // The pause is active while this node holds requests back in the expectation of a leader.
-    private bool HasOrAwaitsLeader => HasLeader || _pause.IsActive;
+    private bool HasOrAwaitsLeader => !_group.Is(NodeCondition.NoLeader) || _group.Is(NodeCondition.Paused);
 
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
     /// <remarks>The messages on a module's port, such as Sentinel's, do not come from the log.</remarks>
     public bool DelaysUnsubscribing(ClientConnection client) =>
         client.ApplySide.Subscriptions.Total > 0 && client.Session.ModulePort is null && Reporter.IsSupported
-            && HasLeader;
+            && !_group.Is(NodeCondition.NoLeader);
 
     /// <summary>
     /// Tells a command such as SUBSCRIBE whether it has already waited. Returns the change that Finish is running, if

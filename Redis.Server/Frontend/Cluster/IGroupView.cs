@@ -16,21 +16,6 @@ internal enum Need
     LeaderOrProxy,
 }
 
-/// <summary>For how long a node has been unable to commit.</summary>
-internal enum OutageStage
-{
-    /// <summary>
-    /// The node can commit, or the outage is shorter than raft.proxy-response-timeout. Requests wait.
-    /// </summary>
-    None,
-
-    /// <summary>The outage has lasted for raft.proxy-response-timeout. Plain reads and writes fail.</summary>
-    Overdue,
-
-    /// <summary>The outage has lasted twice as long. Clients are disconnected, so that they try another node.</summary>
-    Expired,
-}
-
 /// <summary>What this node knows of its Raft group. Read-only and thread-safe.</summary>
 internal interface IGroupView
 {
@@ -73,22 +58,13 @@ internal interface IGroupView
     /// <summary>Whether this node has caught up with a leader at least once since it started.</summary>
     bool HasPassedBarrier { get; }
 
-    /// <summary>Whether it has yet to apply the log that it had at startup, which takes a leader.</summary>
-    bool IsReplayingLog { get; }
+    bool IsReplayingLog => Is(NodeCondition.Replaying);
 
     /// <summary>
     /// Whether this node leads, and its commit index may lag a follower's. A follower can commit entries that the
     /// leader has synced, and reply to its clients, before the leader commits them (follower commit).
     /// </summary>
     bool MayTrailFollower { get; }
-
-    OutageStage Outage { get; }
-
-    /// <summary>Whether there is an <see cref="Outage"/>, or no leader is known.</summary>
-    bool CannotCommit => State.Leader == 0 || Outage != OutageStage.None;
-
-    /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
-    bool ForwardsRequests { get; }
 
     /// <summary>
     /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
@@ -114,6 +90,9 @@ internal interface IGroupView
 
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     long ReadTime();
+
+    /// <summary>Whether this node is in any of these conditions.</summary>
+    bool Is(NodeCondition any);
 
     PeerLink? LinkTo(int nodeId);
 

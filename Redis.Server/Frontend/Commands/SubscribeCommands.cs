@@ -10,8 +10,7 @@ namespace Redis.Server.Frontend.Commands;
 /// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
 /// <remarks>Pipelined requests wait together, as one SubscriptionChange.</remarks>
-internal sealed class SubscribeCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
-    SubscriptionBarrier barrier)
+internal sealed class SubscribeCommands(CommandContext context, IGroupView group, SubscriptionBarrier barrier)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -60,8 +59,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     {
         // A node gets no messages while it is outside a cluster, or held (stuck at an entry that it cannot apply), so
         // it refuses. A module's port, such as Sentinel's, has its own messages.
-        if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
-            && client.Session.ModulePort is null)
+        if (group.Is(NodeCondition.Detached) && client.Session.ModulePort is null)
         {
             // Client libraries ignore the error of a subscription, and subscribe again only on a new connection. So
             // GiveUp ends the connection, unless replies are muted, as after CLIENT REPLY OFF.

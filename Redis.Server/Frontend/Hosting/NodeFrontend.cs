@@ -71,10 +71,7 @@ internal sealed class NodeFrontend : IDisposable
         // Services for clients, and limits on memory
         ReportedRole role = new(options, context, channels, group, applyLoop, nodeStatus, clients, hooks);
         SubscriptionBarrier subscriptions = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
-            clients, submitter.ElectionPause, options.Raft);
-        clients.Order.IsAnyPauseActive = () => clients.Pause.Kind != PauseKind.None || submitter.ElectionPause.IsActive;
-        clients.Order.HasLeader = () => group.State.Leader != 0;
-        clients.Order.IsScriptBusy = () => Scripts.Of(context).Monitor.BusyError is not null;
+            clients, options.Raft);
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);
@@ -124,7 +121,7 @@ internal sealed class NodeFrontend : IDisposable
             new ConnectionCommands(options, context, scripts, group, applyLoop, users, logins, hooks, role,
                 subscriptions),
             new TrackingCommands(options, invalidations, clients, hooks, groupClients, _relay),
-            new SubscribeCommands(context, group, nodeStatus, subscriptions),
+            new SubscribeCommands(context, group, subscriptions),
             new MonitorCommands(meter),
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, clock, requestShutdown),

@@ -1,3 +1,6 @@
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Cluster;
+
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>How a request is ordered among those of other connections.</summary>
@@ -44,7 +47,7 @@ internal enum Ordering : byte
 /// </code>
 /// </para>
 /// </remarks>
-internal sealed class ArrivalOrder
+internal sealed class ArrivalOrder(IGroupView group, ClientPause pause)
 {
     private readonly Lock _lock = new();
     private readonly ArrivalQueue _queue = new();
@@ -58,13 +61,7 @@ internal sealed class ArrivalOrder
     private volatile bool _isBusy;
 
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
-    public Func<bool> IsAnyPauseActive { private get; set; } = static () => false;
-
-    /// <summary>Without a leader, a request such as SUBSCRIBE must not keep writes from getting their error.</summary>
-    public Func<bool> HasLeader { private get; set; } = static () => true;
-
-    /// <summary>During a long script, the apply loop answers requests with BUSY, but runs no posted action.</summary>
-    public Func<bool> IsScriptBusy { private get; set; } = static () => false;
+    public bool IsAnyPauseActive => pause.Kind != PauseKind.None || group.Is(NodeCondition.Paused);
 
     /// <summary>Whether any connection is queued or blocks writes. If not, no request needs TryPass.</summary>
     public bool IsBusy => _isBusy;
@@ -258,7 +255,7 @@ internal sealed class ArrivalOrder
     private static bool IsStuck(Place place, long since, long cutoff) => place.IsBackedUp || since < cutoff;
 
     private ArrivalQueue.Ticket? NextTicket() =>
-        _queue.HasParked && IsAnyPauseActive() ? _queue.FirstUnparked() : _queue.First;
+        _queue.HasParked && IsAnyPauseActive ? _queue.FirstUnparked() : _queue.First;
 
     private bool IsNext(Place place, long requestEnd)
     {
@@ -266,10 +263,9 @@ internal sealed class ArrivalOrder
         return next is null || (next.Place == place && requestEnd <= next.InputEnd);
     }
 
-    private bool IsBlockedWrite(Place place) =>
-        (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0 && (HasLeader() || ExpectsReport());
-
-    private bool ExpectsReport() => _reportAttempts > 0 && !IsScriptBusy();
+    /// <summary>Without a leader, a request such as SUBSCRIBE must not keep writes from getting their error.</summary>
+    private bool IsBlockedWrite(Place place) => (place.NextOrdering & Ordering.Write) != 0 && _writeBlockers.Count > 0
+        && (!group.Is(NodeCondition.NoLeader) || (_reportAttempts > 0 && !group.Is(NodeCondition.Busy)));
 
     private void OnReportAttempted()
     {

@@ -1,3 +1,5 @@
+using Redis.Server.Frontend.Cluster;
+
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
@@ -13,7 +15,8 @@ namespace Redis.Server.Frontend.Requests;
 /// the queue when it begins to wait for the first reply, and again for the barrier of PING.
 /// </para>
 /// </remarks>
-internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection client, RequestPipeline pipeline)
+internal sealed class ArrivalPlaceKeeper(
+    ArrivalOrder order, IGroupView group, ClientConnection client, RequestPipeline pipeline)
 {
     private const long NoPosition = 0;
 
@@ -169,7 +172,8 @@ internal sealed class ArrivalPlaceKeeper(ArrivalOrder order, ClientConnection cl
 
         // Other clients wait for a held place.
         bool mayWaitLong = AwaitsSlowReply || pipeline.IsWindowFull || client.Requests.IsBackedUp;
-        if (mayWaitLong || (pipeline.AwaitsBarrierInOutage && !_isSubscriptionAtBarrier))
+        bool awaitsOtherBarrier = client.WaitsFor == WaitReason.Barrier && !_isSubscriptionAtBarrier;
+        if (mayWaitLong || (awaitsOtherBarrier && group.Is(NodeCondition.Overdue)))
             return false;
 
         return client.Session.ModulePort is null && !pipeline.IsRoutedToOtherGroup;

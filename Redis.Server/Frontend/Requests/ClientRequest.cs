@@ -199,21 +199,17 @@ internal sealed class ClientRequest
     public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
     /// <summary>Assigns the outage policy. HasToken and MayBlock must be set first.</summary>
-    /// <param name="ofCommands">The most protective policy of its commands. Only a write uses it.</param>
-    /// <param name="getsNoError">
-    /// Whether an outage closes the connection instead of sending an error: for a transaction, a subscription and WAIT.
-    /// </param>
+    /// <param name="ofCommands">The most protective policy of its commands. A read has nothing to protect.</param>
+    /// <param name="getsNoError">Whether it is a transaction, which an outage ends by closing its connection.</param>
     public void Classify(OutagePolicy ofCommands, bool getsNoError = false)
     {
         // A read is Proposed if it is a function call that has turned out to write.
         bool writes = Kind == RequestKind.Write || State == RequestState.Proposed;
-        OutagePolicy policy = writes ? ofCommands : OutagePolicy.Plain;
+        OutagePolicy policy = writes || Command is LocalCommand ? ofCommands : OutagePolicy.Plain;
+        OutagePolicy least = getsNoError || MayBlock ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
         bool clientCanRetry = HasToken && !MayBlock;
-        Policy = clientCanRetry ? OutagePolicy.Plain : ForbidErrorIfNeeded(policy, getsNoError);
+        Policy = clientCanRetry ? OutagePolicy.Plain : OutageRules.Max(policy, least);
     }
-
-    private OutagePolicy ForbidErrorIfNeeded(OutagePolicy policy, bool getsNoError) =>
-        getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
 
     /// <summary>
     /// Records in Action, and returns, what the client gets if the request fails after this event. An earlier decision

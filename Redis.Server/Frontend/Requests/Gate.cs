@@ -51,15 +51,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool _hasCachedChecks;
 
     // Makes a request wait until this node has applied the leader's read index, so that its checks see current state.
-    public RequestBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
-        node.Status);
+    public RequestBarrier Barrier { get; } = new(node.Options, node.Group, node.ReadBarrier);
 
     // Makes CLIENT UNBLOCK wait for the earlier requests of the client that it names.
-    public UnblockBarrier UnblockBarrier { get; } = new(node.Options, Scripts.Of(node.Engine));
+    public UnblockBarrier UnblockBarrier { get; } = new(node.Options, node.Group);
 
     public LoginGuard LoginGuard => field ??= new(node, client, Barrier);
 
-    private WaitRules Waits => new(node, client, pipeline, this);
+    public WaitRules Waits => new(node, client, pipeline, this);
 
     private BarrierRules BarrierRules => new(node, client, Barrier, this);
 
@@ -83,8 +82,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// has started and then loads a snapshot first makes requests wait, as in an election (ElectionPause), so this is
     /// false until that pause ends.
     /// </summary>
-    private bool IsLoading => node.Status.State == NodeState.Loading
-        && !(node.Status.HasStarted && node.Submitter.ElectionPause.IsActive);
+    private bool IsLoading =>
+        node.Group.Is(NodeCondition.Loading) && !(node.Status.HasStarted && node.Group.Is(NodeCondition.Paused));
 
     /// <summary>Whether only permissions can keep a plain command from being staged as it is.</summary>
     private bool AllowsFastPath => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
@@ -140,26 +139,17 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return true;
     }
 
-    /// <summary>
-    /// Stages a request, or the error reply that refuses it. If the request stops at a barrier, stages nothing and sets
-    /// the client's WaitsFor.
-    /// </summary>
-    public void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    /// <summary>Stages a request or the error reply that refuses it, or else returns why it must wait.</summary>
+    public WaitReason Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Affinity.Require(ThreadRole.Network);
         ForgetCachedChecks();
-        CheckAndStage(command, args, frame, token: default);
+        return CheckAndStage(command, args, frame, token: default);
     }
-
-    /// <summary>Whether CLIENT PAUSE or an election holds the request back.</summary>
-    public bool MustWaitForPause(CommandArgs args) => Waits.MustWaitForPause(args);
 
     /// <summary>Whether Stage would make a local command wait for a barrier.</summary>
     public bool NeedsBarrier(Command command, CommandArgs args) =>
         command.Accepts(args.Count) && BarrierRules.MustWait(command, args, CheckAccess(command, args, out _));
-
-    /// <summary>How the command that Unwrap returns is ordered among the requests of other connections.</summary>
-    public Ordering OrderingOf(Command? command) => Waits.OrderingOf(command);
 
     /// <summary>Skips the prefixes RAFT and RAFT.ONCE, and returns the command inside.</summary>
     public static Command? Unwrap(ClientConnection client, Command? command, ref CommandArgs args)
@@ -173,18 +163,47 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return command;
     }
 
-    private void CheckAndStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    private WaitReason CheckAndStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         if (command is null || !command.Accepts(args.Count))
         {
             RefuseUnknownOrMalformed(command, args);
+            return WaitReason.None;
         }
-        else if (TryAccept(command, args, token, out bool needsReadIndex))
+
+        client.Session.LastCommand = command.FullName;
+        AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
+        bool waitsForLogin = access == AccessVerdict.Allowed && LoginGuard.TryBeginWait(command, args);
+        bool needsReadIndex = waitsForLogin || BarrierRules.MustWait(command, args, access);
+        if (needsReadIndex && !MayWaitInFlight(command, args, access))
+            return WaitReason.Barrier;
+
+        if (access != AccessVerdict.Allowed)
         {
-            Dispatch(command, args, frame, token);
-            if (needsReadIndex)
-                pipeline.RequestReadIndex();
+            RefuseAccess(command, args, needsAuth: access == AccessVerdict.NeedsAuth, denial);
+            return WaitReason.None;
         }
+
+        if (TryWaitForUnblockTarget(command, args))
+            return WaitReason.Barrier;
+        if (command == OnceCommand.Row)
+            return UnwrapOnce(args, frame); // the command inside it is checked next
+
+        bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
+        if ((RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args)) is { } error)
+        {
+            Refuse(command, error);
+            return WaitReason.None;
+        }
+
+        if (command.Name == RaftPrefix)
+            return StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, first: 1))), token);
+
+        Dispatch(command, args, frame, token);
+        if (needsReadIndex)
+            pipeline.RequestReadIndex();
+
+        return WaitReason.None;
     }
 
     private void RefuseUnknownOrMalformed(Command? command, CommandArgs args)
@@ -203,45 +222,15 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         pipeline.Transactions.Refuse(command, refusal.Written.ToArray());
     }
 
-    /// <summary>Returns false after it has staged the request's error, or stopped the request at a barrier.</summary>
-    private bool TryAccept(Command command, CommandArgs args, StagedToken token, out bool needsReadIndex)
+    private void RefuseAccess(Command command, CommandArgs args, bool needsAuth, AclDenial denial)
     {
-        client.Session.LastCommand = command.FullName;
+        if (command == PeerHandshake.Row)
+            LogRefusedPeer(needsAuth);
 
-        AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
-        bool waitsForLogin = access == AccessVerdict.Allowed && LoginGuard.TryBeginWait(command, args);
-        needsReadIndex = waitsForLogin || BarrierRules.MustWait(command, args, access);
-        if (needsReadIndex && !MayWaitInFlight(command, args, access))
-        {
-            client.WaitsFor = WaitReason.Barrier;
-            return false;
-        }
-
-        if (access != AccessVerdict.Allowed)
-        {
-            bool needsAuth = access == AccessVerdict.NeedsAuth;
-            if (command == PeerHandshake.Row)
-                LogRefusedPeer(needsAuth);
-
-            byte[] error = needsAuth ? NoAuth : _access.Deny(denial, command, args);
-            bool mayBeGrantedInLog = !needsAuth && command is not LocalCommand && client.Session.PeerUser is null
-                && node.Logins.MayLackUsers;
-            Refuse(command, mayBeGrantedInLog ? Refusal.LogNotReplayed.Reply : error);
-            return false;
-        }
-
-        if (TryWaitForUnblockTarget(command, args))
-            return false;
-        if (command == OnceCommand.Row)
-            return true; // the command inside it is checked next
-
-        bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
-        byte[]? refusal = RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
-        if (refusal is null)
-            return true;
-
-        Refuse(command, refusal);
-        return false;
+        byte[] error = needsAuth ? NoAuth : _access.Deny(denial, command, args);
+        bool mayBeGrantedInLog = !needsAuth && command is not LocalCommand && client.Session.PeerUser is null
+            && node.Logins.MayLackUsers;
+        Refuse(command, mayBeGrantedInLog ? Refusal.LogNotReplayed.Reply : error);
     }
 
     private bool MayWaitInFlight(Command command, CommandArgs args, AccessVerdict access) =>
@@ -278,7 +267,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // The request's position in the input is recorded, so that it does not wait a second time.
         UnblockBarrier.SetTarget(target, Barrier.RequestEnd);
-        client.WaitsFor = WaitReason.Barrier;
         return true;
     }
 
@@ -346,7 +334,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // The last check is BUSY, which has an exemption. While the node cannot commit (an outage), a long script
         // stalls, because it needs the leader's permission to continue. BUSY would then be an error caused by the
         // outage, so the requests that such an error would harm are accepted instead.
-        if (node.Group.CannotCommit && GetsNoErrorInOutage(command, args))
+        bool isPatient = client.Transaction.IsOpen || OutageRules.IsPatient(OutageRules.PolicyOf(command, args));
+        if (isPatient && node.Group.Is(NodeCondition.CannotCommit))
             return null;
 
         return command.Has(CommandFlags.AllowBusy) ? null : BusyError;
@@ -365,14 +354,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool MayReplyReadOnly =>
         client.Transaction.IsOpen ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
 
-    /// <summary>
-    /// Whether an error would do harm. For example, a client may exit at the error of a blocking command or a lock, and
-    /// ignore that of a subscription.
-    /// </summary>
-    private bool GetsNoErrorInOutage(Command command, CommandArgs args) =>
-        client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
-        || command.MayWait(args) || OutageRules.PolicyOf(command, args) != OutagePolicy.Plain;
-
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
 
@@ -384,15 +365,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private void Dispatch(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
-        if (command == OnceCommand.Row)
-        {
-            UnwrapOnce(args, frame);
-        }
-        else if (command.Name == RaftPrefix)
-        {
-            StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, first: 1))), token);
-        }
-        else if (command == PeerHandshake.Row)
+        if (command == PeerHandshake.Row)
         {
             StagePeer(args);
         }
@@ -426,7 +399,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// Unwraps "RAFT.ONCE token command". The request is checked and classified as the inner command, but its log entry
     /// keeps the token. A local command is safe to repeat, so it runs without the token.
     /// </summary>
-    private void UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
+    private WaitReason UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Command once = OnceCommand.Row;
         int first = SkipRaftPrefixes(client, args, OnceCommand.PrefixArgumentCount);
@@ -434,37 +407,38 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (OnceRules.Refusal(client, args, inside) is { } refusal)
         {
             pipeline.Transactions.Refuse(once, refusal);
+            return WaitReason.None;
         }
-        else if (!OnceCommand.WrapsCommand(once, args))
+
+        if (!OnceCommand.WrapsCommand(once, args))
         {
             // "RAFT.ONCE token" without a command gives the token to the transaction.
             client.Transaction.Token = args[1].ToArray();
             _classifier.Stage(once, args, frame, token: default);
+            return WaitReason.None;
         }
-        else if (first > OnceCommand.PrefixArgumentCount)
-        {
-            // Drop the RAFT prefixes between the token and the command, and start over.
-            StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), token: default);
-        }
-        else if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
+
+        // Drop the RAFT prefixes between the token and the command, and start over.
+        if (first > OnceCommand.PrefixArgumentCount)
+            return StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), default);
+
+        if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
         {
             // The inner command is invalid or runs on this node only, so stage it without the RAFT.ONCE prefix.
             bool changesUsers = inside is LocalCommand { Role: LocalRole.SetUser or LocalRole.DeleteUser };
             StagedToken token = new(AclChangeToken: changesUsers ? args[1].ToArray() : null);
-            StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
+            return StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
         }
-        else
-        {
-            // The usual case. ToPayload undoes rename-command, and records the RESP version for the stored reply.
-            frame = OnceRules.ToPayload(client, args, inside, frame);
-            CheckAndStage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
-        }
+
+        // The usual case. ToPayload undoes rename-command, and records the RESP version for the stored reply.
+        frame = OnceRules.ToPayload(client, args, inside, frame);
+        return CheckAndStage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
     }
 
-    private void StageFrame(byte[] frame, StagedToken token)
+    private WaitReason StageFrame(byte[] frame, StagedToken token)
     {
         CommandArgs args = RequestParser.ArgsOf(frame);
-        CheckAndStage(client.Commands.Lookup(args), args, frame, token);
+        return CheckAndStage(client.Commands.Lookup(args), args, frame, token);
     }
 
     /// <summary>Handles the handshake with which another node turns this connection into a Raft peer link.</summary>

@@ -12,7 +12,7 @@ internal enum OutagePolicy : byte
     Plain,
 
     /// <summary>
-    /// A transaction, subscription, blocking command or lock. Its client would exit at an error, or ignore it.
+    /// A transaction, subscription, blocking command, WAIT or lock. Its client would exit at an error, or ignore it.
     /// </summary>
     CloseInsteadOfError,
 
@@ -27,13 +27,13 @@ internal enum OutagePolicy : byte
 internal enum OutageEvent : byte
 {
     /// <summary>
-    /// The outage has lasted for raft.proxy-response-timeout (<see cref="OutageStage.Overdue"/>), or the request has
+    /// The outage has lasted for raft.proxy-response-timeout (<see cref="NodeCondition.Overdue"/>), or the request has
     /// waited as long for a stalled script or for the node that it was relayed to.
     /// </summary>
     Timeout,
 
     /// <summary>
-    /// The wait has lasted twice as long as for Timeout (<see cref="OutageStage.Expired"/>). It also applies to a
+    /// The wait has lasted twice as long as for Timeout (<see cref="NodeCondition.Expired"/>). It also applies to a
     /// request that cannot wait until then.
     /// </summary>
     Expiry,
@@ -97,6 +97,9 @@ internal static class OutageRules
     public static bool Waits(OutageEvent what, OutagePolicy policy, bool mayCommit = true) =>
         Decide(what, policy, mayCommit) == OutageAction.Wait;
 
+    /// <summary>Whether a request outlasts a timeout. So it gets no BUSY from a script that an outage stalls.</summary>
+    public static bool IsPatient(OutagePolicy policy) => Waits(OutageEvent.Timeout, policy);
+
     /// <summary>
     /// Decides what a client of this node gets for its oldest request, which was refused, by the present state of the
     /// node and the connection. It may set that request's Action. isFollowerProxy is the option raft.follower-proxy. If
@@ -152,7 +155,7 @@ internal static class OutageRules
         for (long number = through; number > queue.LastAnswered; number--)
         {
             ClientRequest? request = queue.Find(number);
-            if (request?.State == RequestState.Confirming && Waits(OutageEvent.Timeout, request.Policy))
+            if (request?.State == RequestState.Confirming && IsPatient(request.Policy))
                 return true;
         }
 
@@ -160,16 +163,22 @@ internal static class OutageRules
     }
 
     /// <summary>Whether a request that outlasts a timeout may ask for another read index.</summary>
-    public static bool MayRepeatRead(RequestQueue queue, IGroupView group) => group.ForwardsRequests
-        && group.Outage != OutageStage.Expired && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn;
+    public static bool MayRepeatRead(RequestQueue queue, IGroupView group) =>
+        !group.Is(NodeCondition.NotForwarding | NodeCondition.Expired)
+        && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn;
 
     /// <summary>The event for a wait that has timed out.</summary>
     public static OutageEvent EventAfter(long milliseconds, TimeSpan timeout) =>
         milliseconds >= TimeoutsUntilExpiry * timeout.TotalMilliseconds ? OutageEvent.Expiry : OutageEvent.Timeout;
 
     /// <summary>The policy of one command, which <see cref="ClientRequest.Classify"/> gives to its request.</summary>
-    public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
-        command.Pops(args) ? PolicyOfPop(command) : PolicyWithoutPop(command, args);
+    public static OutagePolicy PolicyOf(Command command, in CommandArgs args) => command switch
+    {
+        _ when command.Pops(args) => command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop,
+        LocalCommand { Subscription: not null } => OutagePolicy.CloseInsteadOfError,
+        _ when command.MayWait(args) || IsLock(command, args) => OutagePolicy.CloseInsteadOfError,
+        _ => OutagePolicy.Plain,
+    };
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 
@@ -178,7 +187,7 @@ internal static class OutageRules
         // Suppose that a client has pipelined a transaction and then LPOP, which may be in a leader's log. If the
         // transaction writes, it waits as long as the LPOP (Consensus.OnClientWriteTimedOut), so both fail or neither
         // does. If it only reads, it expires alone. Closing would then lose the element that the LPOP may yet return.
-        bool hasExpired = isLastToRun || group.Outage == OutageStage.Expired;
+        bool hasExpired = isLastToRun || group.Is(NodeCondition.Expired);
         if (hasExpired && queue.Head!.Kind == RequestKind.Read)
             return AnyWaits(OutageEvent.Expiry, queue);
 
@@ -198,27 +207,17 @@ internal static class OutageRules
 
     /// <summary>BUSY and LOADING also occur without an outage. They are then plain errors, as in Redis.</summary>
     private static bool IsCausedByOutage(Refusal refusal, ClientRequest request, IGroupView group) =>
-        refusal.Is(Refusal.Busy) ? group.CannotCommit : IsOutageOtherThanBusy(refusal, request, group);
-
-    private static bool IsOutageOtherThanBusy(Refusal refusal, ClientRequest request, IGroupView group) =>
-        refusal.Is(Refusal.Loading)
-            ? group.Outage != OutageStage.None || request.WasRelayed
-            : Array.Exists(OutageRefusals, refusal.Is);
+        refusal.Is(Refusal.Busy) ? group.Is(NodeCondition.CannotCommit)
+        : refusal.Is(Refusal.Loading) ? group.Is(NodeCondition.Overdue) || request.WasRelayed
+        : Array.Exists(OutageRefusals, refusal.Is);
 
     /// <summary>
     /// A node that forwards gives up on a refused request whenever it cannot commit, which includes any moment without
     /// a known leader. Any other node returns errors at first, so that its clients look for the leader. It gives up
-    /// once the outage has lasted for raft.proxy-response-timeout; until then, group.Outage is None.
+    /// once the outage has lasted for raft.proxy-response-timeout.
     /// </summary>
     private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
-        isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None;
-
-    /// <summary>A script may call a pop, so Command.Pops can be true for scripts too.</summary>
-    private static OutagePolicy PolicyOfPop(Command command) =>
-        command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop;
-
-    private static OutagePolicy PolicyWithoutPop(Command command, in CommandArgs args) =>
-        IsLock(command, args) ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
+        group.Is(isFollowerProxy ? NodeCondition.CannotCommit : NodeCondition.Overdue);
 
     /// <summary>
     /// Whether the command takes a lock: "SET key value NX PX time", where NX may also come last. Celery takes one

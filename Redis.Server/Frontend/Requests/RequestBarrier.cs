@@ -22,9 +22,11 @@ namespace Redis.Server.Frontend.Requests;
 /// able to log in during an outage. <see cref="LoginGuard"/> keeps a revoked password from the data then.
 /// </para>
 /// </remarks>
-internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
-    NodeStatus nodeStatus)
+internal sealed class RequestBarrier(ServerOptions options, IGroupView group, IReadBarrier readBarrier)
 {
+    /// <summary>The conditions in which no barrier can pass, even with a leader.</summary>
+    public const NodeCondition Obstacles = NodeCondition.NotUp | NodeCondition.Busy;
+
     // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
     // they need no new barrier.
     private long _coveredBytes;
@@ -36,22 +38,17 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// <summary>Where the current request ends, in bytes from the start of the client's input.</summary>
     public long RequestEnd { get => _requestEnd; set => _requestEnd = value; }
 
-    /// <summary>
-    /// Whether the current request waits if it needs a barrier. False if an earlier barrier covers it, or if none can
-    /// complete now: the node is not serving, there is no leader, or a long script blocks the apply thread.
-    /// </summary>
+    /// <summary>Whether no earlier barrier covers the current request, and a new one can pass now.</summary>
     public bool IsDue => _requestEnd > _coveredBytes && CanPass;
 
     /// <summary>Like IsDue, but also for a request that an earlier barrier covers.</summary>
-    public bool CanPass => CanPassWithALeader && group.State.Leader != 0;
-
-    public bool CanPassWithALeader => scripts.Monitor.BusyError is null && nodeStatus.State == NodeState.Up;
+    public bool CanPass => !group.Is(Obstacles | NodeCondition.NoLeader);
 
     /// <summary>
     /// Like IsDue, but this node need not know a leader. It is for a PING that also fetches invalidations (CLIENT
     /// TRACKING) from other nodes, which may have one.
     /// </summary>
-    public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
+    public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && !group.Is(NodeCondition.Busy);
 
     /// <summary>How much input had arrived when the last barrier that has passed began; -1 if none has.</summary>
     public long PassedBytes { get; private set; } = -1;
@@ -88,7 +85,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
         if (passed is not { IsCompletedSuccessfully: true, Result: true })
             return false;
 
-        if (nodeStatus.State == NodeState.Up)
+        if (!group.Is(NodeCondition.NotUp))
             PassedBytes = received;
 
         return true;

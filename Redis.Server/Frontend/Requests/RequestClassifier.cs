@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
@@ -131,10 +132,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = hasToken;
-
-        // In an outage, WAIT and commands such as SUBSCRIBE get a closed connection instead of an error.
-        bool disconnectsInOutage = command is LocalCommand { Role: LocalRole.Wait } || ChangesSubscriptions(command);
-        staged.Classify(OutageRules.PolicyOf(command, args), disconnectsInOutage);
+        staged.Classify(OutageRules.PolicyOf(command, args));
     }
 
     private static bool ChangesSubscriptions(Command command) => command is LocalCommand { Subscription: not null };
@@ -239,7 +237,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>False where a write may be refused although a read is served.</summary>
     private bool MayLogReadingTransaction(TransactionQueue queue) =>
-        (!client.Requests.AllowsFollowerReads || node.Group is { ForwardsRequests: true, CannotCommit: false })
+        (!client.Requests.AllowsFollowerReads
+            || !node.Group.Is(NodeCondition.NotForwarding | NodeCondition.CannotCommit))
         && node.Capacity.HasDiskSpaceFor(int.CreateSaturating(queue.Bytes));
 
     /// <summary>

@@ -63,7 +63,7 @@ internal sealed class RequestPipeline
         Transactions = new TransactionControl(node, client, this);
         _gate = new Gate(node, client, this);
         _userHeaders = new UserHeaders(node.Group, node.ApplyLoop, node.Status, node.Users);
-        _arrival = new ArrivalPlaceKeeper(node.Clients.Order, client, this);
+        _arrival = new ArrivalPlaceKeeper(node.Clients.Order, node.Group, client, this);
         _parser.MaxBulkLength = node.Options.ProtoMaxBulkLength;
     }
 
@@ -96,9 +96,6 @@ internal sealed class RequestPipeline
     public bool HoldsBackWrites => _writesWaitFor > _requests.LastAnswered;
 
     public bool HasUnansweredWrite => _lastWrite > _requests.LastAnswered;
-
-    public bool AwaitsBarrierInOutage =>
-        _client.WaitsFor == WaitReason.Barrier && _node.Group.Outage != OutageStage.None;
 
     public bool MustWait => _client.WaitsFor != WaitReason.None || IsWindowFull;
 
@@ -286,7 +283,8 @@ internal sealed class RequestPipeline
         else
             _node.Submitter.Submit(_requests);
 
-        if (_client.Place.BlocksWrites && _node.Group.State.Leader == 0 && _node.Status.State == NodeState.Up)
+        IGroupView group = _node.Group;
+        if (_client.Place.BlocksWrites && group.Is(NodeCondition.NoLeader) && !group.Is(NodeCondition.NotUp))
             _node.Clients.Order.AwaitReportAttempt(_node.ApplyLoop);
     }
 
@@ -384,11 +382,8 @@ internal sealed class RequestPipeline
 
     /// <summary>Whether a request may have to wait: for routing, for an earlier request, or for a pause.</summary>
     private bool MayHaveToWait() =>
-        _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive
-        || _node.Clients.Order.IsBusy;
-
-    private bool IsAnyPauseActive =>
-        _node.Clients.Pause.Kind != PauseKind.None || _node.Submitter.ElectionPause.IsActive;
+        _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered
+        || _node.Clients.Order.IsAnyPauseActive || _node.Clients.Order.IsBusy;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
@@ -398,23 +393,21 @@ internal sealed class RequestPipeline
     {
         CommandArgs innerArgs = args;
         Command? inner = Gate.Unwrap(_client, command, ref innerArgs); // without the prefixes RAFT and RAFT.ONCE
-        Ordering ordering = _gate.OrderingOf(inner);
+        Ordering ordering = _gate.Waits.OrderingOf(inner);
         _gate.Barrier.RequestEnd = endInInput; // shows the gate whether an earlier barrier covers this request
         WaitReason reason = NeedsEarlierReply(inner, innerArgs)
             ? WaitReason.Replies
             : Admit(command, args, endInInput);
         if (reason == WaitReason.None)
             reason = TakeTurn(inner, innerArgs, ordering, endInInput);
+        if (reason == WaitReason.None)
+            reason = _gate.Stage(command, args, frame);
 
-        _client.WaitsFor = reason;
         if (reason != WaitReason.None)
+        {
+            _client.WaitsFor = reason;
             return false;
-
-        // Stage may change WaitsFor: to Barrier if this request must wait, or to Replies if the next one must
-        // (DrainAfterThis).
-        _gate.Stage(command, args, frame);
-        if (_client.WaitsFor == WaitReason.Barrier)
-            return false; // the gate has stopped the request instead of staging it
+        }
 
         // While the connection waits for a reply that is not prompt, such as BLPOP's, its unread requests hold no place
         // in the ArrivalOrder. Other clients would otherwise wait for that reply too.
@@ -452,7 +445,7 @@ internal sealed class RequestPipeline
         if (_route?.TryEnter(args, _requests.IsEmpty) == false)
             return WaitReason.Replies;
 
-        if (IsAnyPauseActive && _gate.MustWaitForPause(args))
+        if (_node.Clients.Order.IsAnyPauseActive && _gate.Waits.MustWaitForPause(args))
         {
             _arrival.QueueForPause(endInInput);
             return WaitReason.Pause;
@@ -472,7 +465,8 @@ internal sealed class RequestPipeline
 
         // After its turn, a request such as SUBSCRIBE blocks all writes until it has run. If others are queued, it
         // therefore ends its own round trips first. In an outage, that would delay the errors of those others.
-        if ((ordering & Ordering.Observer) != 0 && _node.Clients.Order.HasQueue && !_node.Group.CannotCommit)
+        bool delaysOthers = (ordering & Ordering.Observer) != 0 && _node.Clients.Order.HasQueue;
+        if (delaysOthers && !_node.Group.Is(NodeCondition.CannotCommit))
         {
             if (_arrival.AwaitsRemoteReply && !joinsStagedSubscription)
                 return WaitReason.Replies;

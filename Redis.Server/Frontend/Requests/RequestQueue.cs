@@ -228,7 +228,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         for (long number = _lastAnswered + 1; number <= Math.Min(through, LastPublished); number++)
         {
             ClientRequest request = this[number];
-            if (sparesPatient && OutageRules.Waits(OutageEvent.Timeout, request.Policy))
+            if (sparesPatient && OutageRules.IsPatient(request.Policy))
                 continue;
 
             bool isUnconfirmed = request.State == RequestState.Confirming && number > ConfirmedThrough;

@@ -13,8 +13,6 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     // Whether the client is a subscriber or a monitor (ReceivesPushes), or uses CLIENT TRACKING.
     private bool ObservesWrites => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
 
-    private bool IsBusyWithScript => Scripts.Of(node.Engine).Monitor.BusyError is not null;
-
     /// <summary>
     /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
     /// in Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
@@ -28,7 +26,8 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
             return false;
 
         // There are two pauses: the node's own while it waits for a leader, and CLIENT PAUSE.
-        if (node.Submitter.ElectionPause.IsActive && NeedsLeader(command, args))
+        bool awaitsLeader = node.Group.Is(NodeCondition.Paused) && !node.Group.Is(NodeCondition.Detached);
+        if (awaitsLeader && node.Group.Is(ConditionsThatHoldBack(command, args)))
             return true;
 
         return node.Clients.Pause.Kind switch
@@ -92,32 +91,27 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         return command.MayWrite;
     }
 
-    private bool NeedsLeader(Command command, CommandArgs args)
+    /// <summary>The conditions, of which one must hold for the node's own pause to apply to a request.</summary>
+    private NodeCondition ConditionsThatHoldBack(Command command, CommandArgs args) => command switch
     {
-        if (node.Status.State is not (NodeState.Up or NodeState.Loading) || pipeline.IsRoutedToOtherGroup)
-            return false;
+        _ when pipeline.IsRoutedToOtherGroup => NodeCondition.None,
+        _ when NeedsLog(command, args) => NodeCondition.Paused,
+        _ when client.Transaction.IsOpen => NodeCondition.None,
 
+        // BUSY would close the connection of a WAIT in an outage.
+        LocalCommand { Role: LocalRole.Wait } => NodeCondition.NotForwarding | NodeCondition.Busy,
+        _ when node.Handlers.NeedsReplayedLog(command, args) => NodeCondition.Replaying,
+        _ => NodeCondition.None,
+    };
+
+    /// <summary>Whether a request needs an entry or a read index.</summary>
+    private bool NeedsLog(Command command, CommandArgs args) => command switch
+    {
         // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
-        if (client.Transaction.IsOpen)
-        {
-            return TransactionControl.IsExec(command)
-                && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1);
-        }
-
-        // A subscription has a position in the log, and must not overtake the writes that wait.
-        if (command is LocalCommand { Subscription: not null }
-            || (command is LocalCommand { Role: LocalRole.Reset } && client.ApplySide.Subscriptions.Total > 0))
-        {
-            return client.Session.ModulePort is null;
-        }
-
-        if (node.Group.IsReplayingLog && node.Handlers.NeedsReplayedLog(command, args))
-            return true;
-
-        // Of the other node-local commands, only WAIT may need a leader: BUSY would close its connection in an outage.
-        // A data command needs a leader unless it is a read after READONLY.
-        if (command is LocalCommand local)
-            return local.Role == LocalRole.Wait && (!node.Group.ForwardsRequests || IsBusyWithScript);
-        return command.EntersLog || !client.Requests.AllowsFollowerReads;
-    }
+        _ when client.Transaction.IsOpen => TransactionControl.IsExec(command)
+            && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1),
+        LocalCommand local => client.Session.ModulePort is null && (local.Subscription is not null
+            || (local.Role == LocalRole.Reset && client.ApplySide.Subscriptions.Total > 0)),
+        _ => command.EntersLog || !client.Requests.AllowsFollowerReads,
+    };
 }

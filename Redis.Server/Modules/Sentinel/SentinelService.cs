@@ -34,7 +34,7 @@ internal sealed class SentinelService : IModuleService
     public void OnLeaderChanged(in RaftChange change)
     {
         bool isLeader = change.Role == RaftRole.Leader;
-        if (_hasPort && _wasLeader && !isLeader && !_node.Group.ForwardsRequests)
+        if (_hasPort && _wasLeader && !isLeader && _node.Group.Is(NodeCondition.NotForwarding))
             _node.ApplyLoop.Add(Work.Run(DisconnectClients));
 
         _wasLeader = isLeader;

@@ -41,7 +41,7 @@ internal sealed class SentinelView(
     /// Whether this node reports a master to clients. It stops doing so after a long outage, because client libraries
     /// trust the first Sentinel that names a master.
     /// </summary>
-    public bool ReportsMaster => Master is not null && group.Outage != OutageStage.Expired;
+    public bool ReportsMaster => Master is not null && !group.Is(NodeCondition.Expired);
 
     public int Majority => Raft.Storage.Majority.Of(Group.LeaderFirst.Count(member => member.IsVoter));
 

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Requests;
@@ -10,7 +11,7 @@ namespace Redis.Server.Frontend.Requests;
 /// <remarks>
 /// Positions count bytes from the start of an input: requestEnd in B's, awaitedEnd and parsedEnd in A's.
 /// </remarks>
-internal sealed class UnblockBarrier(ServerOptions options, Scripts scripts)
+internal sealed class UnblockBarrier(ServerOptions options, IGroupView group)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(1);
 
@@ -23,7 +24,7 @@ internal sealed class UnblockBarrier(ServerOptions options, Scripts scripts)
 
     /// <summary>Whether the request must wait. It does not while a long script blocks the apply thread.</summary>
     public bool IsDue(ClientConnection target, long requestEnd) =>
-        requestEnd > _delayedRequestEnd && scripts.Monitor.BusyError is null
+        requestEnd > _delayedRequestEnd && !group.Is(NodeCondition.Busy)
         && MayYetBlock(target, target.Socket.BytesReceived);
 
     public void SetTarget(ClientConnection target, long requestEnd)

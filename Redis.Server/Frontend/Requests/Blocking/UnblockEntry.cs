@@ -42,7 +42,7 @@ internal static class UnblockEntry
             return null;
         if (clients.Find(id)?.Requests.EntryToUnblock is not { } entry)
             return null;
-        if (group.State.Role != RaftRole.Leader && !group.ForwardsRequests)
+        if (group.State.Role != RaftRole.Leader && group.Is(NodeCondition.NotForwarding))
             return null;
         return FrameRewriting.Build([Name, Digits(entry.Term), Digits(entry.Index)], args, 2);
     }

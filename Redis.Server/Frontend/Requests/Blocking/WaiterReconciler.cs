@@ -51,7 +51,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         _nextCheck = now + CheckInterval;
         applyLoop.Post(() =>
         {
-            if (group.Outage != OutageStage.None)
+            if (group.Is(NodeCondition.Overdue))
                 FailWaitsInOutage();
 
             Reconcile();
@@ -215,7 +215,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     {
         foreach ((EntryPosition id, RequestQueue queue) in Requests.Clients.ToArray())
         {
-            bool isExpired = queue.Client.IsProxied && group.Outage == OutageStage.Expired;
+            bool isExpired = queue.Client.IsProxied && group.Is(NodeCondition.Expired);
 
             // OutageRules still lets a command wait if it was served, and its claim may commit.
             if (queue.Lifecycle.IsGone || (isExpired && !OutageRules.AnyWaits(OutageEvent.Expiry, queue)))

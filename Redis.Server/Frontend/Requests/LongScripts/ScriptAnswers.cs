@@ -115,7 +115,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             timer ??= new StallTimer(Platform.Time);
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
             bool hasExpired = timeouts >= OutageRules.TimeoutsUntilExpiry;
-            IsStalledByOutage = (IsStalledByOutage || group.CannotCommit) && !hasExpired;
+            IsStalledByOutage = (IsStalledByOutage || group.Is(NodeCondition.CannotCommit)) && !hasExpired;
             scriptMonitor.ServeOtherClients(isOverdue);
             if (isOverdue)
             {

@@ -153,8 +153,8 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     /// </summary>
     private bool WaitsThroughOutage(RequestQueue queue, ClientRequest request) =>
         request.State is RequestState.Ready or RequestState.Confirming or RequestState.Repeating
-        && (group.CannotCommit || answers.IsStalledByOutage)
-        && OutageRules.Waits(OutageEvent.Timeout, request.Policy) && OutageRules.MayRepeatRead(queue, group);
+        && (group.Is(NodeCondition.CannotCommit) || answers.IsStalledByOutage)
+        && OutageRules.IsPatient(request.Policy) && OutageRules.MayRepeatRead(queue, group);
 
     /// <summary>
     /// Runs SCRIPT KILL, FUNCTION KILL, FUNCTION STATS or WATCH. The command borrows the script's context, whose state

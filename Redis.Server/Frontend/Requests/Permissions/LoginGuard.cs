@@ -81,7 +81,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         if (_login is null)
             return;
 
-        bool mayDelayRead = node.Control.HasPeers && node.Group.State.Leader != 0;
+        bool mayDelayRead = node.Control.HasPeers && !node.Group.Is(NodeCondition.NoLeader);
         if (hasWrite || !mayDelayRead)
             node.Logins.Verifier.Verify(client);
         else
@@ -100,7 +100,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         if (wait is Wait.Leader or Wait.Outage)
         {
             _hasWaitedForLeader = true;
-            barrier.SurvivesElection = wait == Wait.Outage || node.Group.ForwardsRequests;
+            barrier.SurvivesElection = wait == Wait.Outage || !node.Group.Is(NodeCondition.NotForwarding);
         }
 
         return wait != Wait.None;
@@ -112,7 +112,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
             return Wait.None;
         if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))
             return Wait.None;
-        if (!barrier.CanPassWithALeader)
+        if (node.Group.Is(RequestBarrier.Obstacles))
             return WaitsForStalledScript(command, args) ? Wait.Outage : Wait.None;
 
         if (command is LocalCommand { Role: not (LocalRole.SetUser or LocalRole.DeleteUser or LocalRole.Unblock) } own)
@@ -135,13 +135,12 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
 
     /// <summary>A script that an outage has stalled may end with the outage, and the barrier can then pass.</summary>
     private bool WaitsForStalledScript(Command command, CommandArgs args) =>
-        IsUnchecked && node.Status.State == NodeState.Up && node.Group.CannotCommit
+        IsUnchecked && !node.Group.Is(NodeCondition.NotUp) && node.Group.Is(NodeCondition.CannotCommit)
         && (command is not LocalCommand || TransactionControl.IsExec(command))
         && OutlastsTimeout(command, args) && MayWaitThroughOutage();
 
     private static bool OutlastsTimeout(Command command, CommandArgs args) => TransactionControl.IsExec(command)
-        || command is ScriptCommand || command.MayWait(args)
-        || OutageRules.Waits(OutageEvent.Timeout, OutageRules.PolicyOf(command, args));
+        || command is ScriptCommand || OutageRules.IsPatient(OutageRules.PolicyOf(command, args));
 
     /// <summary>A refusal would close the connection, so the barrier is repeated until the outage expires.</summary>
     private bool MayWaitThroughOutage()
