@@ -26,7 +26,8 @@ internal sealed class PythonAndRubyHookTests() : SharedCluster(1)
             Assert.Ignore("redis-py is not installed (python3-redis).");
         }
 
-        ProcessStartInfo start = Cases(python, "cases.py");
+        using RealRedis ordinary = await RealRedis.StartAsync();
+        ProcessStartInfo start = Cases(python, "cases.py", ordinary);
         start.Environment["PYTHONPATH"] = version == 4 ? Hooks : $"{Folder("NEWER_PYTHONPATH")}:{Hooks}";
         start.Environment["PYTHONDONTWRITEBYTECODE"] = "1";
         await AssertPassesAsync(start, @"Ran [1-9]\d* tests");
@@ -36,12 +37,13 @@ internal sealed class PythonAndRubyHookTests() : SharedCluster(1)
     public async Task TheRubyHook_PassesItsCases([Values(4, 5)] int version)
     {
         if (InstalledProgram.Find("ruby") is null || InstalledProgram.Find("python3") is null
-            || (await ExternalProcess.RunAsync("ruby", "-e", "require 'redis'; require 'minitest'")).Code != 0)
+            || (await ExternalProcess.RunAsync("ruby", "-e", "require 'sidekiq'; require 'minitest'")).Code != 0)
         {
-            Assert.Ignore("redis-rb is not installed (ruby-redis).");
+            Assert.Ignore("redis-rb or Sidekiq is not installed (ruby-sidekiq).");
         }
 
-        ProcessStartInfo start = Cases("ruby", "cases.rb");
+        using RealRedis ordinary = await RealRedis.StartAsync();
+        ProcessStartInfo start = Cases("ruby", "cases.rb", ordinary);
         start.Environment["RUBYLIB"] = Hooks;
         if (version == 5)
             start.Environment["GEM_PATH"] = $"{Folder("NEWER_GEM_PATH")}:"; // the colon adds the default folders
@@ -63,9 +65,9 @@ internal sealed class PythonAndRubyHookTests() : SharedCluster(1)
         Assert.That(output, Does.Match(summary));
     }
 
-    private ProcessStartInfo Cases(string interpreter, string script)
+    private ProcessStartInfo Cases(string interpreter, string script, RealRedis ordinary)
     {
         string path = SourceTree.PathOf("Redis.Server.Tests", "Long", "ClientLibraries", "Hooks", script);
-        return new ProcessStartInfo(interpreter, [path, $"{Cluster.Nodes[0].Port}"]);
+        return new ProcessStartInfo(interpreter, [path, $"{Cluster.Nodes[0].Port}", $"{ordinary.Port}"]);
     }
 }

@@ -1,6 +1,9 @@
 // node hook-cases.js LIBRARY HOOK PORT CASE: one case of IoredisHookTests. It fails by throwing.
 const assert = require('assert/strict');
 const { execFileSync } = require('child_process');
+const fs = require('fs');
+const os = require('os');
+const path = require('path');
 const { setTimeout: sleep } = require('timers/promises');
 const Proxy = require('./hook-proxy');
 
@@ -261,6 +264,39 @@ const cases = {
     assert.deepEqual(results(await redis.multi().incr('count').exec()), [4]);
   },
 
+  async ATransactionWhoseWatchWasLost_DoesNotRun() {
+    const redis = await connect();
+    const reconnect = () => new Promise((resolve) => redis.once('ready', resolve) && proxy.cut());
+    await redis.watch('count');
+    await reconnect();
+    await redis.watch('other');
+    assert.equal(await redis.multi().incr('count').exec(), null);
+
+    await redis.watch('count');
+    await redis.multi({ pipeline: false });
+    await reconnect();
+    assert.equal(await redis.incr('count'), 'QUEUED');
+    assert.equal(await redis.exec(), null);
+
+    await new Promise((resolve) => redis.once('connect', () => resolve(redis.watch('count'))) && proxy.cut());
+    await reconnect();
+    assert.equal(await redis.multi().incr('count').exec(), null);
+    assert.deepEqual(results(await redis.multi().incr('count').exec()), [1]);
+  },
+
+  async AWatchThatWasResentOrEnded_StopsNoTransaction() {
+    const redis = await connect();
+    proxy.cutAfter(/^watch/);
+    await redis.watch('count');
+    assert.deepEqual(results(await redis.multi().incr('count').exec()), [1]);
+
+    await redis.watch('count');
+    proxy.cutAfter(/^get/);
+    await redis.get('count');
+    await redis.unwatch();
+    assert.deepEqual(results(await redis.multi().incr('count').exec()), [2]);
+  },
+
   async Subscriptions_AreRenewed() {
     const redis = await connect();
     await redis.incr('count');
@@ -332,6 +368,43 @@ const cases = {
     const recent = popTimes.filter((time) => time > Date.now() - 5000).length * job.length;
     console.log(`${stored} bytes are stored, and the replies of five seconds have ${recent}`);
     assert.ok(stored <= recent);
+  },
+
+  async AClosedClient_ReleasesItsReplies() {
+    for (const close of ['quit', 'disconnect']) {
+      await direct.rpush('log', 'a', 'b', 'x'.repeat(1000000));
+      const before = await storedBytes();
+      const redis = await connect({ port });
+      for (let i = 0; i < 3; i++) await redis.lpop('log');
+      await redis[close]();
+      await until(async () => await storedBytes() < before + 500000);
+    }
+  },
+
+  async ADisconnectedClient_TakesNoElement() {
+    const redis = await connect({ port });
+    for (let i = 0; i < 3; i++) await redis.incr('count');
+    const pop = assert.rejects(redis.blpop('log', 0), /Connection is closed/);
+    await until(isBlocked);
+    redis.disconnect();
+    await pop;
+    await until(async () => !(await isBlocked()));
+    await direct.rpush('log', 'a');
+    await expectLog('a');
+  },
+
+  async AnEsModule_ImportsTheHookAsCjs() {
+    const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'hook-'));
+    try {
+      fs.writeFileSync(path.join(folder, 'package.json'), '{ "type": "module" }');
+      fs.copyFileSync(hookFile, path.join(folder, 'exactly-once.cjs'));
+      fs.writeFileSync(path.join(folder, 'main.js'), "export { default } from './exactly-once.cjs';");
+      const { default: imported } = await import(path.join(folder, 'main.js'));
+      proxy.cutAfter(/incr/);
+      assert.equal(await imported(plain()).incr('count'), 1);
+    } finally {
+      fs.rmSync(folder, { recursive: true });
+    }
   },
 
   async ClosedClients_LetTheProcessEnd() {

@@ -16,6 +16,7 @@ const NO_TOKEN = anyOf(`[ps]?(un)?subscribe (un)?watch auth hello client select 
   slowlog pubsub module monitor migrate shutdown failover (bg|last)?save bgrewriteaof (replica|slave)of replconf p?sync
   lolwut hotkeys himport raft([.].*)?`);
 const ENDS_TRANSACTION = anyOf('exec discard reset');
+const ENDS_WATCH = anyOf('exec discard reset unwatch');
 const TRY_AGAIN = /^(TIMEOUT|TRYAGAIN|CLUSTERDOWN|NOTLEADER|LOADING|HELD|NOCLUSTER|UNBLOCKED(?! client unblocked))\b/;
 const SCRIPTS_OWN_ERROR =
   /^(HELD(?! This node)|TIMEOUT(?! not committed| no reply| no quorum)|TRYAGAIN (?!Leadership|Too many))/;
@@ -65,6 +66,13 @@ function withToken(bytes, token, { args }) {
   return typeof rest === 'string' ? head + rest : Buffer.concat([Buffer.from(head), rest]);
 }
 
+// The caller gets null, as if a watched key had changed.
+function discardInstead(exec) {
+  const { resolve } = exec;
+  exec.toWritable = () => '*1\r\n$7\r\nDISCARD\r\n';
+  exec.resolve = () => resolve(null);
+}
+
 // The writes of one tick share a system call, which makes up for the cost of their tokens.
 const corked = new Set();
 const uncork = () => corked.forEach((socket) => corked.delete(socket) && socket.uncork());
@@ -91,12 +99,14 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
   checkLibrary(redis);
   if (!(retryForMs > 0)) throw new RangeError('exactly-once.js needs a positive retryForMs');
   if (redis.isHooked || redis.options.monitor) return redis;
-  const { sendCommand, flushQueue, duplicate } = redis;
+  const { sendCommand, flushQueue, disconnect, duplicate } = redis;
   const requests = new Set(); // sent and not finished, in order
   const refusedOf = new Map(); // for each pipeline, its requests that wait to be resent
   const waiting = []; // commands that must not overtake a refused request
   const answered = []; // tokens to release
-  let socket, transaction, isWatching, timer;
+  let socket, transaction, timer;
+  let watch; // the first WATCH that is in force on this connection
+  let isWatchLost = false;
   let resendAt = 0; // not 0 while requests wait to be resent
   let releaseAt = 0;
   let noReleaseUntil = 0;
@@ -115,22 +125,26 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
 
   function write(command, isBatched) {
     if (isBatched || redis.commandQueue.length) cork(socket);
-    if (/^(watch|unwatch|exec|discard|reset)$/i.test(command.name)) isWatching = /^watch/i.test(command.name);
+    if (/^watch$/i.test(command.name)) watch ??= command;
+    if (ENDS_WATCH.test(command.name)) watch = null;
     sendCommand.call(redis, command, socket);
     return command.promise;
   }
 
   function submit(command, pipeline) {
     const name = command.name.toLowerCase();
-    if (!transaction && !NO_TOKEN.test(name)) release();
+    if (!transaction && (name === 'quit' || !NO_TOKEN.test(name))) release(name === 'quit');
     const request = transaction ?? new Request(pipeline, redis.condition.select);
     const isExec = transaction && name === 'exec';
     const isLast = transaction ? ENDS_TRANSACTION.test(name) : name !== 'multi';
     transaction = isLast ? null : request;
     if (isLast && !isExec) request.classify([name]);
-    if (isExec && !isWatching) {
+    if (isExec && isWatchLost) {
+      discardInstead(command);
+    } else if (isExec && !watch) {
       request.classify(request.commands.slice(1).map((one) => one.name).filter((one) => one !== 'select'));
     }
+    if (isWatchLost && isLast && ENDS_WATCH.test(name)) isWatchLost = false;
     if (isExec && request.token) {
       request.commands.push(ownCommand('RAFT.ONCE', request.token));
       write(request.commands.at(-1), true);
@@ -192,6 +206,7 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
   }
 
   function fail(request, error) {
+    if (request === transaction) transaction = null;
     requests.delete(request);
     request.commands.forEach((command) => command.reject(error));
   }
@@ -220,7 +235,7 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
     const select = (db) => db === redis.condition.select || write(ownCommand('select', db), true);
     const currentDb = redis.condition.select;
     for (const request of [...requests]) {
-      if (isWatching && request.deliver && request.isTransaction) {
+      if (watch && request.deliver && request.isTransaction) {
         stopResending(request); // its EXEC would end a later WATCH
         continue;
       }
@@ -246,8 +261,8 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
     const others = redis.commandQueue.toArray().filter((item) => !item.command.isHooked);
     redis.commandQueue.clear();
     others.forEach((item) => redis.commandQueue.push(item));
-    const mayResend = (request) =>
-      request.token || request.isRead || (redis.options.autoResendUnfulfilledCommands && !request.isTransaction);
+    const mayResend = (request) => request.token || request.isRead || request === transaction // it lacks its EXEC
+      || (redis.options.autoResendUnfulfilledCommands && !request.isTransaction);
     const mayResendAll = [...requests].every(mayResend);
     for (const request of requests) {
       request.isInFlight = false;
@@ -255,14 +270,15 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
       const isOrphanedWatch = !mayResendAll && /^watch$/i.test(request.commands[0].name);
       if (!mayResend(request) || isOrphanedWatch) fail(request, unknown('it had no token and lost its connection'));
     }
-    transaction = isWatching = null;
+    if (watch && ![...requests].some((request) => request.commands[0] === watch)) isWatchLost = true;
+    watch = null;
     resendAt = Date.now();
     wake();
     for (const [command, pipeline] of waiting.splice(0)) sendCommand.call(redis, command, pipeline);
   }
 
-  function release() {
-    if (!answered.length || (answered.length < MAX_RELEASED && Date.now() < releaseAt)) return;
+  function release(isClosing) {
+    if (!answered.length || (!isClosing && answered.length < MAX_RELEASED && Date.now() < releaseAt)) return;
     releaseAt = Date.now() + 500;
     if (Date.now() < noReleaseUntil) answered.length = 0;
     while (answered.length) {
@@ -294,7 +310,8 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
     if (command.isHooked) return command.promise; // from reconnectOnError; it is resent anyway
     if (!isConnected() && !waiting.length) {
       // ioredis queues it, and calls again when connected. Outside a pipeline, it would write some in its handshake.
-      return sendCommand.call(redis, command, pipeline ?? (NO_TOKEN.test(command.name) ? null : {}));
+      const mayBypass = NO_TOKEN.test(command.name) && !/watch$/i.test(command.name);
+      return sendCommand.call(redis, command, pipeline ?? (mayBypass ? null : {}));
     }
     if (socket !== redis.stream) resend();
     if (resendAt && !transaction) {
@@ -308,6 +325,10 @@ module.exports = function exactlyOnce(redis, { retryForMs = 300000 } = {}) {
   redis.flushQueue = (error, queues) => { // after maxRetriesPerRequest, for example
     flushQueue.call(redis, error, queues);
     for (const request of requests) if (!request.token) fail(request, error);
+  };
+  redis.disconnect = (...args) => {
+    if (isConnected() && !transaction) release(true);
+    disconnect.apply(redis, args);
   };
   redis.duplicate = (...args) => exactlyOnce(duplicate.apply(redis, args), { retryForMs });
   redis.on('ready', () => {

@@ -1,4 +1,4 @@
-"""Makes each write of redis-py 4.3 to 7 take effect once, also with asyncio:
+"""Makes each write of redis-py 4.3 to 8 take effect once, also with asyncio:
 
     import exactly_once; exactly_once.install()
 
@@ -14,17 +14,21 @@ import functools
 import os
 import re
 import time
+import traceback
 from collections import deque
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any, Callable, Sequence
 
 import redis
 from redis import exceptions
 
-if not (4, 3) <= tuple(map(int, re.findall(r"\d+", redis.__version__))) < (8,):
+VERSION = tuple(map(int, re.findall(r"\d+", redis.__version__)))
+if not (4, 3) <= VERSION < (9,):
     raise ImportError(f"exactly_once.py does not support redis-py {redis.__version__}")
 
 import redis.asyncio
+from redis.backoff import NoBackoff
 from redis.client import EMPTY_RESPONSE, NEVER_DECODE
 
 # Any other read gets a token, which the server ignores.
@@ -33,9 +37,9 @@ READS = set("""BITCOUNT DBSIZE DUMP EVALSHA_RO EVAL_RO EXISTS FCALL_RO GET GETBI
     TTL TYPE WATCH XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZRANGE ZRANGEBYSCORE ZRANK ZREVRANGE ZSCAN
     ZSCORE""".split())
 NO_TOKEN = set("""ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CONFIG DEBUG DISCARD ECHO EXEC FAILOVER
-    HELLO HOTKEYS INFO LASTSAVE LATENCY LOLWUT MEMORY MIGRATE MODULE MONITOR MULTI OBJECT PING PSUBSCRIBE PSYNC PUBSUB
-    PUNSUBSCRIBE QUIT RAFT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SENTINEL SHUTDOWN SLAVEOF SLOWLOG
-    SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF""".split())
+    HELLO HIMPORT HOTKEYS INFO LASTSAVE LATENCY LOLWUT MEMORY MIGRATE MODULE MONITOR MULTI OBJECT PING PSUBSCRIBE PSYNC
+    PUBSUB PUNSUBSCRIBE QUIT RAFT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SENTINEL SHUTDOWN SLAVEOF
+    SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF""".split())
 NOT_WRITES = READS | NO_TOKEN
 BLOCKING = re.compile(r"B[LRZ]|XREAD")
 TRY_AGAIN = re.compile(r"(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b")
@@ -45,12 +49,17 @@ STRIPPED_CODES = {exceptions.ClusterDownError: "CLUSTERDOWN ", exceptions.TryAga
                   exceptions.MovedError: "MOVED "}
 LOGIN_FAILED = re.compile(r"Authentication|Authorization|CERTIFICATE_|_ALERT_")
 POOL_EXHAUSTED = re.compile(r"Too many connections|No connection available")
+ORDINARY_REDIS = re.compile(r"unknown command .RAFT\.ONCE", re.IGNORECASE)
+RQ_WORKER = re.compile(r"rq\.(cli|scheduler|worker)")
+CONNECTION_ERRORS = (redis.ConnectionError, redis.TimeoutError, OSError)
+UNREACHABLE_FOR = 8  # seconds after which a call that is not in doubt fails, so that a cache can fall back
 OUTCOME_UNKNOWN = "exactly_once.py has stopped resending, and the outcome is unknown"
 
 Command = Sequence[Any]
 # After NOSCRIPT, the caller loads the script and repeats the call. That call takes over a token that is in doubt.
 unspent_token: ContextVar[tuple[Command, str] | None] = ContextVar("unspent_token", default=None)
 is_reading: ContextVar[bool] = ContextVar("is_reading", default=False)
+is_attempting: ContextVar[bool] = ContextVar("is_attempting", default=False)
 
 
 class OutcomeUnknownError(redis.ConnectionError, redis.TimeoutError):
@@ -73,6 +82,10 @@ def says_try_again(reply: Any, name: str = "", is_resent: bool = True) -> bool:
     text = STRIPPED_CODES.get(type(reply), "") + str(reply)
     is_from_script = name.startswith(("EVAL", "FCALL")) and FROM_SCRIPT.match(text)
     return bool(TRY_AGAIN.match(text)) and not is_from_script or is_resent and text.startswith(INCONCLUSIVE)
+
+
+def says_ordinary_redis(reply: Any) -> bool:
+    return isinstance(reply, redis.ResponseError) and bool(ORDINARY_REDIS.match(str(reply)))
 
 
 async def resolve(result: Any) -> Any:
@@ -105,6 +118,7 @@ class Releases:
         self.pid = os.getpid()
         self.tokens: deque[str] = deque()
         self.unused: list[str] = []
+        self.was_closed = False
         self.created = self.due = self.paused_until = time.monotonic()
 
     def new_token(self) -> str:
@@ -118,9 +132,9 @@ class Releases:
         is_young = now < self.created + 1  # a forked job may end at any moment
         return is_young or now >= self.due or len(self.tokens) >= 1000
 
-    def take(self) -> list[Command]:
+    def take(self, is_closing: bool = False) -> list[Command]:
         now = time.monotonic()
-        if not self.is_due(now):
+        if not (is_closing or self.is_due(now)):
             return []
         self.due = now + 0.25
         tokens = []
@@ -183,10 +197,15 @@ class Call:
         self.retry_for: float = pool.once_retry_for
         self.deadline = began + self.retry_for
         self.longer_timeout = 0.0
+        self.is_write = any(request.token for request in requests)
+        self.is_for_ordinary_redis = False
+        self.began = began  # of the latest attempt
+        self.unreachable_since: float | None = None
 
     async def repeat(self, attempt: Callable[[], Any], sleep: Callable[[float], Any], failed: Any = None) -> Any:
         pause = 0.1
         while True:
+            outer = is_attempting.set(True)
             try:
                 if failed:
                     raise failed
@@ -197,20 +216,41 @@ class Call:
                 if not self.pending:
                     raise
                 error = failure
-            if not self.is_transient(error):
+            finally:
+                is_attempting.reset(outer)
+            if not self.is_transient(error) or self.gives_up(error, pause):
                 raise error
             if time.monotonic() + pause > self.deadline:
                 raise OutcomeUnknownError(OUTCOME_UNKNOWN) from error
             await resolve(sleep(pause))
             pause, failed = min(2 * pause, 1), None
+            self.began = time.monotonic()
+
+    def gives_up(self, error: Any, pause: float) -> bool:
+        """Whether a read, or a call that was never sent, has tried for long enough to reach a node."""
+        if not isinstance(error, CONNECTION_ERRORS) or (self.is_write and self.sends):
+            self.unreachable_since = None
+            return False
+        now = time.monotonic()
+        took = now - self.began
+        if now + pause > self.deadline:
+            return True
+        if self.unreachable_since is None:
+            self.unreachable_since = now - min(took, 2)  # a long wait at one node says nothing about the others
+            return False
+        return now + pause + took > self.unreachable_since + UNREACHABLE_FOR and not self.is_of_worker()
+
+    def is_of_worker(self) -> bool:
+        """A worker would end at an error, or drop the job that it has taken."""
+        modules = (frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(None))
+        return hasattr(self.client.connection_pool, "once_has_waited") or any(map(RQ_WORKER.match, modules))
 
     def is_transient(self, error: Any) -> bool:
         if isinstance(error, OutcomeUnknownError) or LOGIN_FAILED.search(f"{type(error).__name__} {error}"):
             return False
         if POOL_EXHAUSTED.match(str(error)):
             return self.sends > 0
-        is_lost = isinstance(error, (redis.ConnectionError, redis.TimeoutError, OSError))
-        return is_lost or says_try_again(error, is_resent=self.sends > 0)
+        return isinstance(error, CONNECTION_ERRORS) or says_try_again(error, is_resent=self.sends > 0)
 
     async def attempt(self, connection: Any) -> None:
         connection = getattr(connection, "_conn", connection)  # bypass a client-side cache
@@ -219,6 +259,8 @@ class Call:
         try:
             if self.sends:
                 await self.prepare_resend(connection)
+            elif self.client.connection:  # no pool has connected it, and a failure to connect is not a send
+                await resolve(connection.connect())
             began = time.monotonic()
             await self.exchange(connection)
         except (redis.RedisError, OSError) as error:
@@ -263,7 +305,12 @@ class Call:
                 if isinstance(reply, Exception) and not says_try_again(reply):
                     self.releases.paused_until = time.monotonic() + 60  # the cluster may be upgraded by then
             for request in self.pending:
-                request.on_replies(await read(connection, len(request.frames), request.is_binary), self.sends > 1)
+                if request.token and BLOCKING.match(request.name):
+                    self.client.connection_pool.once_has_waited = True
+                replies = await read(connection, len(request.frames), request.is_binary)
+                if request.token and any(map(says_ordinary_redis, replies[:2])):
+                    self.on_ordinary_redis()
+                request.on_replies(replies, self.sends > 1)
                 answered.append(request)
         except redis.RedisError:
             self.settle(answered)
@@ -271,6 +318,12 @@ class Call:
         self.settle(answered)
         if self.pending:
             raise self.pending[0].refusal
+
+    def on_ordinary_redis(self) -> None:
+        """No write has run, so the call is made again without the hook, unless it has changed the database."""
+        self.is_for_ordinary_redis = all(request.name != "SELECT" for request in self.pending)
+        self.client.connection_pool.once_releases = None
+        self.client.connection_pool.once_paused_until = time.monotonic() + 60  # the address may lead to a node by then
 
     def settle(self, answered: list[Request]) -> None:
         """Keeps the replies that are final. The next attempt begins with the first request that has none."""
@@ -301,6 +354,13 @@ def synchronous(function: Callable[..., Any]) -> Callable[..., Any]:
     return run
 
 
+def suspend_retries(retry: Any) -> None:
+    """During an attempt, redis-py's own attempts to connect would multiply the hook's time limits."""
+    original, never = retry.call_with_retry, retry(NoBackoff(), 0)
+    retry.call_with_retry = lambda self, *args, **options: original(
+        never if is_attempting.get() else self, *args, **options)
+
+
 def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any]) -> None:
     class Replay:
         """Stands in for the connection, so that redis-py itself turns the replies into results and exceptions."""
@@ -328,7 +388,9 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
             raise RuntimeError(f"exactly_once.py does not support this redis-py, which lacks {method}")
 
         async def hooked(self: Any, *args: Any, **options: Any) -> Any:
-            if getattr(self.connection_pool, "once_retry_for", None) is None:
+            pool = getattr(self, "connection_pool", None)  # a client whose constructor has failed is closed too
+            is_paused = time.monotonic() < getattr(pool, "once_paused_until", 0)
+            if getattr(pool, "once_retry_for", None) is None or is_paused:
                 return await resolve(original(self, *args, **options))
             return await wrapper(original, self, *args, **options)
         setattr(owner, method, functools.wraps(original)(adapt(hooked)))
@@ -339,7 +401,8 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
             client.once_in_multi = name == "MULTI"
         is_in_transaction = getattr(client, "watching", False) or getattr(client, "once_in_multi", False)
         is_cached = name in READS and getattr(client.connection_pool, "cache", None) is not None
-        if name in NO_TOKEN or is_in_transaction or is_cached:
+        is_part_of_attempt = getattr(client, "once_call", None)  # a pipeline loads its scripts
+        if name in NO_TOKEN or is_in_transaction or is_cached or is_part_of_attempt:
             return await resolve(original(client, *args, **options))
         token, began, failed = once_failed or ("", time.monotonic(), None)
         sends = int(isinstance(failed, AttemptFailed))
@@ -356,10 +419,10 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
 
     async def send_command(original: Any, client: Any, connection: Any, name: str, *args: Any,
                            once_call: Call | None = None, **options: Any) -> Any:
-        if once_call is None:
-            return await resolve(original(client, connection, name, *args, **options))
-        if once_call.pending:
+        if once_call and once_call.pending:
             await once_call.attempt(connection)
+        if once_call is None or once_call.is_for_ordinary_redis:
+            return await resolve(original(client, connection, name, *args, **options))
         return await resolve(client.parse_response(Replay(once_call), name, **options))
 
     async def execute(original: Any, pipeline: Any, raise_on_error: bool = True) -> Any:
@@ -388,8 +451,35 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
         call = getattr(pipeline, "once_call", None)
         if call and call.pending:
             await call.attempt(connection)
-        return await resolve(original(pipeline, Replay(call) if call else connection, *args))
+        is_answered = call and not call.is_for_ordinary_redis
+        return await resolve(original(pipeline, Replay(call) if is_answered else connection, *args))
 
+    async def close(original: Any, client: Any, *args: Any, **options: Any) -> Any:
+        pool = client.connection_pool
+        releases = getattr(pool, "once_releases", None)
+        # A pool that has outlived a client is shared. It keeps its connections, and releases with its later calls.
+        is_last = releases and (getattr(client, "auto_close_connection_pool", False) or not releases.was_closed)
+        if is_last and releases.pid == os.getpid():
+            releases.was_closed = True
+            with suppress(Exception):  # the replies then expire
+                await send_last(pool, releases.take(is_closing=True))
+        return await resolve(original(client, *args, **options))
+
+    async def send_last(pool: Any, frames: list[Command]) -> None:
+        """Waits for no reply, so that a silent node holds up no close."""
+        if not frames:
+            return
+        outer, connection = is_attempting.set(True), None
+        try:
+            connection = await resolve(pool.get_connection(*["RAFT.RELEASE"] if VERSION < (5, 3) else []))
+            await resolve(connection.send_packed_command(connection.pack_commands(frames), check_health=False))
+        finally:
+            is_attempting.reset(outer)
+            if connection:
+                await resolve(connection.disconnect())
+                await resolve(pool.release(connection))
+
+    around(module.Redis, "aclose" if hasattr(module.Redis, "aclose") else "close", close)
     around(module.Redis, "execute_command", command)
     around(module.Redis, "_send_command_parse_response", send_command)
     around(module.Pipeline, "immediate_execute_command", command)
@@ -414,19 +504,26 @@ def add_shortcut(owner: Any) -> None:
                 or unspent_token.get() or getattr(pool, "cache", None) is not None):
             return general(client, *args, **options)
         token = "" if name in READS else releases.new_token()
+        outer = is_attempting.set(True)
         try:
             result = general.__wrapped__(client, *args, once_token=token, **options)
         except (AttemptFailed, redis.RedisError, OSError) as error:
+            if says_ordinary_redis(error):
+                return general(client, *args, **options)
             if not is_final(error, name):
                 return general(client, *args, once_failed=(token, began, error), **options)
             releases.tokens += [token] if token else []
             raise
+        finally:
+            is_attempting.reset(outer)
         releases.tokens += [token] if token else []
         return result
 
     def send(client: Any, connection: Any, name: str, *args: Any, once_token: str | None = None, **options: Any) -> Any:
         if once_token is None:
             return general_send(client, connection, name, *args, **options)
+        if client.connection:
+            connection.connect()
         try:
             connection.send_command(*((b"RAFT.ONCE", once_token, *args[0].split(), *args[1:]) if once_token else args))
             return client.parse_response(connection, name, **options)
@@ -460,6 +557,8 @@ def install(client: Any = None, *, retry_for: float = 300) -> None:
 
 for parser in (redis.connection.DefaultParser, redis.asyncio.connection.DefaultParser):
     parser.EXCEPTION_CLASSES["LOADING"] = loading_error
+suspend_retries(redis.retry.Retry)
+suspend_retries(redis.asyncio.retry.Retry)
 patch(redis.client, synchronous, time.sleep)
 add_shortcut(redis.Redis)
 patch(redis.asyncio.client, lambda function: function, asyncio.sleep)

@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# Makes each write of redis-rb 4.8 and 5, redis-client and Sidekiq take effect once:
+# Makes each write of redis-rb 4.8 to 6, redis-client and Sidekiq take effect once:
 #
 #   require './exactly_once'; ExactlyOnce.install
 #
@@ -17,15 +17,17 @@ module ExactlyOnce
              STRLEN TTL TYPE XINFO XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZRANGE ZRANGEBYSCORE ZRANK
              ZREVRANGE ZSCAN ZSCORE].to_set.freeze
   NO_TOKEN = %w[ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CONFIG DEBUG DISCARD ECHO EXEC FAILOVER HELLO
-                HOTKEYS INFO LASTSAVE LATENCY LOLWUT MEMORY MIGRATE MODULE MONITOR MULTI OBJECT PING PSUBSCRIBE PSYNC
-                PUBSUB PUNSUBSCRIBE QUIT RAFT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SENTINEL SHUTDOWN
-                SLAVEOF SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF
+                HIMPORT HOTKEYS INFO LASTSAVE LATENCY LOLWUT MEMORY MIGRATE MODULE MONITOR MULTI OBJECT PING PSUBSCRIBE
+                PSYNC PUBSUB PUNSUBSCRIBE QUIT RAFT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SENTINEL
+                SHUTDOWN SLAVEOF SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC TIME UNSUBSCRIBE UNWATCH WAIT WAITAOF
                 WATCH].to_set.freeze
   BLOCKING = /\A(B[LRZ]|XREAD)/
   TRY_AGAIN = /\A(CLUSTERDOWN|HELD|LOADING|NOCLUSTER|NOTLEADER|TIMEOUT|TRYAGAIN|UNBLOCKED(?! client))\b/
   FROM_SCRIPT = /\A(HELD(?! This node)|TIMEOUT(?! no)|TRYAGAIN (?!Leadership|Too many|[Tt]his shard))/
   INCONCLUSIVE = ['BUSY Redis', 'MOVED '].freeze # they say nothing about an earlier attempt
   BAD_CERTIFICATE = /certificate verify failed|server certificate|(ssl|tls)\S* alert/
+  ORDINARY_REDIS = /\AERR unknown command .RAFT\.ONCE/i
+  UNREACHABLE_FOR = 8 # seconds after which a call that is not in doubt fails, so that a cache can fall back
 
   class << self
     attr_reader :retry_for
@@ -34,6 +36,7 @@ module ExactlyOnce
     # cluster's once-retention.
     def install(retry_for: 300)
       @retry_for = retry_for
+      check_version('redis-rb', ::Redis::VERSION, '>= 4.8', '< 7.a') if defined?(::Redis::VERSION)
       has_redis4 = defined?(::Redis::VERSION) && ::Redis::VERSION.to_i < 5
       raise LoadError, 'exactly_once.rb needs redis or redis-client loaded' unless has_redis4 || defined?(::RedisClient)
 
@@ -106,6 +109,10 @@ module ExactlyOnce
       [replies.first, *replies[2...-1], replies.last.is_a?(Array) ? replies.last.drop(1) : replies.last]
     end
 
+    def unknown_to_server?(replies)
+      token && replies.first(2).any? { |reply| reply.is_a?(StandardError) && ORDINARY_REDIS.match?(reply.message.b) }
+    end
+
     def refusal(replies, resent)
       error = replies.find { |reply| ExactlyOnce.try_again?(reply, resent: resent) }
       error unless error && name.start_with?('EVAL', 'FCALL') && FROM_SCRIPT.match?(error.message.b)
@@ -125,10 +132,10 @@ module ExactlyOnce
 
     def add(token) = @tokens << token
 
-    def take
+    def take(closing: false)
       now = ExactlyOnce.now
       young = now < @created + 1 # a forked job may end at any moment
-      return [] unless young || now >= @due || @tokens.size >= 1000
+      return [] unless closing || young || now >= @due || @tokens.size >= 1000
 
       @due = now + 0.25
       tokens = []
@@ -154,21 +161,25 @@ module ExactlyOnce
       @replies = []
       @sends = requests.one? && requests.first.take_over_token ? 1 : 0
       @deadline = ExactlyOnce.now + ExactlyOnce.retry_for
+      @write = requests.any?(&:token)
     end
 
     # Returns a reply for each command.
     def run
       pause = 0.1
+      @client.once_idle = nil
       begin
+        began = ExactlyOnce.now
         @client.once_connected { |connection| attempt(connection) }
       rescue StandardError => e
-        raise unless transient?(e)
+        raise if !transient?(e) || give_up?(e, ExactlyOnce.now - began, pause)
         raise outcome_unknown if @stopped || ExactlyOnce.now + pause > @deadline
 
         sleep pause
         pause = [2 * pause, 1].min
         retry
       end
+      @client.once_idle = [Process.pid, @releases]
       @replies
     end
 
@@ -182,6 +193,19 @@ module ExactlyOnce
       ExactlyOnce.try_again?(error, resent: @sends.positive?) ||
         @client.once_lost?(error, @pending.first.commands.first, @timeouts.first)
     end
+
+    # Whether a read, or a call that was never sent, has tried for long enough to reach a node.
+    def give_up?(error, took, pause)
+      return @unreachable_since = nil if ExactlyOnce.try_again?(error) || (@write && @sends.positive?)
+      return true if ExactlyOnce.now + pause > @deadline
+
+      first = @unreachable_since.nil?
+      @unreachable_since ||= ExactlyOnce.now - [took, 2].min # a long wait at one node says nothing about the others
+      !first && !worker? && ExactlyOnce.now + pause + took > @unreachable_since + UNREACHABLE_FOR
+    end
+
+    # A worker would end at an error, or drop the job that it has taken.
+    def worker? = @client.once_has_waited || (defined?(::Sidekiq) && ::Sidekiq.server?)
 
     def attempt(connection)
       prepare_resend(connection) if @sends.positive?
@@ -218,7 +242,9 @@ module ExactlyOnce
         last = @replies.size - 1
         @pending.each do |request|
           last += request.commands.size
+          @client.once_has_waited ||= request.token && BLOCKING.match?(request.name)
           replies = request.frames.map { @client.once_read(connection, @timeouts[last]) }
+          @client.once_pause if request.unknown_to_server?(replies)
           answered << [request, replies, request.refusal(replies, @sends > 1)]
         end
       ensure
@@ -254,23 +280,44 @@ module ExactlyOnce
 
   # The part of the hook that both libraries share.
   module Client
-    attr_accessor :once_select
+    attr_accessor :once_select, :once_has_waited, :once_idle
 
     # Returns the replies, or the result of the block, which makes the call as without the hook.
     def once_call(commands, timeouts, raise_errors: true, &unhooked)
       @once_transaction = nil if @once_transaction && !connected?
-      requests = Request.split(commands) unless @once_transaction
+      requests = Request.split(commands) unless @once_transaction || once_paused?
       return once_track(commands, &unhooked) unless requests
 
       replies = Call.new(self, requests, timeouts).run
+      # An ordinary Redis has run no write, so the call is made again, unless it has changed the database.
+      return once_track(commands, &unhooked) if once_paused? && requests.none? { |request| request.name == 'SELECT' }
+
       error = replies.find { |reply| reply.is_a?(StandardError) } if raise_errors
       error ? raise(error) : replies
     end
 
+    def once_pause = @once_paused_until = ExactlyOnce.now + 60 # the address may lead to a node by then
+    def once_paused? = @once_paused_until && ExactlyOnce.now < @once_paused_until
+
+    # Waits for no reply, so that a silent node holds up no close.
+    def once_release(connection)
+      pid, releases = once_idle
+      self.once_idle = nil
+      frames = pid == Process.pid && connected? ? releases.take(closing: true) : []
+      once_write(connection, frames) unless frames.empty?
+    rescue StandardError
+      nil # the replies then expire
+    end
+
+    # The library would reconnect silently, and run the transaction without its WATCH.
+    def connect = @once_needs_connection ? raise(once_error('Connection lost after WATCH or MULTI')) : super
+
     # Follows WATCH, and a MULTI without a block, which a resend on a new connection would lose.
     def once_track(commands)
+      @once_needs_connection = @once_transaction && ExactlyOnce.name_of(commands.first.to_a) != 'UNWATCH'
       yield
     ensure
+      @once_needs_connection = false
       commands.each do |command|
         case ExactlyOnce.name_of(command)
         when 'MULTI' then @once_transaction = :queuing
@@ -287,7 +334,6 @@ module ExactlyOnce
     include Client
 
     def self.install
-      ExactlyOnce.check_version('redis-rb', ::Redis::VERSION, '~> 4.8')
       ::Redis::Client.prepend(self)
       ::Redis::Cluster.prepend(Module.new do
         def initialize(*) = raise(ArgumentError, 'exactly_once.rb does not support cluster clients')
@@ -310,6 +356,11 @@ module ExactlyOnce
     end
 
     def call_pipelined(pipeline) = @reconnect ? once_call(pipeline.commands, pipeline.timeouts) { super } : super
+
+    def disconnect
+      once_release(connection) if @pending_reads.zero?
+      super
+    end
 
     # The library disconnects after any exception, and a new connection may reach another node.
     def once_connected = without_reconnect { ensure_connected { yield connection } }
@@ -356,6 +407,11 @@ module ExactlyOnce
       ::RedisClient.prepend(self)
     end
 
+    def close
+      once_release(@raw_connection)
+      super
+    end
+
     def once_connected
       finished = false
       ensure_connected(retryable: false) { |connection| yield connection }
@@ -373,6 +429,7 @@ module ExactlyOnce
 
     # With blocking_call, a timeout is the usual way to end a wait that has no limit of its own.
     def once_lost?(error, command, timeout)
+      error = error.cause while defined?(::Redis::BaseError) && error.is_a?(::Redis::BaseError) # from redis-rb 5.4.1
       ends_wait = error.is_a?(::RedisClient::ReadTimeoutError) && timeout && command.last == '0'
       error.is_a?(::RedisClient::ConnectionError) && !ends_wait
     end

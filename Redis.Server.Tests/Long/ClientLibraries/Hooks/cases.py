@@ -1,14 +1,17 @@
-"""The edge cases of exactly_once.py, which must be on the path. Arguments: a node's port, and those of unittest."""
+"""The edge cases of exactly_once.py, which must be on the path. Arguments: the ports of a node and of an ordinary
+Redis, and those of unittest."""
 import asyncio
 import inspect
 import math
 import os
+import socket
 import subprocess
 import sys
 import threading
 import time
 import unittest
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
@@ -18,6 +21,7 @@ import redis.asyncio
 from redis.backoff import NoBackoff
 
 PORT = int(sys.argv.pop(1))
+ORDINARY_PORT = int(sys.argv.pop(1))
 proxy = subprocess.Popen([sys.executable, os.path.join(os.path.dirname(__file__), "faulty_proxy.py"), str(PORT)],
                          stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 PROXY_PORT = int(proxy.stdout.readline())
@@ -40,6 +44,17 @@ def sent(word: str) -> list[list[str]]:
 
 def later(seconds: float, action: Any, *args: Any) -> None:
     threading.Timer(seconds, action, args).start()
+
+
+def stored_bytes() -> int:
+    return node.info("memory")["used_memory_once_answers"]
+
+
+def eventually(condition: Any) -> bool:
+    deadline = time.monotonic() + 20
+    while not condition() and time.monotonic() < deadline:
+        time.sleep(0.02)
+    return condition()
 
 
 class Synchronous(unittest.TestCase):
@@ -66,6 +81,9 @@ class Synchronous(unittest.TestCase):
 
     def make_release_due(self) -> None:
         time.sleep(0.3)
+
+    def close(self, client: Any) -> None:
+        self.wait(getattr(client, "aclose", client.close)())
 
     def test_a_cut_write_runs_once_with_its_callback(self) -> None:
         fault("CUT", "INCRBYFLOAT", 2)
@@ -153,6 +171,14 @@ class Synchronous(unittest.TestCase):
         self.assertEqual(self.wait(self.redis.transaction(increment, "n")), [6])
         self.assertEqual(sent("RAFT.ONCE"), [])
 
+    def test_a_transaction_whose_watch_was_lost_does_not_run(self) -> None:
+        pipeline = self.redis.pipeline()
+        self.wait(pipeline.watch("n"))
+        fault("CLOSE")
+        pipeline.multi()
+        self.assertRaises(redis.WatchError, lambda: self.wait(pipeline.incr("n").execute()))
+        self.assertIsNone(node.get("n"))
+
     def test_commands_that_cannot_have_a_token_work(self) -> None:
         self.assertEqual(self.wait(self.redis.pipeline().incr("n").ping().time().execute())[:2], [1, True])
         self.assertFalse(self.wait(self.redis.client_unblock(999999)))
@@ -232,7 +258,7 @@ class Synchronous(unittest.TestCase):
         client = self.connect(single_connection_client=True)
         fault("CUT", "INCRBY", 1)
         self.assertEqual([self.wait(client.incr("n")) for _ in range(2)], [1, 2])
-        self.wait(getattr(client, "aclose", client.close)())
+        self.close(client)
 
     def test_only_tokens_that_were_sent_once_are_released(self) -> None:
         fault("CUT", "twice", 1)
@@ -256,6 +282,41 @@ class Synchronous(unittest.TestCase):
         self.assertGreater(node.info("memory")["used_memory_once_answers"], before + 2500000)
         self.wait(client.incr("n"))
         self.assertLess(node.info("memory")["used_memory_once_answers"], before + 500000)
+
+    def test_a_closed_client_releases_its_replies(self) -> None:
+        for options in ({}, {"single_connection_client": True}):
+            node.rpush("jobs", "x" * 1000000)
+            before = stored_bytes()
+            client = self.connect(port=PORT, **options)
+            self.wait(client.lpop("jobs"))
+            self.close(client)
+            self.assertTrue(eventually(lambda: stored_bytes() < before + 500000))
+
+    def test_a_close_waits_for_no_reply(self) -> None:
+        self.wait(self.redis.incr("n"))
+        fault("HANG", "RAFT.RELEASE", 1)
+        self.close(self.redis)
+        log = []
+        self.assertTrue(eventually(lambda: log.extend(sent("RAFT.RELEASE")) or log))
+
+    def test_a_shared_pool_keeps_its_connection(self) -> None:
+        ids = []
+        for _ in range(4):
+            client = self.module.Redis(connection_pool=self.redis.connection_pool)
+            self.wait(client.incr("n"))
+            ids.append(self.wait(client.client_id()))
+            self.close(client)
+        self.assertEqual(len(set(ids[1:])), 1)
+
+    def test_an_ordinary_redis_keeps_working(self) -> None:
+        redis.Redis("127.0.0.1", ORDINARY_PORT).flushall()
+        connect = lambda: self.connect(port=ORDINARY_PORT)
+        client = connect()
+        self.assertEqual([self.wait(client.incr("n")) for _ in range(2)], [1, 2])
+        self.assertEqual(self.wait(connect().pipeline().incr("n").get("n").execute()), [3, "3"])
+        self.assertEqual(self.wait(connect().pipeline(False).incr("n").get("n").execute(False)), [4, "4"])
+        with self.assertRaisesRegex(redis.ResponseError, "unknown command"):
+            self.wait(connect().pipeline(False).incr("n").select(1).execute())
 
     def test_a_server_without_releases_is_asked_once(self) -> None:
         fault("REPLY", "RAFT.RELEASE", 100, "ERR unknown command 'RAFT.RELEASE'")
@@ -327,6 +388,68 @@ class AsynchronousWithRetries(Asynchronous):
     options = {**WithRetries.options, "retry": redis.asyncio.retry.Retry(NoBackoff(), -1)}
 
 
+class Unreachable(unittest.TestCase):
+    """The calls of a test run side by side, because each takes many seconds."""
+
+    def outcomes(self, calls: list[Any]) -> list[Any]:
+        """The result or error of each call, and its duration."""
+        def run(call: Any) -> tuple[Any, float]:
+            began = time.monotonic()
+            try:
+                result = call()
+                return asyncio.run(result) if inspect.iscoroutine(result) else result, time.monotonic() - began
+            except Exception as error:
+                return error, time.monotonic() - began
+        with ThreadPoolExecutor(len(calls)) as threads:
+            return list(threads.map(run, calls))
+
+    def connect(self, module: Any = redis, port: int = PROXY_PORT, **options: Any) -> Any:
+        client = module.Redis(host="127.0.0.1", port=port, **options)
+        exactly_once.install(client, retry_for=60)
+        return client
+
+    def test_only_workers_and_writes_in_doubt_wait_through_an_outage(self) -> None:
+        node.flushall()
+        fault("RESET")
+        used, single, worker = self.connect(), self.connect(single_connection_client=True), self.connect()
+        used.get("n"), worker.blpop("none", 0.01), single.connection.disconnect()
+        used.connection_pool.once_releases.created = -math.inf
+        used.connection_pool.once_releases.due = math.inf
+        with_script = self.connect().pipeline()
+        used.register_script("return 1")(client=with_script)
+        rq = {"__name__": "rq.worker", "client": self.connect()}
+        fault("HANG", "doubt", 1)
+        failing = [lambda: used.get("n"), lambda: used.incr("n"), lambda: single.incr("n"), with_script.execute,
+                   self.connect().pipeline().incr("n").execute, lambda: self.connect().blpop("none", 0),
+                   lambda: self.connect(redis.asyncio).get("n"), lambda: self.connect(redis.asyncio).incr("n")]
+        waiting = [lambda: worker.incr("worker"), lambda: eval("client.incr('rq')", rq)]
+        with ThreadPoolExecutor(1) as thread:
+            in_doubt = thread.submit(self.connect().incr, "doubt")
+            self.assertTrue(eventually(lambda: node.get("doubt")))
+            fault("DOWN", 13)
+            outcomes = self.outcomes(failing + waiting)
+        for error, seconds in outcomes[:len(failing)]:
+            self.assertIs(type(error), redis.ConnectionError)
+            self.assertLess(seconds, 10)
+        self.assertEqual([in_doubt.result(), *(result for result, _ in outcomes[len(failing):])], [1, 1, 1])
+
+    def test_a_short_outage_fails_no_call(self) -> None:
+        node.flushall()
+        fault("DOWN", 3)
+        outcomes = self.outcomes([lambda: self.connect().get("none"), lambda: self.connect().incr("n")])
+        self.assertEqual([result for result, _ in outcomes], [None, 1])
+
+    def test_a_read_leaves_a_silent_node(self) -> None:
+        fault("HANG", "slow", 1)
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            (error, seconds), (result, _) = self.outcomes([
+                lambda: self.connect(port=silent.getsockname()[1], socket_timeout=1).get("n"),
+                lambda: self.connect(socket_timeout=9).get("slow")])
+        self.assertIs(type(error), redis.TimeoutError)
+        self.assertLess(seconds, 10)
+        self.assertIsNone(result)
+
+
 class Process(unittest.TestCase):
     def run_python(self, source: str) -> str:
         result = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True, timeout=60)
@@ -342,7 +465,7 @@ class Process(unittest.TestCase):
                 if os.fork() == 0:
                     client.incr("n"), client.pipeline().watch("n"), os._exit(0)
                 os.wait()
-            print(client.incr("n"))""")
+            print(client.incr("n"), flush=True), os._exit(0)""")
         self.assertEqual(output, "3\n")
         released = [token for words in sent("RAFT.RELEASE") for token in words[1:]]
         self.assertEqual((len(released), len(set(released))), (3, 3))
@@ -352,8 +475,8 @@ class Process(unittest.TestCase):
         self.assertIn("TypeError: exactly_once.py", self.run_python(source))
 
     def test_an_unknown_version_is_refused(self) -> None:
-        source = "import redis; redis.__version__ = '99.0.0'; import exactly_once"
-        self.assertIn("exactly_once.py does not support redis-py 99.0.0", self.run_python(source))
+        source = "import redis; redis.__version__ = '9.0.0'; import exactly_once"
+        self.assertIn("exactly_once.py does not support redis-py 9.0.0", self.run_python(source))
 
     def test_a_client_side_cache_is_still_used(self) -> None:
         options = {}

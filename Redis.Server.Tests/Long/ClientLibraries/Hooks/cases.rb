@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
-# The edge cases of exactly_once.rb, which must be on the path. Arguments: the port of a node, and those of Minitest.
+# The edge cases of exactly_once.rb, which must be on the path. Arguments: the ports of a node and of an ordinary
+# Redis, and those of Minitest.
 require 'digest'
 require 'minitest/autorun'
 require 'redis'
@@ -8,6 +9,7 @@ require 'timeout'
 require 'exactly_once'
 
 PORT = ARGV.shift.to_i
+ORDINARY_PORT = ARGV.shift.to_i
 PROXY = IO.popen(['python3', File.join(__dir__, 'faulty_proxy.py'), PORT.to_s], 'r+')
 PROXY_PORT = PROXY.gets.to_i
 REFUSALS = ['TIMEOUT not committed yet', 'TIMEOUT no reply from leader', 'CLUSTERDOWN No raft leader', 'TRYAGAIN',
@@ -20,6 +22,21 @@ class Cases < Minitest::Test
   def fault(*order) = @control.without_reconnect { @control.call('FAULT', *order) }
   def sent(word) = fault('LOG').map(&:split).select { |words| words.any? { |one| one.casecmp?(word) } }
   def stored_bytes = @node.info('memory')['used_memory_once_answers'].to_i
+
+  def eventually = Timeout.timeout(20) { sleep 0.02 until yield }
+
+  # The result or error of each call, and its duration. They run side by side, because each takes many seconds.
+  def outcomes(*calls)
+    began = ExactlyOnce.now
+    threads = calls.map do |call|
+      Thread.new do
+        [call.call, ExactlyOnce.now - began]
+      rescue StandardError => e
+        [e, ExactlyOnce.now - began]
+      end
+    end
+    threads.map(&:value)
+  end
 
   def setup
     ExactlyOnce.install(retry_for: 20)
@@ -121,6 +138,23 @@ class Cases < Minitest::Test
     assert_equal 6, @redis.incr('n')
   end
 
+  def test_a_transaction_whose_watch_was_lost_does_not_run
+    client = connect(reconnect_attempts: 3)
+    [-> {}, -> { client.get('n') }].each do |read|
+      assert_raises(Redis::BaseConnectionError) do
+        client.watch('n') do
+          fault('CLOSE')
+          read.call
+          client.multi { |multi| multi.incr('n') }
+        end
+      end
+    end
+    client.watch('n')
+    fault('CLOSE')
+    client.unwatch
+    assert_equal [1], (client.multi { |multi| multi.incr('n') })
+  end
+
   def test_commands_that_cannot_have_a_token_work
     assert_equal [1, 'PONG'], (@redis.multi { |multi| [multi.incr('n'), multi.ping] })
     assert_equal 0, @redis.call('CLIENT', 'UNBLOCK', 999_999)
@@ -186,6 +220,59 @@ class Cases < Minitest::Test
     end
   end
 
+  def test_only_workers_and_writes_in_doubt_wait_through_an_outage
+    ExactlyOnce.install(retry_for: 60)
+    worker = connect
+    worker.blpop('none', timeout: 1)
+    worker.close
+    @redis.get('n')
+    fault('HANG', 'doubt', 1)
+    in_doubt = Thread.new { connect.incr('doubt') }
+    eventually { @node.get('doubt') }
+    fault('DOWN', 13)
+    waited, *failed = outcomes(-> { worker.incr('worker') }, -> { @redis.get('n') }, -> { connect.incr('n') },
+                               -> { connect.blpop('none') }, -> { connect.multi { |multi| multi.incr('n') } })
+    failed.each do |error, seconds|
+      assert_kind_of Redis::CannotConnectError, error
+      assert_match(/refused/i, error.message)
+      assert_operator seconds, :<, 10
+    end
+    assert_equal [1, 1], [in_doubt.value, waited.first]
+  end
+
+  def test_a_job_of_sidekiq_waits_through_an_outage
+    fault('DOWN', 11)
+    source = "require 'redis'; require 'sidekiq'; require 'sidekiq/cli'; require 'exactly_once'; ExactlyOnce.install
+              print Redis.new(host: '127.0.0.1', port: #{PROXY_PORT}).incr('n')"
+    assert_equal '1', IO.popen([RbConfig.ruby, '-e', source], &:read)
+  end
+
+  def test_a_short_outage_fails_no_call
+    fault('DOWN', 3)
+    assert_equal [nil, 1], outcomes(-> { connect.get('none') }, -> { connect.incr('n') }).map(&:first)
+  end
+
+  def test_a_read_leaves_a_silent_node
+    fault('HANG', 'slow', 1)
+    TCPServer.open('127.0.0.1', 0) do |silent|
+      (error, seconds), (result,) = outcomes(-> { connect(port: silent.addr[1], timeout: 1).get('n') },
+                                             -> { connect(timeout: 9).get('slow') })
+      assert_kind_of Redis::BaseConnectionError, error
+      assert_operator seconds, :<, 10
+      assert_nil result
+    end
+  end
+
+  def test_an_ordinary_redis_keeps_working
+    ordinary = -> { connect(port: ORDINARY_PORT) }
+    client = ordinary.call
+    client.flushall
+    assert_equal [1, 2], [client.incr('n'), ordinary.call.incr('n')]
+    assert_equal [3, '3'], (ordinary.call.multi { |multi| [multi.incr('n'), multi.get('n')] })
+    assert_equal [4, '4'], (ordinary.call.pipelined { |all| [all.incr('n'), all.get('n')] })
+    assert_raises(Redis::CommandError) { ordinary.call.pipelined { |all| [all.incr('n'), all.select(1)] } }
+  end
+
   def test_a_wrong_password_fails_at_once
     error = assert_raises(Redis::BaseError) { connect(username: 'nobody', password: 'wrong').incr('n') }
     assert_match 'WRONGPASS', error.message
@@ -217,6 +304,24 @@ class Cases < Minitest::Test
     assert_operator stored_bytes, :<, before + 500_000
   end
 
+  def test_a_closed_client_releases_its_replies
+    client = connect(host: 'localhost', port: PORT) # another address, so that no call of @node releases them
+    @node.rpush('jobs', 'x' * 1_000_000)
+    before = stored_bytes
+    client.lpop('jobs')
+    assert_operator stored_bytes, :>, before + 500_000
+    client.close
+    eventually { stored_bytes < before + 500_000 }
+  end
+
+  def test_a_close_waits_for_no_reply
+    client = connect(timeout: 60)
+    fault('HANG', 'RAFT.RELEASE', 1)
+    client.incr('n')
+    Timeout.timeout(20) { client.close }
+    eventually { sent('RAFT.RELEASE').any? }
+  end
+
   def test_a_server_without_releases_is_asked_once
     fault('REPLY', 'RAFT.RELEASE', 100, "ERR unknown command 'RAFT.RELEASE'")
     assert_equal [1, 2, 3, 4, 5], Array.new(5) { @redis.incr('n') }
@@ -233,9 +338,12 @@ class Cases < Minitest::Test
   end
 
   def test_an_unknown_version_is_refused
-    library = Redis::VERSION.to_i < 5 ? 'Redis' : 'RedisClient'
-    source = "require 'redis'; #{library}::VERSION = '3.0.0'; require 'exactly_once'; ExactlyOnce.install"
-    assert_match 'exactly_once.rb does not support', IO.popen([RbConfig.ruby, '-e', source], err: %i[child out], &:read)
+    versions = [%w[Redis 3.0.0], %w[Redis 7.0.0], *([%w[RedisClient 1.0.0]] if defined?(RedisClient))]
+    versions.each do |library, version|
+      source = "require 'redis'; #{library}::VERSION = '#{version}'; require 'exactly_once'; ExactlyOnce.install"
+      output = IO.popen([RbConfig.ruby, '-e', source], err: %i[child out], &:read)
+      assert_match(/exactly_once.rb does not support \S+ #{version}/, output)
+    end
   end
 
   if Redis::VERSION.to_i < 5
@@ -243,6 +351,17 @@ class Cases < Minitest::Test
       assert_match 'exactly_once.rb', assert_raises(ArgumentError) { Redis.new(cluster: []) }.message
     end
   else
+    # redis-rb 5.4.1 does this by itself.
+    def test_an_error_that_is_translated_early_is_resent
+      @redis._client.define_singleton_method(:ensure_connected) do |**options, &block|
+        super(**options, &block)
+      rescue RedisClient::Error => e
+        Redis::Client.translate_error!(e)
+      end
+      fault('CUT', 'INCR', 2)
+      assert_equal 1, @redis.incr('n')
+    end
+
     def test_redis_client_works_by_itself_with_resp3
       client = RedisClient.new(host: '127.0.0.1', port: PROXY_PORT, timeout: 1)
       fault('CUT', 'EXEC', 1)

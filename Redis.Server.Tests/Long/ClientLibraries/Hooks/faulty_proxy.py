@@ -6,6 +6,7 @@ FAULT HANG word count        runs them, and never replies
 FAULT DROP word count        closes without running them
 FAULT REPLY word count text  replies with that error without running them
 FAULT CLOSE                  closes all other connections
+FAULT DOWN seconds           closes them too, and refuses new ones for so long
 FAULT LOG                    returns the requests since the last time
 FAULT RESET                  forgets the faults and requests
 """
@@ -17,6 +18,7 @@ import threading
 faults: list[list] = []
 log: list[bytes] = []
 clients: set[asyncio.Task] = set()
+outages: list[float] = []
 
 
 async def read_value(reader: asyncio.StreamReader) -> tuple[bytes, list[bytes]]:
@@ -44,7 +46,8 @@ def obey(order: list[bytes]) -> bytes:
     elif order[0] == b"RESET":
         log.clear()
         faults.clear()
-    elif order[0] == b"CLOSE":
+    elif order[0] in (b"CLOSE", b"DOWN"):
+        outages.extend(map(float, order[1:]))
         for client in clients - {asyncio.current_task()}:
             client.cancel()
     else:
@@ -67,7 +70,9 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         while True:
             request, words = await read_value(reader)
             if words[0] == b"FAULT":
-                writer.write(obey(words[1:]))
+                reply = obey(words[1:])
+                await asyncio.sleep(0.1 if words[1] in (b"CLOSE", b"DOWN") else 0)  # until they are closed
+                writer.write(reply)
                 continue
             log.append(b" ".join(words))
             fault, text = take_fault(words)
@@ -93,8 +98,14 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 async def main() -> None:
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
-    print(server.sockets[0].getsockname()[1], flush=True)
-    await server.serve_forever()
+    port = server.sockets[0].getsockname()[1]
+    print(port, flush=True)
+    while True:
+        await asyncio.sleep(0.01)
+        if outages:
+            server.close()
+            await asyncio.sleep(outages.pop())
+            server = await asyncio.start_server(serve, "127.0.0.1", port)
 
 
 threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0))).start()
