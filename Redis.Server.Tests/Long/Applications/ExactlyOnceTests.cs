@@ -6,7 +6,7 @@ using Redis.Server.Tests.Documents.Walks;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// The samples of docs/clients.md, with and without their hooks, run side by side through one sequence of faults. After
+/// The samples of the manual, with and without their hooks, run side by side through one sequence of faults. After
 /// each kind of fault, the test counts doubled, lost and failed calls. The regular expressions EXACTLY_ONCE_OF and
 /// EXACTLY_ONCE_FAULTS select rows and faults.
 /// </summary>
