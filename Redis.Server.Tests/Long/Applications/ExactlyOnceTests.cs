@@ -22,7 +22,7 @@ internal sealed class ExactlyOnceTests
 {
     private const string Restart = "restart";
     private const string Cut = "cut";
-    private const string Balanced = "Exactly once";
+    private const string Balanced = "Apply a hook";
     private const string Direct = "Libraries";
     private const string DotNet = "dotnet";
     private const int WritesBeforeCut = 4;
