@@ -11,7 +11,8 @@
 # container's own name changes with each container.
 #
 # Protected mode is off, so that the other nodes can connect. A configuration file must say that itself.
-# Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS. They read REQUIREPASS themselves.
+# Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS. They read REQUIREPASS themselves,
+# except for proxy, which passes on its clients' logins.
 #
 # With RAFT_STANDALONE=yes or member it behaves like the images of Redis and Valkey: see docs/containers.md.
 set -eu
@@ -112,6 +113,7 @@ file=
 # shellcheck disable=SC2086
 case "${1:-}" in
     status | backup | restore | reshard | rebalance) exec redis-raft-server "$@" ${REDISCLI_ARGS:-} ;;
+    proxy) SKIP_FIX_PERMS=1; run_server "$@" ${REDISCLI_ARGS:-} ;;
     recover | skip) run_server "$@" ;;
     log | local-cluster) exec redis-raft-server "$@" ;;
     --version | -v | --help | -h | --check-config) exec redis-raft-server "$@" ;;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# health-check.sh [alive | started | ready | can-stop] [PORT]
+# health-check.sh [alive | started | ready | can-stop | proxy] [PORT]
 #   alive     The node answers, also while it loads its data or has reached maxclients. A missing leader is no reason to
 #             restart a node. This is the default.
 #   started   It has loaded the data on its own disk and was not removed from its cluster. For Docker Swarm, which has one
@@ -8,8 +8,29 @@
 #   ready     It is a voter or a learner and has caught up with its leader.
 #   can-stop  Fails if stopping the node now would cost the cluster its majority. A stop hook sets WAITS_TO_STOP=1,
 #             and then also passes once the hooks of all running voters are waiting.
+#   proxy     The proxy listens for clients, whatever the state of the nodes. This is the default in a container whose
+#             command is "proxy", and that command then gives the port or the Unix socket.
 # Only can-stop needs a password, as for any subcommand; it passes if it cannot log in. REDISCLI_ARGS is for TLS.
 # If HEALTH_SOCKET names the node's unixsocket, the checks use that instead, and so depend on no certificate.
+
+# The arguments after "proxy" in the command of the container's first process, on one line that begins with a blank.
+proxy_arguments=$(tr '\0\n' '  ' 2>/dev/null </proc/1/cmdline |
+    sed -nE 's/^(.*[ /])?(redis-raft-server|entrypoint\.sh) proxy / /p')
+proxy_option() { echo "$proxy_arguments" | sed -nE "s/.* --$1[ =]([^ ]+).*/\1/p"; }
+
+if [ "${1:-}" = proxy ] || [ -n "$proxy_arguments" ]; then
+    port=${2:-$(proxy_option port)}
+    socket=$(proxy_option unixsocket)
+    # A request would wait for a node, so this asks the kernel for a socket in the state LISTEN.
+    if [ -n "$socket" ]; then
+        [ ! -S "$socket" ] || exit 0
+    else
+        ! grep -Eqs ":$(printf %04X "${port:-6379}") 0+:0000 0A " /proc/net/tcp /proc/net/tcp6 || exit 0
+    fi
+    echo "The proxy does not listen on ${socket:-port ${port:-6379}}."
+    exit 1
+fi
+
 case "${1:-}" in
     alive | started | ready | can-stop) what=$1; shift ;;
     *) what=alive ;;

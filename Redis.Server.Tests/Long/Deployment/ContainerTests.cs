@@ -55,6 +55,7 @@ internal sealed class ContainerTests
     [TestCase("redis-raft-server status node1:6379", "node1:6379", "status node1:6379", "1")]
     [TestCase("redis-raft-server recover --dir /data", "", "recover --dir /data")]
     [TestCase("backup node1:6379 --to /b", "", "backup node1:6379 --to /b")]
+    [TestCase("proxy node1:6379 node2:6379", "node1:6379", "proxy node1:6379 node2:6379", "3000")]
     [TestCase("redis-server --version", "", "--version")]
     [TestCase("--check-config /etc/node.conf", "", "--check-config /etc/node.conf")]
     public async Task TheEntryPoint_AddsDefaultsThatOptionsMayOverride(
