@@ -33,6 +33,8 @@ namespace Raft.Core.Tests.Embedding;
 [TestFixture(Released.V090, "dictionary", null, Category = "Nightly")]
 [TestFixture(Released.V0100, "typed", null, Category = "Nightly")]
 [TestFixture(Released.V0100, "dictionary", null, Category = "Nightly")]
+[TestFixture(Released.V0110, "typed", null, Category = "Nightly")]
+[TestFixture(Released.V0110, "dictionary", null, Category = "Nightly")]
 [TestFixture(Released.Previous, "typed", null)]
 [TestFixture(Released.Previous, "dictionary", null, Category = "Nightly")]
 public sealed class PackageUpgradeTests(string release, string kind, string? refusal)

@@ -13,6 +13,7 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture(Released.V080, Category = "Nightly")]
 [TestFixture(Released.V090, Category = "Nightly")]
 [TestFixture(Released.V0100, Category = "Nightly")]
+[TestFixture(Released.V0110, Category = "Nightly")]
 [TestFixture(Released.Previous)]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)

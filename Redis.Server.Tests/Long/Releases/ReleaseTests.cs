@@ -23,6 +23,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf090 = "+c055729614ab358f2953a82ec7364162d39d74ed";
     private const string DigestOf0100 = "+51f52b570fb8998cc2dfba085695d1fa592d4876";
     private const string DigestOf0110 = "+292a815e41ca54023fa3b966ab5c57edea9603ef";
+    private const string DigestOf0120 = "+6ad1fe2f4ed88a6710e9f8d9a1495465ef91de02";
     private const string SeenBy0110 = "$3/49c1e4 64/5c4f16 62/dd0b08 200/5c4f16 600/5c4f16 64/5c4f16 1/148 4098 2";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
@@ -179,6 +180,20 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE eleven-log incr v11:visits", ":3"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf0120 =
+    [
+        ("DBSIZE", ":1020"),
+        ("MGET v12:eleven:seen v12:snap:seen v12:log:seen", "[$1 0 1, $1 1 2, $1 1 2]"),
+        ("EXISTS v12:eleven:restored", ":0"),
+        ("HGETALL v12:log:restored", "[$a, $1, $b, $2]"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE kept-eleven INCR v12:visits", ":1"),
+        ("RAFT.ONCE kept-log INCR v12:visits", ":3"),
+        ("RAFT.ONCE released-eleven INCR v12:eleven:twice", ":1"), // group version 11 refused the release
+        ("RAFT.ONCE released-snap INCR v12:snap:twice", ":3"),
+        ("RAFT.ONCE released-log INCR v12:log:twice", ":3"),
+    ];
+
     [TestCase(Released.V010, "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase(Released.V010Later, "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase(Released.V020, "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -274,7 +289,6 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. One node replays the raise to group version 11, which packs expiries.</summary>
     [Test]
-    [Category("Smoke")]
     public async Task TheLogOfRelease0110_ReplaysToTheSameResults()
     {
         await AssertReplayAsync(Released.V0110, DigestOf0110, ReadsOf0110, "v11:none");
@@ -286,6 +300,25 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
                 Assert.That(await node.AskAsync("AUTH", user, "secret"), Is.EqualTo("+OK"), user);
             }
         }
+    }
+
+    /// <summary>Upgraded once more. The log releases tokens before and after the raise to group version 12.</summary>
+    [Test]
+    [Category("Smoke")]
+    public Task TheLogOfRelease0120_ReplaysToTheSameResults() =>
+        AssertReplayAsync(Released.V0120, DigestOf0120, ReadsOf0120, "v12:none");
+
+    [Test]
+    public async Task TheBackupOfRelease0120_IsRestored_WithItsKeptTokensOnly()
+    {
+        await UnpackAsync(Released.V0120);
+        TestNode node = await Cluster.AddAsync("--once-retention", "1000000000");
+
+        await Tool.RunAsync(ExitCode.Success, "restore", node.Address, "--from", Path.Combine(Cluster.Root, "backups"));
+
+        Assert.That(await node.AskAsync("MGET", "v12:snap:seen", "v12:log:seen"), Is.EqualTo("[$1 1 2, (nil)]"));
+        Assert.That(await node.AskAsync("RAFT.ONCE", "kept-snap", "INCR", "v12:visits"), Is.EqualTo(":2"));
+        Assert.That(await node.AskAsync("RAFT.ONCE", "released-snap", "INCR", "v12:snap:twice"), Is.EqualTo(":3"));
     }
 
     [Test]

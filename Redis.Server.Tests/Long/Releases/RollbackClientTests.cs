@@ -8,7 +8,9 @@ namespace Redis.Server.Tests.Releases;
 /// exactly-once.js at every node. No call fails, and each takes effect once.
 /// </summary>
 [Category("Long")]
-internal sealed class RollbackClientTests() : RollingUpgrade(Released.Previous)
+[TestFixture(Released.Previous, Released.PreviousGroupVersion)]
+[TestFixture(Released.V0110, 11, Category = "Nightly")]
+internal sealed class RollbackClientTests(string release, int earlierVersion) : RollingUpgrade(release)
 {
     // A client whose RAFT.RELEASE was refused sends none for a minute. Short-lived clients send it to every program.
     private const string Application = """
@@ -45,7 +47,8 @@ internal sealed class RollbackClientTests() : RollingUpgrade(Released.Previous)
         });
         """;
 
-    private static readonly string[] Limit = ["--raft.max-group-version", $"{Released.PreviousGroupVersion}"];
+    private string[] Limit =>
+        earlierVersion < GroupVersion.Newest ? ["--raft.max-group-version", $"{earlierVersion}"] : [];
 
     [Test]
     public async Task AHookedClient_WritesOnce_WhileTheClusterIsUpgraded_RolledBack_AndRaised()
@@ -59,15 +62,15 @@ internal sealed class RollbackClientTests() : RollingUpgrade(Released.Previous)
         string hook = SourceTree.PathOf("docs", "examples", "clients", "exactly-once.js");
         using ExternalProcess application = ExternalProcess.StartPiped(
             new("node", ["-e", Application, hook, .. Cluster.Nodes.Select(node => $"{node.Port}")]));
-        await AwaitVersionAsync(Released.PreviousGroupVersion);
+        await AwaitVersionAsync(earlierVersion);
 
         await ReplaceAllAsync(application, program: null, Limit);
-        await AwaitVersionAsync(Released.PreviousGroupVersion);
+        await AwaitVersionAsync(earlierVersion);
 
         // The earlier release loads this one's snapshot at one node, and replays its entries at the others.
         Assert.That(await Cluster.Nodes[0].AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
         await ReplaceAllAsync(application, Earlier);
-        await AwaitVersionAsync(Released.PreviousGroupVersion);
+        await AwaitVersionAsync(earlierVersion);
 
         await ReplaceAllAsync(application, program: null);
         await AwaitVersionAsync(GroupVersion.Newest);

@@ -17,6 +17,7 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture(Released.V080, 9, Category = "Nightly")]
 [TestFixture(Released.V090, 9, Category = "Nightly")]
 [TestFixture(Released.V0100, 10, Category = "Nightly")]
+[TestFixture(Released.V0110, 11, Category = "Nightly")]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {

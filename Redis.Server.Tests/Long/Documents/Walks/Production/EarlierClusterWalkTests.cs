@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tests.Releases;
 using static Redis.Server.Tests.Documents.Walks.Production.ProductionCluster;
@@ -17,12 +18,15 @@ internal sealed class EarlierClusterWalkTests
 {
     private const string Edit = "# edited by the operator";
 
-    [Test]
-    public async Task ThePreviousRelease_IsUpgraded_WithARollback()
+    /// <summary>Only a release with a lower group version needs the steps that keep a rollback possible.</summary>
+    [TestCase(Released.Previous, Released.PreviousGroupVersion)]
+    [TestCase(Released.V0110, 11, Category = "Nightly")]
+    public async Task AnEarlierRelease_IsUpgraded_WithARollback(string release, int version)
     {
+        bool needsLimit = version < GroupVersion.Newest;
         const string section = "Upgrade the server", keeping = "Keep a rollback possible";
         Page page = Page.ReadAll("upgrades.md");
-        using ProductionCluster cluster = await PrepareAsync(await ReleaseBuild.ServerAsync(Released.Previous));
+        using ProductionCluster cluster = await PrepareAsync(await ReleaseBuild.ServerAsync(release));
         await cluster.SetUpNodesAsync(Nodes);
         await cluster.SettleAsync();
 
@@ -45,10 +49,9 @@ internal sealed class EarlierClusterWalkTests
 
         await InstallAsync(leader, isRollback: true);
         await InstallAsync(leader, isRollback: false);
-        await cluster.ExpectAsync(
-            "redis-cli -h node1.example INFO raft", $"raft_group_version:{Released.PreviousGroupVersion}");
+        await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", $"raft_group_version:{version}");
 
-        foreach (int node in Nodes)
+        foreach (int node in needsLimit ? Nodes : [])
         {
             await cluster.ExpectAsync($"redis-cli -h node{node}.example {page.Inline(keeping, "CONFIG SET")}", "OK");
             await cluster.ExpectAsync($"redis-cli -h node{node}.example {page.Inline(keeping, "CONFIG REW")}", "OK");
@@ -63,12 +66,12 @@ internal sealed class EarlierClusterWalkTests
         async Task InstallAsync(int node, bool isRollback)
         {
             if (isRollback)
-            {
                 notUpgraded.Add(node);
-            }
             else
-            {
                 notUpgraded.Remove(node);
+
+            if (needsLimit && !isRollback)
+            {
                 await cluster.RunOnAsync($"node{node}",
                     $"echo {page.Inline(keeping, "raft.max-group-version")} >> /etc/redis-raft/redis-raft.conf");
             }
@@ -76,7 +79,7 @@ internal sealed class EarlierClusterWalkTests
             await cluster.FollowAsync(page.Steps(isRollback ? "Roll back" : section, "redis-raft-server status")
                 .Select(step => step.With("node2", $"node{node}")));
             await cluster.SettleAsync(
-                notUpgraded.Count == 0 ? "All members of the cluster could run a higher …" : null);
+                needsLimit && notUpgraded.Count == 0 ? "All members of the cluster could run a higher …" : null);
             await cluster.Ledger.ProgressAsync();
             Assert.That((await cluster.RunAsync($"redis-cli -h node{node}.example INFO server", isQuiet: true))
                 .Contains($"redis_on_raft_version:{ServerVersion.Text}", StringComparison.Ordinal),
