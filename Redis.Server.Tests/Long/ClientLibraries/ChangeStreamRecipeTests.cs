@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.ClientLibraries;
 
-/// <summary>Runs the recipes of docs/changes.md, as they stand there, with redis-py against real processes.</summary>
+/// <summary>Runs the recipes that docs/changes.md links to, with redis-py against real processes.</summary>
 [Category("Long")]
 [TestFixture]
 internal sealed class ChangeStreamRecipeTests()
@@ -14,7 +14,7 @@ internal sealed class ChangeStreamRecipeTests()
         import random, re, sys, threading, time
         from redis.backoff import NoBackoff
         from redis.retry import Retry
-        exec("".join(re.findall(r"```python\n(.*?)```", open(sys.argv[1]).read(), re.S)))
+        exec(open(sys.argv[1]).read())
         nodes = [redis.Redis("127.0.0.1", int(port), decode_responses=True, socket_timeout=None,
                              retry=Retry(NoBackoff(), 0)) for port in sys.argv[2:]]
         r = nodes[-1]
@@ -190,8 +190,8 @@ internal sealed class ChangeStreamRecipeTests()
     {
         TestNode leader = await Cluster.LeaderAsync();
         IEnumerable<string> ports = Cluster.Nodes.OrderBy(node => node != leader).Select(node => $"{node.Port}");
-        string page = SourceTree.PathOf("docs", "changes.md");
-        ProcessStartInfo start = new(Python, ["-c", Preamble + program, page, .. ports])
+        string recipes = SourceTree.PathOf("docs", "examples", "clients", "change_stream.py");
+        ProcessStartInfo start = new(Python, ["-c", Preamble + program, recipes, .. ports])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
