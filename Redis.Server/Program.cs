@@ -4,6 +4,7 @@ using Redis.Server.Engine.Scripting.Lua;
 using Redis.Server.Runtime;
 using Redis.Server.Tools;
 using Redis.Server.Tools.Log;
+using Redis.Server.Tools.Proxy;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server;
@@ -16,8 +17,8 @@ internal static class Program
     /// <summary>The built-in subcommands, followed by those of the modules.</summary>
     private static List<Subcommand> Subcommands =>
     [
-        LocalCluster.Subcommand, ClusterStatus.Subcommand, Recovery.Subcommand, LogCommand.Subcommand,
-        SkipCommand.Subcommand,
+        LocalCluster.Subcommand, ProxyCommand.Subcommand, ClusterStatus.Subcommand, Recovery.Subcommand,
+        LogCommand.Subcommand, SkipCommand.Subcommand,
         .. ModuleList.All.OfType<ISubcommandSource>().SelectMany(module => module.Subcommands),
     ];
 

@@ -103,6 +103,9 @@ internal sealed class Refusal
     /// <summary>The address in MOVED or ASK; otherwise null.</summary>
     public string? Address => Has(RefusalTraits.Redirects) ? Text[(Text.LastIndexOf(' ') + 1)..] : null;
 
+    /// <summary>Whether the cause is the state of the node, so that the same request may succeed later.</summary>
+    public bool IsAboutNode => Has(RefusalTraits.WholeNode) || Is(Overloaded) || Is(InDoubt);
+
     /// <summary>A refusal that nobody retries.</summary>
     public static Refusal Final(string text) => new(text, RefusalTraits.None);
 

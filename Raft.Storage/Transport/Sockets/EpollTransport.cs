@@ -172,6 +172,7 @@ internal sealed partial class EpollTransport : SocketTransport
             32 => SocketError.Shutdown, // EPIPE
             104 => SocketError.ConnectionReset, // ECONNRESET
             110 => SocketError.TimedOut, // ETIMEDOUT
+            111 => SocketError.ConnectionRefused, // ECONNREFUSED
             113 => SocketError.HostUnreachable, // EHOSTUNREACH
             _ => SocketError.SocketError,
         };

@@ -85,7 +85,7 @@ public sealed class SocketLoop
     /// <summary>The loop for the next socket. The loops are used in rotation.</summary>
     internal static SocketLoop Next => All.Value[(uint)Interlocked.Increment(ref _registered) % All.Value.Length];
 
-    private static bool UsesEpoll { get; } =
+    internal static bool UsesEpoll { get; } =
         OperatingSystem.IsLinux() && Environment.GetEnvironmentVariable(SwitchVariable) != "0";
 
     // A simulated node has no part in the loops of its process.

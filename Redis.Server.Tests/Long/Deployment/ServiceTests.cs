@@ -6,6 +6,7 @@ using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Runtime;
 using Redis.Server.Tests.Documents.Walks;
+using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Deployment;
 

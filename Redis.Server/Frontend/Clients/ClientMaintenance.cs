@@ -43,7 +43,7 @@ internal sealed class ClientMaintenance(
         foreach (ClientConnection client in clients.InAnyOrder)
         {
             if (idleTimeout > 0 && client.SampleIdleTime(now) > idleTimeout)
-                client.End(ConnectionState.Killed);
+                client.KillForIdleness();
             else
                 client.ApplySide.KillIfTooSlow();
 

@@ -272,7 +272,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
                 Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, ClosesAfterOutageError);
         }
 
-        if (action == OutageAction.Close)
+        if (action == OutageAction.Close || (isError && Requests.Head is { EndsProxyLink: true }))
         {
             Requests.Lifecycle.Abandon();
             return;

@@ -163,7 +163,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// <summary>The role for one client, regardless of any upstream Redis.</summary>
     private bool ActsAsMaster(ClientSession session, RoleQuery query)
     {
-        if (!group.IsFollower)
+        if (!group.IsFollower || session.SeesStandalone)
             return true;
         if (!ServesWrites || session.KnowsTopology)
             return false;

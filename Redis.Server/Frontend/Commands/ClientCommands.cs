@@ -388,11 +388,14 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     {
         if (target == caller)
         {
+            if (caller.Lifecycle.IsBehindProxy)
+                caller.ApplySide.Push(ProxyProtocol.KillNotice);
+
             caller.End(ConnectionState.Closing);
         }
         else
         {
-            target.End(ConnectionState.Killed);
+            target.Kill();
             target.ApplySide.EndPushes(); // ends its subscriptions, MONITOR and key tracking
         }
     }

@@ -261,7 +261,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         reply.BulkString("id"u8);
         reply.Integer(client.Session.Id);
         reply.BulkString("mode"u8);
-        reply.BulkString(port?.Mode ?? hooks.Mode);
+        reply.BulkString(port?.Mode ?? (client.Session.SeesStandalone ? "standalone" : hooks.Mode));
         if (port is null)
         {
             reply.BulkString("role"u8);

@@ -80,7 +80,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         bool isFollower = sections.Contains("replication")
             ? role.RecordWhetherFollower(session, RoleQuery.Routing)
             : role.AppearsAsFollower(session, RoleQuery.Topology);
-        WriteText(info.Write(sections, isFollower, session.ModulePort), reply);
+        WriteText(info.Write(sections, isFollower, session.ModulePort, session.SeesStandalone), reply);
     }
 
     private void InfoForScript(CommandArgs args, RespWriter reply) =>
@@ -157,9 +157,12 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     private void Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // A module's port, such as Sentinel's, reports its own role.
-        if (client.Session.ModulePort is { } port)
+        ClientSession session = client.Session;
+        if (session.ModulePort is { } port)
             port.WriteRole(reply);
         else
-            replicationInfo.WriteRole(reply, role.RecordWhetherFollower(client.Session, RoleQuery.Topology));
+            replicationInfo.WriteRole(reply, IsFollower(), session.SeesStandalone);
+
+        bool IsFollower() => role.RecordWhetherFollower(session, RoleQuery.Topology);
     }
 }

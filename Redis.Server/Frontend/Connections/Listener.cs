@@ -181,16 +181,22 @@ internal sealed class Listener : IDisposable
         _bound.Add(new BoundAddress(address, port, withTls, socket));
     }
 
-    private void BindUnixSocket(string path)
+    private void BindUnixSocket(string path) => _bound.Add(new BoundAddress(path, Port: 0, WithTls: false,
+        ListenOnUnixSocket(path, _options.TcpBacklog, _options.UnixSocketPermissions)));
+
+    /// <exception cref="SocketException">The path cannot be bound.</exception>
+    public static Socket ListenOnUnixSocket(string path, int backlog, UnixFileMode permissions)
     {
         Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
             File.Delete(path);
             socket.Bind(new UnixDomainSocketEndPoint(path));
-            socket.Listen(_options.TcpBacklog);
-            if (_options.UnixSocketPermissions != UnixFileMode.None && !OperatingSystem.IsWindows())
-                File.SetUnixFileMode(path, _options.UnixSocketPermissions);
+            socket.Listen(backlog);
+            if (permissions != UnixFileMode.None && !OperatingSystem.IsWindows())
+                File.SetUnixFileMode(path, permissions);
+
+            return socket;
         }
         catch (Exception exception) when (exception
             is SocketException or IOException or UnauthorizedAccessException or ArgumentException)
@@ -199,8 +205,6 @@ internal sealed class Listener : IDisposable
             int code = (int)((exception as SocketException)?.SocketErrorCode ?? SocketError.AddressNotAvailable);
             throw new SocketException(code, $"Could not listen on the unixsocket {path}: {exception.Message}");
         }
-
-        _bound.Add(new BoundAddress(path, Port: 0, WithTls: false, socket));
     }
 
     private void StartAccepting(BoundAddress[] addresses)

@@ -112,7 +112,7 @@ internal sealed class NodeFrontend : IDisposable
             new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay, _keyUsage);
         NodeClock clock = new(context, group);
         applyLoop.Observers.NodeClock = clock.Next;
-        HealthCommand healthCommand = new(membership);
+        HealthCommand healthCommand = new(membership, options.Raft, clients);
         ConfigCommands config = new(options, context, group, control, users, clients, meter, nodeStatus, _aboveLimit,
             new UserSnapshots(users, applyLoop, control));
         LocalHandlers handlers = new(context.Table,

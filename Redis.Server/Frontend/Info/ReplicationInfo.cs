@@ -23,7 +23,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     private const int ReplicationIdLength = 40;
     private const int DefaultPriority = 100;
 
-    public void Write(StringBuilder text, bool asFollower)
+    public void Write(StringBuilder text, bool asFollower, bool asStandalone)
     {
         Affinity.Require(ThreadRole.Apply);
         RaftStatus? status = group.Status;
@@ -34,7 +34,8 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         else
             hooks.ExternalReplication?.WriteUpstreamInfo(text);
 
-        ReplicaStatus[] replicas = [.. Followers(status, offsets), .. hooks.ExternalReplication?.Replicas ?? []];
+        ReplicaStatus[] replicas =
+            [.. Followers(status, offsets, asStandalone), .. hooks.ExternalReplication?.Replicas ?? []];
         InfoText.Fields(text, ("connected_slaves", replicas.Length));
         foreach ((int i, (string host, int port, string state, long offset, long lag)) in replicas.Index())
             InfoText.Fields(text, ($"slave{i}", $"ip={host},port={port},state={state},offset={offset},lag={lag}"));
@@ -51,7 +52,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
             ("repl_backlog_histlen", offsets.Last - offsets.BeforeOldest));
     }
 
-    public void WriteRole(RespWriter reply, bool asFollower)
+    public void WriteRole(RespWriter reply, bool asFollower, bool asStandalone)
     {
         Affinity.Require(ThreadRole.Apply);
         RaftStatus? status = group.Status;
@@ -72,7 +73,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
 
         ReplicaStatus[] replicas =
         [
-            .. Followers(status, offsets),
+            .. Followers(status, offsets, asStandalone),
             .. hooks.ExternalReplication?.Replicas.Where(replica => replica.State == Online) ?? [],
         ];
         reply.ArrayHeader(3);
@@ -139,10 +140,10 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     /// The followers that are connected and responding. Client libraries pass the number of replicas to WAIT, so a dead
     /// member must not count.
     /// </summary>
-    private IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets)
+    private IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets, bool asStandalone)
     {
         // Standalone followers report themselves as masters, so no client may be sent to them as replicas.
-        if (role.IsStandalone && options.Raft.FollowerRole != FollowerRole.Replica)
+        if (asStandalone || (role.IsStandalone && options.Raft.FollowerRole != FollowerRole.Replica))
             yield break;
 
         foreach (PeerStatus peer in status?.Peers ?? [])

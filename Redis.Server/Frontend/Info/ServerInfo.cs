@@ -30,8 +30,9 @@ internal sealed class ServerInfo
     private readonly string _runId =
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
 
-    // The argument of the running Write call, for the replication section.
+    // The arguments of the running Write call.
     private bool _asFollower;
+    private bool _asStandalone;
 
     public ServerInfo(ServerOptions options, Databases databases, Invalidations invalidations, IGroupView group,
         ServerApplyLoop applyLoop, SnapshotManager snapshots, NodeStatus nodeStatus, INodeControl control,
@@ -51,13 +52,14 @@ internal sealed class ServerInfo
         CommandStatistics statistics = meter.Statistics;
         _sections =
         [
-            new("server", IsDefault: true, text => WriteServer(text, hooks.Mode, options.Port)),
+            new("server", IsDefault: true,
+                text => WriteServer(text, _asStandalone ? "standalone" : hooks.Mode, options.Port)),
             new("clients", IsDefault: true, WriteClients),
             new("memory", IsDefault: true, memory.Write),
             new("persistence", IsDefault: true, WritePersistence),
             new("threads", IsDefault: true, WriteThreads),
             new("stats", IsDefault: true, stats.WriteStats),
-            new("replication", IsDefault: true, text => replication.Write(text, _asFollower)),
+            new("replication", IsDefault: true, text => replication.Write(text, _asFollower, _asStandalone)),
             new("cpu", IsDefault: true, WriteCpu),
             new("hotkeys", IsDefault: true, WriteHotKeys),
             new("modules", IsDefault: true, text => InfoText.Section(text, "Modules",
@@ -67,7 +69,7 @@ internal sealed class ServerInfo
             new("latencystats", IsDefault: false, text => StatisticsInfo.WriteLatencies(text, statistics,
                 options.Diagnostics.LatencyPercentiles)),
             new("cluster", IsDefault: true, text => InfoText.Section(text, "Cluster",
-                ("cluster_enabled", role.IsStandalone ? 0 : 1))),
+                ("cluster_enabled", role.IsStandalone || _asStandalone ? 0 : 1))),
             new("keyspace", IsDefault: true, WriteKeyspace),
             new("raft", IsDefault: true, raft.Write),
         ];
@@ -83,10 +85,12 @@ internal sealed class ServerInfo
     /// The port on which the request arrived, if it is a special port such as sentinel-port, which has its own INFO
     /// sections; otherwise null.
     /// </param>
-    public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null)
+    /// <param name="asStandalone">Whether to hide the other nodes.</param>
+    public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null, bool asStandalone = false)
     {
         Affinity.Require(ThreadRole.Apply);
         _asFollower = asFollower;
+        _asStandalone = asStandalone;
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");
         StringBuilder text = _text.Clear();

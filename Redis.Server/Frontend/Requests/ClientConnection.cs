@@ -309,6 +309,27 @@ internal sealed class ClientConnection
         }
     }
 
+    /// <summary>Kills the client on purpose. A proxy is told so, or it would reconnect. Apply thread only.</summary>
+    public void Kill()
+    {
+        if (Lifecycle.IsBehindProxy)
+        {
+            Output.Append(ProxyProtocol.KillNotice);
+            Output.Flush();
+        }
+
+        End(ConnectionState.Killed);
+    }
+
+    /// <summary>Thread-safe. Only the apply thread can add the notice for a proxy between two replies.</summary>
+    public void KillForIdleness()
+    {
+        if (Lifecycle.IsBehindProxy)
+            _node.ApplyLoop.Post(Kill);
+        else
+            End(ConnectionState.Killed);
+    }
+
     /// <summary>Kills a client that has exceeded a buffer limit, which is logged and counted. Thread-safe.</summary>
     public void KillAtLimit(bool isOutput, string cause = "its request exceeds client-query-buffer-limit")
     {

@@ -80,7 +80,7 @@ internal enum BarrierInFlight : byte
 /// <para>The network thread owns a request until <see cref="RequestQueue.Publish"/> hands it over, and the apply
 /// thread from then on.</para>
 /// </remarks>
-internal sealed class ClientRequest
+internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
 {
     // A buffer of up to this size stays with the slot, for the next request. Larger buffers come from the pool.
     private const int MaxKeptBuffer = 256;
@@ -96,6 +96,10 @@ internal sealed class ClientRequest
     public RequestKind Kind { get; private set; }
 
     public RequestState State { get; private set; }
+
+    /// <summary>Whether the proxy is to resend the request (<see cref="ConnectionLifecycle.IsBehindProxy"/>).</summary>
+    public bool EndsProxyLink => lifecycle.IsBehindProxy && Kind is RequestKind.Read or RequestKind.Write && !WasRelayed
+        && Refusal is { } refusal && refusal.IsAboutNode;
 
     /// <summary>Null for a transaction, for a request relayed to this node, and for some errors.</summary>
     public Command? Command { get; private set; }
@@ -282,6 +286,8 @@ internal sealed class ClientRequest
         WasRelayed = State == RequestState.Relayed;
         Become(RequestState.Resolved);
         (Reply, Refusal) = (reply, WasRelayed ? Refusal.ParseRelayed(reply.Span) : refusal);
+        if (EndsProxyLink)
+            lifecycle.GiveUp();
     }
 
     /// <summary>

@@ -55,6 +55,13 @@ internal sealed class ConnectionLifecycle(SendQueue output)
     /// <summary>Whether the client has closed its sending side. Its blocking commands then stop waiting.</summary>
     public bool HasInputEnded => _hasInputEnded;
 
+    /// <summary>
+    /// Whether the connection comes from the client-side proxy (RAFT.PROXY). The node then announces a close that
+    /// is meant for the client. Where it cannot serve a read or write, it runs no later request and closes the
+    /// connection, so that the proxy can resend them in their order.
+    /// </summary>
+    public bool IsBehindProxy { get; set; }
+
     public bool MayBeginRequest => State < ConnectionState.Quiescing;
 
     /// <summary>False if a blocking command could pop an element that nobody receives. Network thread only.</summary>

@@ -372,7 +372,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         else if (node.Handlers.Find(command)?.InlineReply is { } answer && client.IsIdle)
         {
             // An idle client awaits no earlier reply or push message, so this reply can bypass the apply loop.
-            client.AnswerAtOnce(answer());
+            client.AnswerAtOnce(answer(client));
         }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {

@@ -170,7 +170,7 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
     /// Produces the reply on the network thread, so that the command works while the apply thread is busy. Used only if
     /// the client has no other request pending.
     /// </summary>
-    public Func<T, Func<byte[]>>? InlineReply { get; init; }
+    public Func<T, Func<ClientConnection, byte[]>>? InlineReply { get; init; }
 
     public override bool RunsOnReceipt => OnArrival is not null;
 
@@ -192,7 +192,8 @@ internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags
 internal sealed record BoundCommand(
     LocalHandler Run, LocalReplyHandler? InTransaction, NodeReplyHandler? InScript,
     Func<ClientConnection, string?>? Refusal, Action<ClientConnection, CommandArgs>? OnArrival,
-    Func<byte[]>? InlineReply, CallPredicate? NeedsReplayedLogIf, CallPredicate? AllowsPipeliningIf);
+    Func<ClientConnection, byte[]>? InlineReply, CallPredicate? NeedsReplayedLogIf,
+    CallPredicate? AllowsPipeliningIf);
 
 /// <summary>The handlers of all local commands on one node.</summary>
 internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> families)

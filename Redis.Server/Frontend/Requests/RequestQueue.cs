@@ -152,7 +152,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         if (used > ring.Length)
             ring = Grow(ring);
 
-        ClientRequest request = ring[_lastStaged & (ring.Length - 1)] ??= new ClientRequest();
+        ClientRequest request = ring[_lastStaged & (ring.Length - 1)] ??= new ClientRequest(Lifecycle);
         byte[]? header = kind == RequestKind.Local ? null : UserHeader;
         request.Stage(_lastStaged, kind, command, bytes, header, database);
         return request;

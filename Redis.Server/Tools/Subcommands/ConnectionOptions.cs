@@ -1,4 +1,14 @@
+using System.Net.Security;
+
 namespace Redis.Server.Tools.Subcommands;
+
+/// <summary>The TLS options on a subcommand's command line.</summary>
+/// <param name="IsOn">Whether --tls was given.</param>
+/// <param name="Arguments">The options as they were given.</param>
+/// <param name="Paths">The files and directories that they name.</param>
+/// <param name="Load">Reads those, and throws if one is missing or invalid. It returns null without --tls.</param>
+internal sealed record TlsArguments(bool IsOn, IReadOnlyList<string> Arguments, IReadOnlyList<string> Paths,
+    Func<Func<string, SslClientAuthenticationOptions>?> Load);
 
 /// <summary>
 /// The options with which a subcommand connects and authenticates to nodes. The names are redis-cli's.
@@ -24,43 +34,60 @@ internal static class ConnectionOptions
         Lazy<string?> user = syntax.Text("--user", "user", "Authenticate as this user.");
         Lazy<string?> password = syntax.Text("--password", "password",
             "Default: the variable REDISCLI_AUTH, then REQUIREPASS_FILE or REQUIREPASS.");
+        Lazy<TlsArguments> tls = syntax.Tls();
+        return new(() =>
+        {
+            string secret = password.Value ?? DefaultPassword(user.Value, Environment.GetEnvironmentVariable);
+            return new NodeAccess(user.Value ?? "", secret, tls.Value.Load())
+            {
+                // Also keep the settings as arguments, so that they can be passed on to another subcommand.
+                Arguments = ["--user", user.Value ?? "", "--password", secret, .. tls.Value.Arguments],
+            };
+        });
+    }
+
+    /// <summary>Declares only the options for TLS.</summary>
+    public static Lazy<TlsArguments> Tls(this SubcommandSyntax syntax)
+    {
         Lazy<bool> tls = syntax.Flag("--tls", "Connect with TLS.");
         Lazy<string?>[] paths = [.. Files.Select(file => syntax.Text(file.Name, file.ValueName, file.Description))];
         Lazy<bool> insecure = syntax.Flag("--insecure", "Accept any server certificate.");
         return new(() =>
         {
-            string secret = password.Value ?? DefaultPassword(user.Value, Environment.GetEnvironmentVariable);
-            // Also keep the settings as arguments, so that they can be passed on to another subcommand.
-            List<string> arguments = ["--user", user.Value ?? "", "--password", secret];
+            List<string> arguments = [];
             if (tls.Value)
                 arguments.Add("--tls");
             if (insecure.Value)
                 arguments.Add("--insecure");
 
+            for (int i = 0; i < Files.Length; i++)
+            {
+                if (paths[i].Value is { } path)
+                    arguments.AddRange([Files[i].Name, path]);
+            }
+
+            return new TlsArguments(tls.Value, arguments, [.. paths.Select(path => path.Value).OfType<string>()], Load);
+        });
+
+        Func<string, SslClientAuthenticationOptions>? Load()
+        {
             try
             {
                 ServerOptions options = new(modules: []);
                 for (int i = 0; i < Files.Length; i++)
                 {
                     if (paths[i].Value is { } path)
-                    {
                         options.Table.Find(Files[i].ServerOption)!.Set([path]);
-                        arguments.AddRange([Files[i].Name, path]);
-                    }
                 }
 
-                return new NodeAccess(
-                    user.Value ?? "", secret, tls.Value ? TlsSettings.ForTool(options, insecure.Value) : null)
-                {
-                    Arguments = arguments,
-                };
+                return tls.Value ? TlsSettings.ForTool(options, insecure.Value) : null;
             }
             catch (FormatException exception)
             {
                 throw syntax.Invalid(Files.Aggregate(exception.Message,
                     (text, file) => text.Replace(file.ServerOption, file.Name, StringComparison.Ordinal)));
             }
-        });
+        }
     }
 
     /// <summary>

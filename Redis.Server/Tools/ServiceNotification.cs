@@ -1,19 +1,19 @@
 using System.Net.Sockets;
 using System.Text;
 
-namespace Redis.Server.Runtime;
+namespace Redis.Server.Tools;
 
 /// <summary>
-/// Notifies systemd of the node's state (sd_notify(3), Type=notify). Does nothing unless NOTIFY_SOCKET is set.
+/// Notifies systemd of the process's state (sd_notify(3), Type=notify). Does nothing unless NOTIFY_SOCKET is set.
 /// </summary>
 internal static class ServiceNotification
 {
     public const string SocketVariable = "NOTIFY_SOCKET";
 
-    /// <summary>Reports that the node is listening and has loaded its data.</summary>
+    /// <summary>Reports that the process is listening, and that a node has loaded its data.</summary>
     public static void Ready() => Send("READY=1\nSTATUS=Serving clients");
 
-    /// <summary>Reports that the node is shutting down.</summary>
+    /// <summary>Reports that the process is shutting down.</summary>
     public static void Stopping() => Send("STOPPING=1\nSTATUS=Stopping");
 
     private static void Send(string message)

@@ -1,0 +1,74 @@
+using System.Text;
+
+namespace Redis.Server.Proxy;
+
+/// <summary>The requests and replies that the proxy makes itself.</summary>
+internal static class Frames
+{
+    /// <summary>Takes the place of a call that the proxy answers. Any client may send it in any state.</summary>
+    public static readonly byte[] Health = Request("RAFT.HEALTH");
+
+    /// <summary>A request that every node refuses, which makes an open transaction fail.</summary>
+    public static readonly byte[] Invalid = Request("RAFT.HEALTH", "abort");
+
+    public static readonly byte[] Exec = Request("EXEC");
+    public static readonly byte[] ReplyOn = Request("CLIENT", "REPLY", "ON");
+
+    public static readonly byte[] Ok = "+OK\r\n"u8.ToArray();
+    public static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
+    public static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
+    public static readonly byte[] FlushCache = ">2\r\n$10\r\ninvalidate\r\n_\r\n"u8.ToArray();
+
+    public static readonly byte[] OutcomeUnknown =
+        Error("TIMEOUT outcome unknown: the node did not answer, and the proxy cannot safely resend this request");
+
+    public static readonly byte[] NotServed =
+        Error("TRYAGAIN the node did not answer, and the request has had no effect");
+
+    public static readonly byte[] ReadOvertaken =
+        Error("TRYAGAIN the node did not answer, and a later write of this connection may have changed the result");
+
+    public static readonly byte[] OtherGroup =
+        Error("ERR the key belongs to another shard group: the proxy needs raft.follower-proxy yes on all nodes");
+
+    public static readonly byte[] NoCluster = Error("ERR This instance has cluster support disabled");
+    public static readonly byte[] NoSentinel = Error("ERR unknown command 'SENTINEL', with args beginning with: ");
+    public static readonly byte[] TooManyClients = Error("ERR max number of clients reached");
+
+    public static byte[] Error(string text) => Encoding.Latin1.GetBytes($"-{text}\r\n");
+
+    public static byte[] Request(params IEnumerable<string> words) =>
+        Request([.. words.Select(Encoding.ASCII.GetBytes)]);
+
+    public static byte[] Request(List<byte[]> words)
+    {
+        using RespWriter writer = new();
+        writer.ArrayHeader(words.Count);
+        foreach (byte[] word in words)
+            writer.BulkString(word);
+
+        return writer.Written.ToArray();
+    }
+
+    public static bool IsError(ReadOnlySpan<byte> reply) => reply[0] == '-';
+
+    /// <summary>The length of a frame's first line, with its CR LF.</summary>
+    public static int HeaderLength(ReadOnlySpan<byte> frame) => frame.IndexOf((byte)'\r') + 2;
+
+    /// <summary>The number in a frame's first line.</summary>
+    public static long Count(ReadOnlySpan<byte> frame) =>
+        Numbers.TryParseInteger(frame[1..(HeaderLength(frame) - 2)], out long count) ? count : 0;
+
+    /// <summary>The beginning of a reply's first line, for a message.</summary>
+    public static string Text(ReadOnlySpan<byte> reply) =>
+        Encoding.Latin1.GetString(reply[1..Math.Min(HeaderLength(reply) - 2, 200)]);
+
+    public static void SendArrayHeader(this ILink link, long count)
+    {
+        Span<byte> line = stackalloc byte[24];
+        line[0] = (byte)'*';
+        count.TryFormat(line[1..], out int digits, provider: System.Globalization.CultureInfo.InvariantCulture);
+        "\r\n"u8.CopyTo(line[(1 + digits)..]);
+        link.Send(line[..(digits + 3)]);
+    }
+}

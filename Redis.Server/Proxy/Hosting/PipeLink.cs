@@ -1,0 +1,291 @@
+using System.Buffers;
+using System.Diagnostics.CodeAnalysis;
+using System.IO.Pipelines;
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Proxy;
+
+/// <summary>
+/// A link over a stream, with a pipe in each direction. An idle link holds no buffer. The host's lock guards its state.
+/// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "Cancelling frees the timer of its token source.")]
+internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
+{
+    private const int SegmentSize = 32 * 1024;
+
+    // A peer that sends without end gives up the thread after this many reads, because other links share it.
+    private const int MaxReadsInARow = 16;
+
+    // How long a closed link may take to send its output, and then to see the peer's end. Closing a socket with unread
+    // input resets the connection, which can discard the last replies.
+    private static readonly TimeSpan SendTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Linger = TimeSpan.FromSeconds(5);
+
+    private static readonly StreamPipeReaderOptions InputOptions =
+        new(bufferSize: SegmentSize, leaveOpen: true, useZeroByteReads: true);
+
+    // The session bounds the output. With the inline scheduler, a flush sends on the calling thread.
+    private static readonly PipeOptions OutputOptions = new(readerScheduler: PipeScheduler.Inline,
+        pauseWriterThreshold: 0, resumeWriterThreshold: 0, minimumSegmentSize: SegmentSize,
+        useSynchronizationContext: false);
+
+    private readonly Pipe _output = new(OutputOptions);
+    private readonly CancellationTokenSource _disposal = new();
+    private Socket? _socket = socket;
+    private Stream? _stream;
+    private TaskCompletionSource? _resumed;
+    private long _written;
+    private long _flushed;
+    private long _sent;
+    private bool _hasOutputEnded;
+    private bool _hasSentAll;
+    private bool _hasInputEnded;
+
+    /// <summary>Null once the link is closed.</summary>
+    public ILinkHandler? Handler { get; set; }
+
+    public long Unsent => _hasSentAll ? 0 : _written - Volatile.Read(ref _sent);
+
+    public bool IsPaused
+    {
+        get => _resumed is not null;
+        set
+        {
+            if (value)
+            {
+                _resumed ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            }
+            else
+            {
+                _resumed?.SetResult();
+                _resumed = null;
+            }
+        }
+    }
+
+    public async Task ConnectAsync(NodeDialer dialer, string name, IPEndPoint address)
+    {
+        // The handler must not be called before the link is returned, and a handshake must not hold the lock.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        Socket? connecting = null;
+        try
+        {
+            connecting = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            Stream stream = await dialer.OpenAsync(connecting, name, address, _disposal.Token).ConfigureAwait(false);
+            _socket = connecting;
+            Start(stream);
+        }
+        catch (Exception exception)
+        {
+            connecting?.Dispose();
+            OnInputEnded(exception);
+        }
+    }
+
+    public void Start(Stream stream)
+    {
+        _stream = stream;
+        _disposal.Token.UnsafeRegister(static stream => ((Stream)stream!).Dispose(), stream);
+        _ = SendAsync(stream);
+        _ = ReceiveAsync(stream);
+    }
+
+    public void Send(ReadOnlySpan<byte> bytes)
+    {
+        if (_hasOutputEnded)
+            return;
+
+        _output.Writer.Write(bytes);
+        _written += bytes.Length;
+    }
+
+    public void Flush()
+    {
+        if (_hasOutputEnded || _flushed == _written)
+            return;
+
+        _flushed = _written;
+        ValueTask<FlushResult> flush = _output.Writer.FlushAsync();
+        _ = flush.IsCompleted ? flush.Result : throw new InvalidOperationException("The output has no backpressure.");
+    }
+
+    public void EndOutput()
+    {
+        if (_hasOutputEnded)
+            return;
+
+        _hasOutputEnded = true;
+        _output.Writer.Complete();
+    }
+
+    public void Close()
+    {
+        Handler = null;
+        IsPaused = false;
+        _disposal.CancelAfter(SendTimeout);
+        EndOutput();
+        DisposeIfDone();
+    }
+
+    public void Abort()
+    {
+        Handler = null;
+        IsPaused = false;
+        try
+        {
+            _socket?.LingerState = new LingerOption(enable: true, seconds: 0);
+        }
+        catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
+        {
+            // The connection has ended already.
+        }
+
+        _disposal.Cancel();
+        EndOutput();
+    }
+
+    private static string Describe(Exception failure) => failure switch
+    {
+        AuthenticationException => $"TLS failed: {failure.GetBaseException().Message}",
+        _ => failure.GetBaseException().Message,
+    };
+
+    private void DisposeIfDone()
+    {
+        if (Handler is not null || !_hasSentAll)
+            return;
+
+        // A stream without a socket cannot end only its output.
+        if (_hasInputEnded || _socket is null)
+            _disposal.Cancel();
+        else
+            _disposal.CancelAfter(Linger);
+    }
+
+    private async Task ReceiveAsync(Stream stream)
+    {
+        PipeReader input = PipeReader.Create(stream, InputOptions);
+        Exception? failure = null;
+        try
+        {
+            for (int readsInARow = 0; ; readsInARow++)
+            {
+                ValueTask<ReadResult> read = input.ReadAsync();
+                readsInARow = read.IsCompleted ? readsInARow : 0;
+                ReadResult result = await read.ConfigureAwait(false);
+                Task? resumed = Report(result.Buffer);
+                input.AdvanceTo(result.Buffer.End);
+                if (result.IsCompleted)
+                    break;
+
+                if (resumed is not null)
+                    await resumed.ConfigureAwait(false);
+                else if (readsInARow % MaxReadsInARow == MaxReadsInARow - 1)
+                    await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            }
+        }
+        catch (Exception exception)
+        {
+            failure = exception;
+        }
+
+        await input.CompleteAsync().ConfigureAwait(false);
+        await Task.CompletedTask.ConfigureAwait(host.IsInCore ? ConfigureAwaitOptions.ForceYielding : default);
+        OnInputEnded(failure);
+    }
+
+    /// <summary>Gives bytes to the handler, and returns the end of the pause if it has begun one.</summary>
+    private Task? Report(in ReadOnlySequence<byte> bytes)
+    {
+        using (host.Enter())
+        {
+            try
+            {
+                foreach (ReadOnlyMemory<byte> segment in bytes)
+                {
+                    if (!segment.IsEmpty)
+                        Handler?.OnReceived(segment.Span);
+                }
+            }
+            catch (Exception exception)
+            {
+                host.Logger.LogError(exception, "Internal error in the proxy");
+                throw;
+            }
+
+            return _resumed?.Task;
+        }
+    }
+
+    private void OnInputEnded(Exception? failure)
+    {
+        using (host.Enter())
+        {
+            _hasInputEnded = true;
+            _hasSentAll |= _stream is null;
+            Handler?.OnEnded(failure is null ? null : Describe(failure));
+            DisposeIfDone();
+        }
+    }
+
+    private async Task SendAsync(Stream stream)
+    {
+        host.CountSendingLink(1);
+        Exception? failure = null;
+        try
+        {
+            await CopyOutputAsync(stream).ConfigureAwait(false);
+            if (stream is SslStream secure)
+                await secure.ShutdownAsync().ConfigureAwait(false);
+
+            _socket?.Shutdown(SocketShutdown.Send);
+        }
+        catch (Exception exception)
+        {
+            failure = exception;
+        }
+
+        await Task.CompletedTask.ConfigureAwait(host.IsInCore ? ConfigureAwaitOptions.ForceYielding : default);
+        host.CountSendingLink(-1);
+        using (host.Enter())
+        {
+            EndOutput();
+            _output.Reader.Complete();
+            _hasSentAll = true;
+
+            // An input that is still open reports the failure, after the replies that have arrived.
+            if (failure is not null && _hasInputEnded)
+                Handler?.OnEnded(Describe(failure));
+            else
+                Handler?.OnSent();
+
+            DisposeIfDone();
+        }
+    }
+
+    private async Task CopyOutputAsync(Stream stream)
+    {
+        while (true)
+        {
+            ReadResult result = await _output.Reader.ReadAsync().ConfigureAwait(false);
+            foreach (ReadOnlyMemory<byte> segment in result.Buffer)
+            {
+                await stream.WriteAsync(segment).ConfigureAwait(false);
+                Volatile.Write(ref _sent, _sent + segment.Length);
+                if (!host.IsInCore)
+                {
+                    using (host.Enter())
+                        Handler?.OnSent();
+                }
+            }
+
+            _output.Reader.AdvanceTo(result.Buffer.End);
+            if (result.IsCompleted)
+                return;
+        }
+    }
+}

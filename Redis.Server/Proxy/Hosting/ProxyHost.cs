@@ -1,0 +1,138 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Proxy;
+
+/// <summary>Runs a <see cref="ProxyCore"/> with real time and sockets. One lock gives it one input at a time.</summary>
+internal sealed class ProxyHost : IProxyNetwork, IDisposable
+{
+    // How long a stop waits for clients to take their last replies.
+    private static readonly TimeSpan LastRepliesTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly Lock _lock = new();
+    private readonly ProxyOptions _options;
+    private readonly ProxyCore _core;
+    private readonly Timer _timer;
+    private int _sendingLinks;
+
+    public ProxyHost(ProxyOptions options, ILogger logger)
+    {
+        _options = options;
+        Logger = logger;
+        _core = new ProxyCore(
+            options.Nodes, options.OutageTimeout, RandomNumberGenerator.GetBytes(Tokens.SeedLength), this, logger);
+        _timer = new Timer(_ => Run(Tick), null, TimeSpan.Zero, ProxyCore.TickInterval);
+    }
+
+    public ILogger Logger { get; }
+
+    /// <inheritdoc cref="ProxyCore.IsDown"/>
+    public bool IsDown => _core.IsDown;
+
+    /// <summary>Whether this thread is within a call into the core.</summary>
+    public bool IsInCore => _lock.IsHeldByCurrentThread;
+
+    /// <summary>Serves a client, and takes ownership of its stream.</summary>
+    /// <param name="stream">The connection.</param>
+    /// <param name="socket">The socket that the stream owns; null if it has none.</param>
+    /// <param name="rejection">An error that the client gets instead of being served.</param>
+    public void Accept(Stream stream, Socket? socket, byte[]? rejection = null)
+    {
+        PipeLink link = new(this, socket);
+        using (Enter())
+            link.Handler = _core.Accept(link, rejection);
+
+        link.Start(stream);
+    }
+
+    /// <summary>Settles the calls in flight, for at most the outage timeout, and closes all connections.</summary>
+    public async Task StopAsync()
+    {
+        Run(_core.BeginStop);
+        await PollAsync(() => _core.IsSettled, _options.OutageTimeout).ConfigureAwait(false);
+        Dispose();
+        await PollAsync(() => Volatile.Read(ref _sendingLinks) == 0, LastRepliesTimeout).ConfigureAwait(false);
+    }
+
+    /// <summary>Closes all connections at once.</summary>
+    public void Dispose()
+    {
+        _timer.Dispose();
+        Run(_core.Close);
+    }
+
+    /// <summary>Begins a call into the core. Disposing the result ends it.</summary>
+    public Lock.Scope Enter()
+    {
+        Lock.Scope scope = _lock.EnterScope();
+        _core.SetTime(new Moment(Environment.TickCount64, DateTime.UtcNow.Ticks / TimeSpan.TicksPerMillisecond));
+        return scope;
+    }
+
+    /// <summary>Counts the links whose output has not ended.</summary>
+    public void CountSendingLink(int change) => Interlocked.Add(ref _sendingLinks, change);
+
+    ILink IProxyNetwork.Connect(string host, string ip, int port, ILinkHandler handler)
+    {
+        PipeLink link = new(this, socket: null) { Handler = handler };
+        _ = link.ConnectAsync(_options.Dialer, host, new IPEndPoint(IPAddress.Parse(ip), port));
+        return link;
+    }
+
+    void IProxyNetwork.Resolve(string host, Action<IReadOnlyList<string>, string> onResolved) =>
+        _ = Task.Run(() => ResolveAsync(host, onResolved));
+
+    private async Task ResolveAsync(string host, Action<IReadOnlyList<string>, string> onResolved)
+    {
+        string[] ips = [];
+        string failure = "it has no address";
+        try
+        {
+            IPAddress[] addresses = IPAddress.TryParse(host, out IPAddress? literal)
+                ? [literal] : await Dns.GetHostAddressesAsync(host).ConfigureAwait(false);
+            ips = [.. addresses.Select(static address => address.ToString())];
+        }
+        catch (Exception exception) when (exception is SocketException or ArgumentException)
+        {
+            failure = exception.Message;
+        }
+
+        Run(() => onResolved(ips, failure));
+    }
+
+    private void Tick()
+    {
+        if (!_core.IsClosed)
+            _core.Tick();
+    }
+
+    /// <summary>A bug in the proxy must not end the process, which may be the application's.</summary>
+    private void Run(Action input)
+    {
+        try
+        {
+            using (Enter())
+                input();
+        }
+        catch (Exception exception)
+        {
+            Logger.LogError(exception, "Internal error in the proxy");
+        }
+    }
+
+    private async Task PollAsync(Func<bool> isDone, TimeSpan limit)
+    {
+        for (long end = Environment.TickCount64 + (long)limit.TotalMilliseconds; Environment.TickCount64 < end;)
+        {
+            using (Enter())
+            {
+                if (isDone())
+                    return;
+            }
+
+            await Task.Delay(ProxyCore.TickInterval / 5).ConfigureAwait(false);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+
+namespace Redis.Server.Proxy;
+
+/// <param name="Nodes">The nodes or balancers, the preferred one first.</param>
+internal sealed record ProxyOptions(IReadOnlyList<NodeName> Nodes)
+{
+    public TimeSpan OutageTimeout { get; init; } = ProxyCore.DefaultOutageTimeout;
+
+    public NodeDialer Dialer { get; init; } = new(tls: null);
+}
+
+/// <summary>Opens the connections to nodes.</summary>
+/// <param name="tls">Gives the TLS options for each connection to a host; null for plain TCP.</param>
+internal class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
+{
+    /// <summary>Connects a new socket, and returns a stream that owns it.</summary>
+    public async Task<Stream> OpenAsync(Socket socket, string host, IPEndPoint address, CancellationToken cancellation)
+    {
+        // A blocked command is silent for any time, so only keep-alive notices that the network has dropped its link.
+        socket.NoDelay = true;
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 15);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 3);
+        Stream plain = await ConnectAsync(socket, address, cancellation).ConfigureAwait(false);
+        if (tls is null)
+            return plain;
+
+        SslStream secure = new(plain);
+        try
+        {
+            await secure.AuthenticateAsClientAsync(tls(host), cancellation).ConfigureAwait(false);
+            return secure;
+        }
+        catch
+        {
+            await secure.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    protected virtual async ValueTask<Stream> ConnectAsync(
+        Socket socket, IPEndPoint address, CancellationToken cancellation)
+    {
+        await socket.ConnectAsync(address, cancellation).ConfigureAwait(false);
+        return new NetworkStream(socket, ownsSocket: true);
+    }
+}

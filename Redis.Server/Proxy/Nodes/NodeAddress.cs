@@ -1,0 +1,143 @@
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Proxy;
+
+/// <summary>A node or balancer, as the user has named it.</summary>
+internal readonly record struct NodeName(string Host, int Port)
+{
+    public override string ToString() =>
+        Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
+}
+
+/// <summary>One IP address of a name, with a probe for each node that answers there. A balancer has several.</summary>
+internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : INodeLinkOwner
+{
+    private const int MaxProbes = 16;
+
+    private NodeLink? _dial;
+    private long _dialedAt = -Probe.IdleInterval;
+    private int _dialTimeouts;
+    private string? _loggedFailure;
+
+    public NodeName Name => name;
+
+    public string Ip => ip;
+
+    public List<Probe> Probes { get; } = [];
+
+    public bool IsDialing => _dial is not null;
+
+    public bool IsBalancer => Probes.Count > 1;
+
+    /// <summary>Whether a connection has succeeded or failed.</summary>
+    public bool WasTried => Probes.Count > 0 || _loggedFailure is not null;
+
+    public bool Serves => Probes.Exists(static probe => probe.Serves);
+
+    public bool IsSuspect => Probes.Count == 0 || Probes.Exists(static probe => probe.IsSuspect);
+
+    /// <summary>How long a connection may take. A balancer may have chosen a frozen node, so it gets less.</summary>
+    public static long ConnectTimeout(bool mayBeBalancer, int timeouts) =>
+        (mayBeBalancer ? 400L : 2000L) << Math.Clamp(timeouts - 3, 0, 3);
+
+    /// <summary>
+    /// Returns the probe of the node that has answered on a link. If that node has none that works, the link becomes
+    /// its probe's, and the result is null. No other connection is sure to reach the same node through a balancer.
+    /// </summary>
+    public Probe? FindProbeOrAdopt(NodeLink link)
+    {
+        Probe? probe = Probes.Find(probe => probe.Status.Id == link.Status!.Id);
+        if (probe is { Link: not null, IsSilent: false })
+            return probe;
+
+        // The node answers on a new connection but not on an old one, so the network has lost the old ones.
+        if (probe is { IsSilent: true })
+            Remove(probe);
+
+        if (probe is null || !Probes.Contains(probe))
+        {
+            if (Probes.Count == MaxProbes)
+                Remove(Probes[0]);
+
+            probe = new Probe(core, this, link.Status!);
+            Probes.Add(probe);
+        }
+
+        probe.Adopt(link);
+        _loggedFailure = null;
+        return null;
+    }
+
+    /// <param name="isUrgent">Whether clients wait.</param>
+    /// <param name="seeksOtherNode">Whether a new connection may reach a node that has no probe yet.</param>
+    public void Tick(bool isUrgent, bool seeksOtherNode)
+    {
+        for (int i = Probes.Count - 1; i >= 0; i--)
+        {
+            Probes[i].Tick(isUrgent);
+            if (Probes[i].IsGone && Probes.Count > 1)
+            {
+                core.Nodes.OnAbandoned(this, Probes[i]);
+                Remove(Probes[i]);
+            }
+        }
+
+        long sinceDial = core.Now - _dialedAt;
+        if (_dial is not null && sinceDial > ConnectTimeout(seeksOtherNode, _dialTimeouts))
+        {
+            _dial.Abort();
+            _dialTimeouts++;
+            OnLost(new LinkLoss("it does not answer"));
+        }
+
+        bool needsLink = seeksOtherNode || !Probes.Exists(static probe => probe is { Link: not null, IsSilent: false });
+        if (needsLink && _dial is null && sinceDial >= (isUrgent ? 2 * Probe.UrgentInterval : Probe.IdleInterval))
+            Dial();
+    }
+
+    /// <summary>Finds out at once whether the node has failed, or only this connection.</summary>
+    public void OnProbeLost()
+    {
+        if (_dial is null && core.Now - _dialedAt >= Probe.UrgentInterval)
+            Dial();
+    }
+
+    public void Close()
+    {
+        _dial?.Abort();
+        while (Probes.Count > 0)
+            Remove(Probes[0]);
+    }
+
+    public void OnStatus(NodeLink link, NodeStatus status)
+    {
+        _dial = null;
+        _dialTimeouts = 0;
+        if (FindProbeOrAdopt(link) is not null)
+            link.Close();
+    }
+
+    public void OnLost(LinkLoss loss)
+    {
+        _dial = null;
+        if (loss.Reason != _loggedFailure)
+            core.Logger.LogWarning("Cannot use {Node}: {Reason}", this, loss.Reason);
+
+        _loggedFailure = loss.Reason;
+    }
+
+    public override string ToString() => name.Host == ip ? $"{name}" : $"{name} ({ip})";
+
+    private void Dial()
+    {
+        _dialedAt = core.Now;
+        _dial = new NodeLink(core.Network, this, this);
+    }
+
+    private void Remove(Probe probe)
+    {
+        probe.Drop(probe.Trouble);
+        probe.IsAbandoned = true;
+        Probes.Remove(probe);
+    }
+}

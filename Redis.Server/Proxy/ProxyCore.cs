@@ -1,0 +1,139 @@
+using Microsoft.Extensions.Logging;
+
+namespace Redis.Server.Proxy;
+
+/// <summary>
+/// The client-side proxy, which makes the failure of a node a mere pause for its clients. It gives each write a token
+/// (RAFT.ONCE), keeps each call until it is answered, and resends it to another node if need be.
+/// </summary>
+/// <remarks>
+/// It has no clock, thread or I/O. Its host makes one call at a time, into this class or the handler of a link, calls
+/// <see cref="SetTime"/> before each of them, and calls <see cref="Tick"/> every <see cref="TickInterval"/>.
+/// </remarks>
+internal sealed class ProxyCore
+{
+    public const int MaxClients = 10_000;
+
+    public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(50);
+    public static readonly TimeSpan DefaultOutageTimeout = TimeSpan.FromSeconds(20);
+
+    // A longer gap between two inputs means that the proxy itself has stalled.
+    private const long MaxStep = 250;
+
+    private readonly List<Session> _sessions = [];
+    private int _openSessions;
+
+    /// <param name="nodes">The nodes or balancers, the preferred one first.</param>
+    /// <param name="outageTimeout">How long clients wait while no node serves.</param>
+    /// <param name="tokenSeed"><see cref="Tokens.SeedLength"/> random bytes.</param>
+    /// <param name="network">The network.</param>
+    /// <param name="logger">Gets no password and no value.</param>
+    public ProxyCore(IReadOnlyList<NodeName> nodes, TimeSpan outageTimeout, ReadOnlySpan<byte> tokenSeed,
+        IProxyNetwork network, ILogger logger)
+    {
+        OutageTimeout = (long)outageTimeout.TotalMilliseconds;
+        Network = network;
+        Logger = logger;
+        Nodes = new NodeSelector(this, nodes);
+        Tokens = new Tokens(this, tokenSeed);
+    }
+
+    public IProxyNetwork Network { get; }
+
+    public ILogger Logger { get; }
+
+    public NodeSelector Nodes { get; }
+
+    public Tokens Tokens { get; }
+
+    public long OutageTimeout { get; }
+
+    public Moment Moment { get; private set; }
+
+    /// <summary>The milliseconds for which the proxy has run. Its own stalls do not count.</summary>
+    public long Now { get; private set; }
+
+    /// <summary>Whether no node has served for too long. New connections must then be refused.</summary>
+    public bool IsDown { get; private set; }
+
+    public bool IsStopping { get; private set; }
+
+    public bool IsClosed { get; private set; }
+
+    /// <summary>Whether a stop has nothing left to wait for.</summary>
+    public bool IsSettled => _openSessions == 0 && !(Tokens.HasWork && Nodes.Current is { Serves: true });
+
+    public void SetTime(Moment moment)
+    {
+        Now += Math.Clamp(moment.Monotonic - Moment.Monotonic, 0, MaxStep);
+        Moment = moment;
+    }
+
+    /// <summary>Takes a client's connection, and returns its handler; null if it was closed instead.</summary>
+    /// <param name="client">The connection.</param>
+    /// <param name="rejection">An error that the client gets instead of being served.</param>
+    public ILinkHandler? Accept(ILink client, byte[]? rejection = null)
+    {
+        rejection ??= _openSessions == MaxClients ? Frames.TooManyClients : null;
+        if (IsDown || IsStopping || rejection is not null)
+        {
+            client.Send(rejection);
+            client.Close();
+            return null;
+        }
+
+        Session session = new(this, client);
+        _sessions.Add(session);
+        _openSessions++;
+        session.Tick();
+        return session;
+    }
+
+    public void OnSessionClosed() => _openSessions--;
+
+    public void Tick()
+    {
+        _sessions.RemoveAll(static session => session.IsClosed);
+        bool isSuspect = Nodes.Current is not { IsSuspect: false };
+        bool isUrgent = false;
+        foreach (Session session in _sessions)
+            isUrgent |= session.IsDelayed || (isSuspect && session.IsListening);
+
+        Nodes.Tick(isUrgent && !IsDown);
+        DetectOutage();
+        foreach (Session session in _sessions)
+            session.Tick();
+
+        Tokens.Tick();
+    }
+
+    /// <summary>Takes no more requests, and closes each connection once its calls in flight are settled.</summary>
+    public void BeginStop()
+    {
+        IsStopping = true;
+        foreach (Session session in _sessions)
+            session.SettleAndClose();
+    }
+
+    /// <summary>Closes all connections. Writes in doubt get their error first.</summary>
+    public void Close()
+    {
+        IsStopping = IsClosed = true;
+        foreach (Session session in _sessions)
+            session.GiveUp();
+
+        Tokens.Close();
+        Nodes.Close();
+    }
+
+    private void DetectOutage()
+    {
+        bool isDown = Now - Nodes.ServedAt >= OutageTimeout;
+        if (isDown && !IsDown)
+            Logger.LogWarning("No node has served for {Seconds} s: refusing clients", OutageTimeout / 1000);
+        else if (IsDown && !isDown)
+            Logger.LogInformation("A node serves again: accepting clients");
+
+        IsDown = isDown;
+    }
+}

@@ -1,0 +1,108 @@
+using System.Net.Security;
+using System.Net.Sockets;
+using Microsoft.Extensions.Logging;
+using Redis.Server.Proxy;
+using Redis.Server.Tools.Subcommands;
+
+namespace Redis.Server.Tools.Proxy;
+
+/// <summary>The subcommand <c>proxy</c>, which runs the client-side proxy beside an application.</summary>
+internal static class ProxyCommand
+{
+    private const int DefaultPort = 6379;
+
+    public static Subcommand Subcommand =>
+        new("proxy", "Runs beside an application, and turns the failure of any node into a short pause.", Define);
+
+    private static void Define(SubcommandSyntax syntax)
+    {
+        syntax.Describe("The application connects to it as to a single Redis, and logs in as it would at a node.");
+        Lazy<IReadOnlyList<NodeName[]>> nodes =
+            syntax.Positional("host:port", "The nodes or balancers, the preferred one first.", ParseNodes);
+        Lazy<long?> port = syntax.Number("--port", "port",
+            $"The port for the application; 0 for none. Default: {DefaultPort}.", min: 0, max: ushort.MaxValue);
+        Lazy<IReadOnlyList<string>> bind = syntax.Values("--bind", "address",
+            "An address to listen on. It can be repeated. Default: localhost.", text => text);
+        Lazy<string?> unixSocket = syntax.Text("--unixsocket", "path", "A Unix socket to listen on as well.");
+        Lazy<IReadOnlyList<UnixFileMode>> permissions = syntax.Values("--unixsocketperm", "octal",
+            "The permissions of that socket, such as 770.", ParsePermissions);
+        Lazy<IReadOnlyList<bool>> isProtected = syntax.Values("--protected-mode", "yes|no",
+            "With no, clients of other machines are served too. Default: yes.", ParseYesOrNo);
+        Lazy<long?> outageTimeout = syntax.Number("--outage-timeout", "seconds",
+            $"How long clients wait while no node serves. Default: {ProxyCore.DefaultOutageTimeout.TotalSeconds}.",
+            min: 1, max: ResendRules.TokenLifetime / 1000);
+        Lazy<TlsArguments> tls = syntax.Tls();
+        syntax.Handle(context =>
+        {
+            ProxyListener.Settings listening = new((int)(port.Value ?? DefaultPort), AddressesOf(bind.Value),
+                unixSocket.Value ?? "", permissions.Value is [.., var mode] ? mode : UnixFileMode.None,
+                IsProtected: isProtected.Value is not [.., false]);
+            if (listening is { Port: 0, UnixSocket: "" })
+                throw syntax.Invalid("with --port 0, --unixsocket is needed");
+            if (tls.Value is { IsOn: false, Arguments.Count: > 0 })
+                throw syntax.Invalid($"{tls.Value.Arguments[0]} has no effect without --tls");
+
+            // Only the connections of one loop keep their order.
+            Environment.SetEnvironmentVariable(SocketLoop.CountVariable, "1");
+            ServerOptions logOptions = new(modules: []);
+            using LogSink sink = new(logOptions) { Role = 'P' };
+            using ILoggerFactory loggers = RedisLogProvider.CreateFactory(logOptions, sink);
+            ILogger logger = loggers.CreateLogger("Proxy");
+            Func<string, SslClientAuthenticationOptions>? tlsOptions =
+                tls.Value.IsOn ? new RenewedTls(tls.Value, logger).OptionsFor : null;
+            ProxyOptions options = new([.. nodes.Value.SelectMany(names => names)])
+            {
+                OutageTimeout = outageTimeout.Value is { } seconds
+                    ? TimeSpan.FromSeconds(seconds) : ProxyCore.DefaultOutageTimeout,
+                Dialer = new LoopDialer(tlsOptions),
+            };
+            return context.RunUntilSignal(stop => RunAsync(options, listening, logger, stop).GetAwaiter().GetResult());
+        });
+    }
+
+    private static async Task<int> RunAsync(
+        ProxyOptions options, ProxyListener.Settings listening, ILogger logger, CancellationToken stop)
+    {
+        using ProxyHost host = new(options, logger);
+        try
+        {
+            await new ProxyListener(listening, host, logger).RunAsync(stop).ConfigureAwait(false);
+        }
+        catch (SocketException exception)
+        {
+            logger.LogWarning("{Reason}", exception.Message);
+            return ExitCode.CannotListen;
+        }
+
+        logger.LogInformation("Stopping: settling the calls in flight");
+        ServiceNotification.Stopping();
+        await host.StopAsync().ConfigureAwait(false);
+        return ExitCode.Success;
+    }
+
+    /// <summary>An argument may also be a list with commas, as in a connection string.</summary>
+    private static NodeName[] ParseNodes(string text) =>
+    [
+        .. text.TrimEnd(',').Split(',', StringSplitOptions.TrimEntries).Select(one =>
+            !one.Contains('/', StringComparison.Ordinal) && HostPort.TryParse(one, out string host, out int port)
+                ? new NodeName(host, port) : throw new FormatException("expected host:port")),
+    ];
+
+    private static string[] AddressesOf(IReadOnlyList<string> bind) =>
+    [
+        .. bind.SelectMany(one => one.Split(' ', StringSplitOptions.RemoveEmptyEntries)).DefaultIfEmpty("localhost")
+            .SelectMany(one => one == "localhost" ? ["127.0.0.1", "-::1"] : new[] { one }).Distinct(),
+    ];
+
+    private static bool ParseYesOrNo(string text) => text.ToLowerInvariant() switch
+    {
+        "yes" => true,
+        "no" => false,
+        _ => throw new FormatException("expected yes or no"),
+    };
+
+    private static UnixFileMode ParsePermissions(string text) =>
+        text.Length is 3 or 4 && text.All(digit => digit is >= '0' and <= '7')
+            ? (UnixFileMode)Convert.ToInt32(text, 8)
+            : throw new FormatException("expected an octal number, such as 770");
+}

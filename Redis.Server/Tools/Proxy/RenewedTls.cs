@@ -1,0 +1,83 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
+using Microsoft.Extensions.Logging;
+using Redis.Server.Tools.Subcommands;
+
+namespace Redis.Server.Tools.Proxy;
+
+/// <summary>The proxy's TLS options, which follow changes of their files. Thread-safe.</summary>
+internal sealed class RenewedTls(TlsArguments arguments, ILogger logger)
+{
+    private const long CheckInterval = 1000;
+
+    private readonly Lock _lock = new();
+    private byte[] _contents = Read(arguments.Paths);
+    private Func<string, SslClientAuthenticationOptions> _options = arguments.Load()!;
+    private long _checkedAt = Environment.TickCount64;
+
+    public SslClientAuthenticationOptions OptionsFor(string host)
+    {
+        SslClientAuthenticationOptions options = Current()(host);
+        RemoteCertificateValidationCallback isTrusted = options.RemoteCertificateValidationCallback!;
+
+        // SslStream would only report that a callback has rejected the certificate. The name is not verified.
+        options.RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
+        {
+            SslPolicyErrors relevant = errors & ~SslPolicyErrors.RemoteCertificateNameMismatch;
+            return isTrusted(stream, certificate, chain, errors) || Reject(certificate, chain, relevant);
+        };
+        return options;
+    }
+
+    private static bool Reject(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors) =>
+        throw new AuthenticationException(
+            $"{CertificateCheck.DescribeError(certificate, chain, errors)}; check --cacert");
+
+    private static byte[] Read(IEnumerable<string> paths)
+    {
+        try
+        {
+            return [.. paths.SelectMany(FilesAt).SelectMany(File.ReadAllBytes)];
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return []; // Load names the cause
+        }
+    }
+
+    private static string[] FilesAt(string path) =>
+        Directory.Exists(path) ? [.. Directory.GetFiles(path).Order(StringComparer.Ordinal)] : [path];
+
+    private Func<string, SslClientAuthenticationOptions> Current()
+    {
+        lock (_lock)
+        {
+            if (Environment.TickCount64 - _checkedAt >= CheckInterval)
+            {
+                _checkedAt = Environment.TickCount64;
+                ReloadIfChanged();
+            }
+
+            return _options;
+        }
+    }
+
+    private void ReloadIfChanged()
+    {
+        byte[] contents = Read(arguments.Paths);
+        if (contents.AsSpan().SequenceEqual(_contents))
+            return;
+
+        _contents = contents;
+        try
+        {
+            _options = arguments.Load()!;
+            logger.LogInformation("Loaded the renewed TLS files");
+        }
+        catch (ConfigurationException exception)
+        {
+            logger.LogWarning("The changed TLS files are not used: {Reason}", exception.Message);
+        }
+    }
+}
