@@ -52,22 +52,11 @@ internal static class BlockingListCommands
 
     private static void BLMPop(CommandContext context, CommandArgs args)
     {
-        if (!ListPops.TryParseMultiple(context, args, 2, out ListPops.MultiPopArguments pop)
-            || !TimeoutArgument.TryParse(context, args[1], out long deadline))
+        if (MultiPop.TryParse(context, args, 2, "left"u8, "right"u8, out MultiPop pop)
+            && TimeoutArgument.TryParse(context, args[1], out long deadline))
         {
-            return;
+            pop.PopOrWait(context, args, ListPops.PopWithKey, RedisType.List, deadline);
         }
-
-        for (int i = pop.FirstKey; i < pop.FirstKey + pop.KeyCount; i++)
-        {
-            if (!context.State.Waiting.MayTake(args[i]))
-                continue;
-            if (ListPops.PopWithKey(context, args[i], pop.End, pop.Count) == PopResult.Replied)
-                return;
-        }
-
-        if (!context.State.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.List, deadline))
-            context.Reply.NullArray();
     }
 
     private static void Pop(CommandContext context, CommandArgs args, ListEnd end)

@@ -254,10 +254,8 @@ internal static class ListCommands
 
     private static void LMPop(CommandContext context, CommandArgs args)
     {
-        if (!ListPops.TryParseMultiple(context, args, 1, out ListPops.MultiPopArguments pop))
-            return;
-        if (ListPops.PopFirst(context, args, pop) == PopResult.KeyAbsent)
-            context.Reply.NullArray();
+        if (MultiPop.TryParse(context, args, 1, "left"u8, "right"u8, out MultiPop pop))
+            pop.Pop(context, args, ListPops.PopWithKey);
     }
 
     /// <summary>Parses LEFT or RIGHT. Returns false after replying with an error.</summary>

@@ -17,67 +17,8 @@ internal enum PopResult
 /// <summary>Removes elements from lists: the common part of LPOP, LMOVE, LMPOP and the blocking commands.</summary>
 internal static class ListPops
 {
-    /// <summary>
-    /// The arguments of LMPOP and BLMPOP: the range of keys, the end to pop from, and the maximum count.
-    /// </summary>
-    internal readonly record struct MultiPopArguments(int FirstKey, int KeyCount, ListEnd End, long Count);
-
-    /// <summary>
-    /// Parses "numkeys key … LEFT|RIGHT [COUNT n]" from argument <paramref name="at"/> on; false after an error reply.
-    /// </summary>
-    public static bool TryParseMultiple(CommandContext context, CommandArgs args, int at, out MultiPopArguments pop)
-    {
-        pop = default;
-        if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
-            return false;
-        if (keys >= args.Count - at - 1)
-        {
-            context.Reply.Error(Errors.Syntax);
-            return false;
-        }
-        int endIndex = at + (int)keys + 1;
-        if (!ListCommands.TryParseEnd(context, args[endIndex], out ListEnd end))
-            return false;
-        if (!TryParseCount(context, args, endIndex + 1, out long count))
-            return false;
-        pop = new MultiPopArguments(at + 1, (int)keys, end, count);
-        return true;
-    }
-
-    /// <summary>
-    /// Parses "[COUNT n]" from argument <paramref name="at"/> to the end; false after an error reply.
-    /// </summary>
-    public static bool TryParseCount(CommandContext context, CommandArgs args, int at, out long count)
-    {
-        count = 1;
-        if (args.Count == at)
-            return true;
-        bool isCount = args.Is(at, "count"u8) && at + 1 < args.Count;
-        if (isCount && !context.TryInteger(args[at + 1], 1, long.MaxValue, out count,
-            "ERR count should be greater than 0"u8))
-        {
-            return false;
-        }
-
-        if (isCount && args.Count == at + 2)
-            return true;
-        context.Reply.Error(Errors.Syntax);
-        return false;
-    }
-
-    /// <summary>LMPOP: pops from the first existing list and replies with its key and the elements.</summary>
-    public static PopResult PopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
-    {
-        for (int index = pop.FirstKey; index < pop.FirstKey + pop.KeyCount; index++)
-        {
-            if (PopWithKey(context, args[index], pop.End, pop.Count) == PopResult.Replied)
-                return PopResult.Replied;
-        }
-        return PopResult.KeyAbsent;
-    }
-
-    /// <summary>As <see cref="PopFirst"/> with one key.</summary>
-    public static PopResult PopWithKey(CommandContext context, ReadOnlySpan<byte> key, ListEnd end, long count)
+    /// <summary>LMPOP with one key.</summary>
+    public static PopResult PopWithKey(CommandContext context, ReadOnlySpan<byte> key, MultiPop pop)
     {
         if (!context.TryWrite(key, out QuickList? list))
             return PopResult.Replied;
@@ -85,7 +26,7 @@ internal static class ListPops
             return PopResult.KeyAbsent;
         context.Reply.ArrayHeader(2);
         context.Reply.BulkString(key);
-        PopRange(context, key, list, end, count);
+        PopRange(context, key, list, pop.IsFromBack ? ListEnd.Tail : ListEnd.Head, pop.Count);
         return PopResult.Replied;
     }
 

@@ -30,25 +30,11 @@ internal static class BlockingSortedSetCommands
 
     private static void BZMPop(CommandContext context, CommandArgs args)
     {
-        if (!SortedSetPops.TryParseMultiple(context, args, 2, out SortedSetPops.MultiPopArguments pop)
-            || !TimeoutArgument.TryParse(context, args[1], out long deadline))
+        if (MultiPop.TryParse(context, args, 2, "min"u8, "max"u8, out MultiPop pop)
+            && TimeoutArgument.TryParse(context, args[1], out long deadline))
         {
-            return;
+            pop.PopOrWait(context, args, SortedSetPops.PopWithKey, RedisType.SortedSet, deadline);
         }
-
-        for (int i = pop.FirstKey; i < pop.FirstKey + pop.KeyCount; i++)
-        {
-            // MayTake is false only in entries of release 0.1.0, where a woken command may pop only from the key that
-            // woke it.
-            if (!context.State.Waiting.MayTake(args[i]))
-                continue;
-            if (SortedSetPops.PopWithKey(context, args[i], pop.IsMax, pop.Count) == PopResult.Replied)
-                return;
-        }
-
-        // All sets are empty, so block. Inside MULTI or a script that is not possible; reply as on a timeout.
-        if (!context.State.Waiting.TryWait(args, pop.FirstKey, pop.KeyCount, RedisType.SortedSet, deadline))
-            context.Reply.NullArray();
     }
 
     private static void Pop(CommandContext context, CommandArgs args, bool isMax)

@@ -7,72 +7,28 @@ namespace Redis.Server.Engine.Types;
 /// <summary>Pops members: the common part of ZPOPMIN, ZPOPMAX, ZMPOP and the blocking commands.</summary>
 internal static class SortedSetPops
 {
-    /// <summary>
-    /// The arguments of ZMPOP and BZMPOP: the range of keys, the end to pop from, and the maximum count.
-    /// </summary>
-    internal readonly record struct MultiPopArguments(int FirstKey, int KeyCount, bool IsMax, long Count);
-
     public static void ZPopMin(CommandContext context, CommandArgs args) => Pop(context, args, isMax: false);
 
     public static void ZPopMax(CommandContext context, CommandArgs args) => Pop(context, args, isMax: true);
 
     public static void ZMPop(CommandContext context, CommandArgs args)
     {
-        if (!TryParseMultiple(context, args, 1, out MultiPopArguments pop))
-            return;
-        if (PopFirst(context, args, pop) == PopResult.KeyAbsent)
-            context.Reply.NullArray();
+        if (MultiPop.TryParse(context, args, 1, "min"u8, "max"u8, out MultiPop pop))
+            pop.Pop(context, args, PopWithKey);
     }
 
-    /// <summary>
-    /// Parses "numkeys key … MIN|MAX [COUNT n]" from argument <paramref name="at"/> on; false after an error reply.
-    /// </summary>
-    public static bool TryParseMultiple(CommandContext context, CommandArgs args, int at, out MultiPopArguments pop)
-    {
-        pop = default;
-        if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
-            return false;
-        if (keys >= args.Count - at - 1)
-        {
-            context.Reply.Error(Errors.Syntax);
-            return false;
-        }
-        int endIndex = at + (int)keys + 1; // the MIN or MAX argument
-        bool isMax = args.Is(endIndex, "max"u8);
-        if (!isMax && !args.Is(endIndex, "min"u8))
-        {
-            context.Reply.Error(Errors.Syntax);
-            return false;
-        }
-        if (!ListPops.TryParseCount(context, args, endIndex + 1, out long count))
-            return false;
-        pop = new MultiPopArguments(at + 1, (int)keys, isMax, count);
-        return true;
-    }
-
-    /// <summary>ZMPOP: pops from the first existing sorted set and replies with its key and the members.</summary>
-    public static PopResult PopFirst(CommandContext context, CommandArgs args, MultiPopArguments pop)
-    {
-        for (int index = pop.FirstKey; index < pop.FirstKey + pop.KeyCount; index++)
-        {
-            if (PopWithKey(context, args[index], pop.IsMax, pop.Count) == PopResult.Replied)
-                return PopResult.Replied;
-        }
-        return PopResult.KeyAbsent;
-    }
-
-    /// <summary>As <see cref="PopFirst"/> with one key.</summary>
-    public static PopResult PopWithKey(CommandContext context, ReadOnlySpan<byte> key, bool isMax, long count)
+    /// <summary>ZMPOP with one key.</summary>
+    public static PopResult PopWithKey(CommandContext context, ReadOnlySpan<byte> key, MultiPop pop)
     {
         if (!context.TryWrite(key, out SortedSetValue? set))
             return PopResult.Replied;
         if (set == null)
             return PopResult.KeyAbsent;
-        int popped = (int)Math.Min(count, set.Count);
+        int popped = (int)Math.Min(pop.Count, set.Count);
         context.Reply.ArrayHeader(2);
         context.Reply.BulkString(key);
         context.Reply.ArrayHeader(popped);
-        PopEntries(context, key, set, isMax, popped, isNested: true);
+        PopEntries(context, key, set, pop.IsFromBack, popped, isNested: true);
         return PopResult.Replied;
     }
 
