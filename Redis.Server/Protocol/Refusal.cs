@@ -33,8 +33,12 @@ internal enum RefusalTraits
 /// <summary>
 /// An error reply that says why a request was not served here or now. Within a node, a refusal is passed as this
 /// object. One that arrives as a reply is recognized by <see cref="Parse(ReadOnlySpan{byte})"/>, from its first words.
-/// Other releases rely on those words too, so only the rest of a text may be reworded.
+/// Other releases rely on those words too, so they must not change.
 /// </summary>
+/// <remarks>
+/// The rest of a text is an interface as well. Applications have copies of the hooks in docs/examples/clients, which
+/// tell a refusal from a script's own error by the words after HELD, TIMEOUT, TRYAGAIN and UNBLOCKED.
+/// </remarks>
 internal sealed class Refusal
 {
     private const RefusalTraits Temporary = RefusalTraits.Transient | RefusalTraits.NotLeader;

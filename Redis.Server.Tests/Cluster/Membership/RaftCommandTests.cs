@@ -60,7 +60,7 @@ internal sealed class RaftCommandTests : FreshSimulation
     [TestCase("RAFT.IMPORT 1 2 key value", "ERR not an importing slot")]
     [TestCase("RAFT.SCAN", "ERR wrong number of arguments for 'raft.scan' command")]
     [TestCase("RAFT.SCAN 0 0:16383", "ERR couldn't parse slots")]
-    [TestCase("FAILOVER", "ERR not supported by RedisRaft: ")]
+    [TestCase("FAILOVER", "ERR not supported: ")]
     [TestCase("DEBUG SLEEP 0", "ERR not supported by RedisRaft: ")]
     [TestCase("CONFIG SET raft.id 5",
         "ERR CONFIG SET failed (possibly related to argument 'raft.id') - Configuration change is not allowed after init/join for this parameter")]

@@ -161,7 +161,7 @@ internal sealed class DebugTests() : SingleNode("--enable-debug-command", "local
     {
         using TestClient client = await ConnectAsync();
         Assert.That(await client.AskAsync(line.Split(' ')),
-            Does.Match("^-ERR (not supported by RedisRaft: |RedisRaft doesn't support )."));
+            Does.Match("^-ERR (not supported: |RedisRaft doesn't support )."));
     }
 
     [TestCase("SHUTDOWN ABORT")]

@@ -2,10 +2,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Commands;
 
-/// <summary>
-/// Commands that this server does not support. Their errors begin like those of RedisRaft, the Redis module with which
-/// this server is compatible.
-/// </summary>
+/// <summary>Commands that this server does not support.</summary>
 internal static class RefusedCommands
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
@@ -32,7 +29,7 @@ internal static class RefusedCommands
         string name, int arity, CommandFlags flags, string reason, AclCategories categories = AclCategories.None,
         params IReadOnlyList<KeySpec> keys)
     {
-        string refusal = $"ERR not supported by RedisRaft: {reason}";
+        string refusal = $"ERR not supported: {reason}";
 
         // Setting Refusal rejects the command on arrival, so that inside MULTI it aborts the transaction.
         return new(name, arity, flags, categories, _ => (_, _, reply) => reply.Error(refusal), keys)

@@ -112,6 +112,7 @@ internal sealed class DebugCommands
         return LocalResult.Replied;
     }
 
+    /// <summary>RedisRaft refuses DEBUG too, and programs that were written for it match these first words.</summary>
     private string? RefusalOf(ClientConnection client) =>
         client.IsAllowedBy(_node.Options.Debug.Access)
             ? null
@@ -127,7 +128,7 @@ internal sealed class DebugCommands
     });
 
     private static Subcommand Refused(string reason) =>
-        new(2, int.MaxValue, Immediate((_, _, reply) => reply.Error($"ERR not supported by RedisRaft: {reason}")));
+        new(2, int.MaxValue, Immediate((_, _, reply) => reply.Error($"ERR not supported: {reason}")));
 
     /// <summary>Replies OK and does nothing, for subcommands that have no meaning here.</summary>
     private static void Ignore(ClientConnection client, CommandArgs args, RespWriter reply) =>
@@ -221,7 +222,7 @@ internal sealed class DebugCommands
 
         if (!savesFirst)
         {
-            reply.Error("ERR not supported by RedisRaft: only this node would have the data of the older file"u8);
+            reply.Error("ERR not supported: only this node would have the data of the older file"u8);
         }
         else if (_node.Group.RefusalFor(Need.Member) is { } notRunning)
         {
