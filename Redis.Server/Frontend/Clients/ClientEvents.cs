@@ -70,7 +70,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             if (logins.IsEndedBy(user, IsObserver(client), protectedSince))
                 client.End(ConnectionState.Killed);
             else if (client.Session.User == user && HasForbiddenSubscription(client, user))
-                logins.IsSilenced = true;
+                logins.Silence();
         }
 
         // The time of a lock-out is set after this event, and a client may be owed the reply to its own ACL DELUSER.

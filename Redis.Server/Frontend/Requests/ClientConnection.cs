@@ -347,7 +347,7 @@ internal sealed class ClientConnection
     {
         Affinity.Require(ThreadRole.Apply);
         Lifecycle.TryBecome(ConnectionState.Closing); // first, or a request could begin as the default user
-        Session.Logins.IsSilenced = true;
+        Session.Logins.Silence();
         Session.Logins.LogOut();
         _ = KillAfterGraceAsync(Task.CompletedTask);
         Lifecycle.EndStream(ConnectionState.Closing);

@@ -23,8 +23,8 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     private volatile LoginState _state;
     private bool _awaitsBarrier;
 
-    /// <summary>Changed only by <see cref="ConnectionLogins"/>. Thread-safe.</summary>
-    public LoginState State { get => _state; set => _state = value; }
+    /// <summary>Thread-safe.</summary>
+    public LoginState State { get => _state; init => _state = value; }
 
     public bool IsUnconfirmed => State == LoginState.Unconfirmed;
 
@@ -37,6 +37,8 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     public bool IsStillValid => User.Rights.Accepts(Password);
 
     public void Confirm() => Interlocked.CompareExchange(ref _state, LoginState.Confirmed, LoginState.Unconfirmed);
+
+    public void LogOut() => _state = LoginState.LoggedOut;
 
     /// <summary>False if a barrier that will decide this login has already begun. Thread-safe.</summary>
     public bool TryAwaitBarrier() => !Interlocked.Exchange(ref _awaitsBarrier, true);

@@ -37,7 +37,8 @@ internal enum LoginVerdict : byte
 /// confirms it. As in Redis, a confirmed login outlives its password, but not its user.
 /// <para>
 /// There are two exceptions, so that an operator can recover a node. If no barrier can pass, an unconfirmed login is
-/// served stale reads, SYNC and MONITOR. Credentials that match only the nodes' options are confirmed at once.
+/// served stale reads and the commands about its node, such as CONFIG, SYNC and MONITOR. Credentials that match only
+/// the nodes' options are confirmed at once.
 /// </para>
 /// </remarks>
 internal sealed class ConnectionLogins(UserDirectory users)
@@ -58,7 +59,7 @@ internal sealed class ConnectionLogins(UserDirectory users)
     public AclUser? PeerUser { get; private set; }
 
     /// <summary>Whether a change of its user ends the connection. It then gets no further push.</summary>
-    public bool IsSilenced { get; set; }
+    public bool IsSilenced { get; private set; }
 
     public bool IsLoggedIn => Current.State != LoginState.LoggedOut;
 
@@ -76,6 +77,8 @@ internal sealed class ConnectionLogins(UserDirectory users)
             LoginUse.Request => isLoggedOut, // the pipeline closes the connection of a deleted user
             LoginUse.Subscription =>
                 isLoggedOut || IsSilenced || login.User.IsDeleted || IsLockedOut(login) || IsRevoked(login),
+
+            // A push does not check the password, because ClientEvents ends an observer in the entry that revokes it.
             _ => IsSilenced || login.User.IsDeleted || IsLockedOut(login) || HasEarlierLockOut(),
         };
         return isRefused ? LoginVerdict.Refused
@@ -178,8 +181,10 @@ internal sealed class ConnectionLogins(UserDirectory users)
     public void LogOutIfLockedOut()
     {
         if (IsLockedOut(Current))
-            Current.State = LoginState.LoggedOut;
+            Current.LogOut();
     }
+
+    public void Silence() => IsSilenced = true;
 
     public void LogOut() => Current = users.Anonymous;
 
