@@ -56,11 +56,17 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
         });
     }
 
+    /// <summary>Enters a line at a node, and returns its answer.</summary>
+    public string? Ask(int node, string line)
+    {
+        _nodes[node]!.StandardInput.WriteLine(line);
+        return Answer(node);
+    }
+
     /// <summary>Enters a line at a node, and throws unless it gives the expected answer.</summary>
     public void Ask(int node, string line, string expected)
     {
-        _nodes[node]!.StandardInput.WriteLine(line);
-        string? answer = Answer(node);
+        string? answer = Ask(node, line);
         if (answer != expected)
             throw new InvalidOperationException($"Node {node} was told '{line}' and answered '{answer}' instead of '{expected}'.");
     }

@@ -29,7 +29,7 @@ public sealed class DeployTests
         for (int step = 0, sum = 0; step <= 6; step++)
         {
             for (int node = 0; node < 3; node++)
-                nodes.Ask(node, "", $"{++sum}");
+                Assert.That(nodes.Ask(node, ""), Is.EqualTo($"{++sum}"), $"node {node} at step {step}");
 
             if (step < 6)
                 nodes.Start(step % 3, [.. program, step < 3 ? "2" : "1"]);

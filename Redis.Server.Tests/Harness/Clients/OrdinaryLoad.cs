@@ -21,6 +21,9 @@ internal sealed class OrdinaryLoad(Random random, long maxMemory)
         yield return [Loop(Elements, "'sadd', 'set', 'member' .. i")];
         yield return [Loop(Elements, "'geoadd', 'places', 1, 1 + i / 1e6, i")];
         yield return [Loop(Elements, "'set', 'cache:' .. redis.sha1hex(i), 1")];
+
+        // "text" is copied, so it stays below a tenth of maxmemory. "log" is only changed in place, and is larger.
+        // LCS needs a table of the square of the length of "short", four bytes a cell, which takes a sixth.
         yield return [new("SETRANGE", "text", $"{maxMemory / 11}", "x")];
         yield return [new("SETRANGE", "log", $"{maxMemory / 7}", "x")];
         yield return [new("SETRANGE", "short", $"{(int)Math.Sqrt(maxMemory / 24)}", "x")];
