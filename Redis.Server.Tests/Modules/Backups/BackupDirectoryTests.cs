@@ -124,7 +124,7 @@ internal sealed class BackupDirectoryTests : IDisposable
     {
         File.WriteAllText(_directory[Name + suffix], "other");
 
-        Assert.Throws<IOException>(() => new BackupDirectory(_directory.Path).Put(Name, _ => { }, _ => { }));
+        Assert.Throws<NameTakenException>(() => new BackupDirectory(_directory.Path).Put(Name, _ => { }, _ => { }));
         Assert.That(Names.Select(name => (name, File.ReadAllText(_directory[name]))),
             Is.EqualTo(new[] { (Name + suffix, "other") }));
     }

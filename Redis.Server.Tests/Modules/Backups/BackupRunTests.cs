@@ -35,6 +35,28 @@ internal sealed class BackupRunTests : FreshSimulation
         Assert.That(used.Select(name => Cluster.Store.Files[name + suffix]), Is.All.Empty);
     }
 
+    [TestCase(1, true)]
+    [TestCase(4, true)]
+    [TestCase(int.MaxValue, false)]
+    public void ABackupWhoseNameIsTakenMeanwhile_StartsAgainWithANewOne(int rivals, bool succeeds)
+    {
+        List<string> taken = [];
+        Cluster.Store.Writing = (name, _) =>
+        {
+            if (taken.Count == rivals)
+                return;
+
+            taken.Add(name);
+            Cluster.Store.Files[name] = [];
+            throw new NameTakenException(name);
+        };
+
+        Assert.That(BackUp(), succeeds ? Is.Null : Does.EndWith("already exists"));
+        Assert.That(taken, Is.Unique);
+        Assert.That(Backups.Except(taken).Count(), Is.EqualTo(succeeds ? 1 : 0));
+        Assert.That(taken.Select(name => Cluster.Store.Files[name]), Is.All.Empty);
+    }
+
     [Test]
     public void ABackupThatTheStoreHasDamaged_Fails_IsNotRecorded_AndReplacesNoOlderOne()
     {

@@ -32,7 +32,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         {
             // Created outside the try block: if the file exists already, another process is writing it, and the catch
             // block must not delete it.
-            FileStream file = Create(unfinished);
+            FileStream file = Reserve(name);
             string written = unfinished;
             try
             {
@@ -108,6 +108,29 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         {
             throw new IOException(exception.Message, exception);
         }
+    }
+
+    /// <summary>Creates the unfinished file, which keeps other processes from using the name.</summary>
+    private FileStream Reserve(string name)
+    {
+        string path = Path.Combine(directory, name);
+        string unfinished = path + BackupName.Unfinished;
+        FileStream file;
+        try
+        {
+            file = Create(unfinished);
+        }
+        catch (IOException) when (File.Exists(unfinished) || File.Exists(path))
+        {
+            throw new NameTakenException(name);
+        }
+
+        if (!File.Exists(path))
+            return file;
+
+        file.Dispose();
+        File.Delete(unfinished);
+        throw new NameTakenException(name);
     }
 
     private IEnumerable<string> Names(string pattern) =>

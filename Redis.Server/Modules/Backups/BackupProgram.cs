@@ -47,7 +47,13 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         // verified.
         string? marker = BackupName.IsBackup(name) ? name + BackupName.Unfinished : null;
         if (marker is not null)
+        {
+            // A program would replace another process's backup, and the failure of either would then delete both.
+            if (ListsAny(name, marker) == true)
+                throw new NameTakenException(name);
+
             RunPut(marker, _ => { });
+        }
 
         try
         {
@@ -57,7 +63,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         catch
         {
             // Keep the marker unless the bad file is known to be gone.
-            bool isGone = TryDelete(name) || IsAbsent(name);
+            bool isGone = TryDelete(name) || ListsAny(name) == false;
             if (isGone && marker is not null)
                 TryDelete(marker);
 
@@ -135,15 +141,16 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
     }
 
-    private bool IsAbsent(string name)
+    /// <summary>Null if the program cannot list its files.</summary>
+    private bool? ListsAny(params string[] wanted)
     {
         try
         {
-            return !List(names => names.Contains(name));
+            return List(names => names.Any(wanted.Contains));
         }
         catch (IOException)
         {
-            return false;
+            return null;
         }
     }
 

@@ -15,6 +15,9 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     // A node may fail while its snapshot is being read, or the store may be full.
     private const int MaxAttempts = 3;
 
+    // Of the backups that begin in the same second, one gets the name, and the others start again.
+    private const int MaxNames = 10;
+
     // If keys move during the snapshots, one slow attempt can use up MigrationTimeout. So this many may end after it.
     private const int MaxAttemptsAfterTimeout = 3;
 
@@ -65,7 +68,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
         {
             try
             {
-                return Write(check);
+                return WriteUnderFreeName(check);
             }
             catch (BrokenReplyException) when (stop.IsCancellationRequested)
             {
@@ -83,6 +86,21 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             catch (InvalidDataException exception)
             {
                 throw new IOException($"the stored backup fails verification: {exception.Message}", exception);
+            }
+        }
+    }
+
+    private (string Name, BackupContents Contents) WriteUnderFreeName(BackupCheck check)
+    {
+        for (int names = 1; ; names++)
+        {
+            try
+            {
+                return Write(check);
+            }
+            catch (NameTakenException exception) when (names < MaxNames)
+            {
+                output($"{exception.Message}: starting again with a new name");
             }
         }
     }

@@ -1,5 +1,8 @@
 namespace Redis.Server.Modules.Backups;
 
+/// <summary>Another process has stored a file of that name, or is writing it. That file is unharmed.</summary>
+internal sealed class NameTakenException(string name) : IOException($"{name} already exists");
+
 /// <summary>A flat collection of named files that holds backups and the log archive.</summary>
 internal interface IBackupStore
 {
@@ -22,6 +25,7 @@ internal interface IBackupStore
     /// <param name="write">Writes the contents.</param>
     /// <param name="check">Reads the stored contents, and throws if they are corrupt. It may run on another thread
     /// while they are written, and is then repeated if it throws.</param>
+    /// <exception cref="NameTakenException">The name is in use, and the store can tell.</exception>
     /// <exception cref="IOException">The file could not be written.</exception>
     void Put(string name, Action<Stream> write, Action<Stream> check);
 

@@ -60,6 +60,19 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         Assert.That(await One.DigestAsync(), Is.EqualTo(digest));
     }
 
+    [Test]
+    public void TheFileOfAnotherWriter_IsNeitherReplacedNorDeleted([Values("", BackupName.Unfinished)] string suffix)
+    {
+        const string Name = "redis-raft-20260101T000000Z.tar";
+        File.WriteAllText(Path.Combine(_directory, Name + suffix), "other");
+        string program = Write("program",
+            $"cd {_directory}\ncase $1 in\nput) cat > $2 ;;\nget) cat $2 ;;\nlist) ls ;;\ndelete) rm $2 ;;\nesac");
+        BackupProgram store = new(program, TimeSpan.FromSeconds(30), default);
+
+        Assert.Throws<NameTakenException>(() => store.Put(Name, _ => { }, _ => { }));
+        Assert.That(Directory.GetFiles(_directory, "redis-raft-*").Select(File.ReadAllText), Is.EqualTo(["other"]));
+    }
+
     [TestCase("cat > /dev/null; echo 'the bucket is gone' >&2; exit 3", "ended with exit code 3: the bucket is gone")]
     [TestCase("exit 0", "ended with exit code 0")]
     [TestCase("exec sleep 60", "made no progress for 1 s, and was killed", "1")]
