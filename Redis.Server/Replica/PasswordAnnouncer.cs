@@ -26,8 +26,7 @@ internal sealed class PasswordAnnouncer(
         get
         {
             bool hasPeers = Announced.Members.Length > 1 || context.State.Slots is not null;
-            bool usesRequirePass = options.Raft is { ClusterUser: AclUser.DefaultName, ClusterPassword.Length: 0 };
-            return IsRestoring && hasPeers && usesRequirePass ? users.RequirePassHash ?? "" : "";
+            return IsRestoring && hasPeers ? users.PeerPasswordHash(options.Raft) : "";
         }
     }
 

@@ -139,6 +139,68 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    public void AnUnsavedRequirePass_EndsWithARestartOfAllNodes_AndASavedOneIsStored(
+        [Values] bool isSetBeforeTheRule, [Values] bool isSaved)
+    {
+        Start(2, "", options: "");
+        if (!isSetBeforeTheRule)
+            Administer("ACL SETUSER default -flushall");
+
+        AskAll("CONFIG SET requirepass new");
+        Administer("ACL SETUSER default -flushdb");
+        if (isSaved)
+            AskAll("CONFIG REWRITE");
+
+        AskAll("SAVE");
+        Assert.That(Accepted("default"), Is.All.EqualTo("new"));
+        Assert.That(Warnings(), Is.All.Empty);
+        ReplicatedUsers.Of(Cluster[1].Server.Context).TryFind("default", out AclRights? stored);
+        Assert.That(stored!.NeedsNoPassword, Is.EqualTo(!isSaved));
+
+        Cluster.Nodes.ToList().ForEach(node => node.Crash());
+        Cluster.Nodes.ToList().ForEach(node => node.Start());
+        Cluster.RunFor(5000);
+        Administer("SET k v");
+        Assert.That(Cluster[1].Call("GET k"), isSaved ? Does.StartWith("-NOAUTH") : Is.EqualTo("v"));
+    }
+
+    [Test]
+    public void ANodeWithoutThePasswordOfTheOthers_IsNotReady_AndSaysWhatToPutBack([Values] bool hasSnapshot)
+    {
+        Start(3, "requirepass old", options: "");
+        Administer("ACL SETUSER default -flushall");
+        if (hasSnapshot)
+            AskAll("SAVE");
+
+        File.WriteAllText(Cluster[3].ConfigFile!, "");
+        Cluster[3].Restart();
+        Cluster.RunFor(5000);
+        Assert.That(Cluster[3].Call("RAFT.HEALTH"), Does.Contain("starting"));
+        Assert.That(Cluster[3].Warnings, Has.Some.Contains("Put requirepass or raft.cluster-password back"));
+        Assert.That(Cluster[1].Call("RAFT.HEALTH"), Is.EqualTo("leader ready"));
+
+        Restart(Cluster[3], "requirepass old");
+        Cluster.RunFor(2000);
+        Assert.That(Cluster[3].Call("RAFT.HEALTH"), Is.EqualTo("follower ready"));
+    }
+
+    [Test]
+    public void EmptyingAnEmptyRequirePass_IsRefused_WhileTheGroupStoresAPassword(
+        [Values("-flushall", ">old")] string rule)
+    {
+        Start(2, "requirepass old");
+        Administer($"ACL SETUSER default {rule}");
+        RestartAll("");
+        Assert.That(Cluster.Nodes.Select(node => Ask(node, "CONFIG SET timeout 9 RequirePass \"\"")),
+            Is.All.EndsWith("ACL SETUSER default nopass"));
+        Assert.That(Accepted("default"), Is.All.EqualTo("old"));
+
+        Administer("ACL SETUSER default nopass");
+        AskAll("CONFIG SET requirepass \"\"");
+        Assert.That(Cluster[2].Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    [Test]
     public void ARequirePassThatResetPassHasRevoked_IsRefusedByANewNodeWithTheRewrittenFile()
     {
         Start(1, "requirepass old");
@@ -354,6 +416,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
             $"RAFT.RESTORE END {id}");
         Cluster.RunFor(100);
     }
+
+    private void AskAll(string request) =>
+        Assert.That(Cluster.Nodes.Select(node => Ask(node, request)).ToList(), Is.All.EqualTo("OK"));
 
     private void Administer(params string[] requests) =>
         Assert.That(Array.ConvertAll(requests, request => Ask(Cluster.Leader, request)), Has.None.StartsWith("-"));

@@ -13,4 +13,18 @@ internal sealed class AccessModelTests
         Assert.That(served, Is.Positive);
         Assert.That(refused, Is.Positive);
     }
+
+    /// <summary>Some faults show in only one seed of fifteen.</summary>
+    [Test]
+    [LongInGate]
+    public void TheModelOfUsers_Holds_ForAHundredSeeds([Values(100, 125, 150, 175)] int first)
+    {
+        foreach (int seed in Enumerable.Range(first, 25))
+            Assert.That(() => AccessRun.Run(seed), Throws.Nothing, $"seed {seed}");
+    }
+
+    [Test]
+    [LongInGate(DefaultCases = 2)]
+    public void NodesThatRestartWithTheirFiles_ElectALeader_AndDemandTheSavedPassword([Range(1, 20)] int seed) =>
+        Assert.That(() => NodeLoginRun.Run(seed), Throws.Nothing);
 }

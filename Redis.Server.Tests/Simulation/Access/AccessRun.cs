@@ -65,7 +65,9 @@ internal sealed class AccessRun : IDisposable
         {
             try
             {
-                Run(seed, length.IsTrace ? output.WriteLine : null);
+                Action<string>? trace = length.IsTrace ? output.WriteLine : null;
+                Run(seed, trace);
+                NodeLoginRun.Run(seed, trace);
             }
             catch (SimulationException failure)
             {

@@ -98,8 +98,9 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     public LocalResult Set(
         ClientConnection client, List<(string Name, string Value)> pairs, RespWriter reply, bool mayWait)
     {
-        // Whether change-stream may be set depends on the group's state, so it is checked before any value is stored.
-        string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context))
+        // These refusals depend on the group's state, so they are checked before any value is stored.
+        string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context)
+                ?? ConfiguredUsers.CheckRemoval(users, pair.Name, pair.Value))
             .FirstOrDefault(error => error is not null);
         if (refusal is not null)
             return reply.Fail(ByteText.Encode(refusal));

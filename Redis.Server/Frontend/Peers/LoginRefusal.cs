@@ -11,8 +11,17 @@ internal static class LoginRefusal
     /// <summary>
     /// If the reply is a login error, appends advice on which options to check. Other replies are returned unchanged.
     /// </summary>
-    public static string Explain(string reply) => IsLoginError(reply)
-        ? $"{reply.TrimEnd('.')}: set raft.cluster-password, and raft.cluster-user if there is one, to the same "
-            + "value on all nodes"
-        : reply;
+    public static string Explain(string reply)
+    {
+        const string SameLogin =
+            "set raft.cluster-password, and raft.cluster-user if there is one, to the same value on all nodes";
+        if (!IsLoginError(reply))
+            return reply;
+
+        // A node gets NOAUTH only if it has sent no login.
+        return reply.StartsWith("NOAUTH", StringComparison.Ordinal)
+            ? $"{reply.TrimEnd('.')}: this node has no password to log in with. Put requirepass or "
+                + $"raft.cluster-password back into its configuration, or {SameLogin}"
+            : $"{reply.TrimEnd('.')}: {SameLogin}";
+    }
 }

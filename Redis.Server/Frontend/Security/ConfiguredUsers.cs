@@ -12,6 +12,9 @@ internal static class ConfiguredUsers
         "Configuring Redis with users defined in redis.conf and at the same setting an ACL file path is invalid. This setup is very likely to " +
         "lead to configuration errors and security holes, please define either an ACL file or declare users directly in your redis.conf, but not both.";
 
+    private const string StoredPasswordError =
+        "ACL SETUSER has made the default user replicated: change its password with ACL SETUSER default";
+
     /// <exception cref="ConfigurationException">
     /// A rule is invalid, or both an aclfile and user directives are configured.
     /// </exception>
@@ -32,6 +35,7 @@ internal static class ConfiguredUsers
         refusals.ThrowIfAny();
         users.SetLocal(UserDirectory.DefaultName, WithRequirePass(users, users.Default.Name, users.Default.Rights));
         users.MarkSaved(users.All);
+        users.MarkRequirePassSaved();
 
         if (users.UsesFile)
         {
@@ -55,12 +59,23 @@ internal static class ConfiguredUsers
     {
         Option requirePass = options.Table.Find("requirepass")!;
         options.Table.OnApply(option => option == requirePass, _ => WouldIgnoreRequirePass(users, options)
-            ? "ACL SETUSER has made the default user replicated: change its password with ACL SETUSER default" : null);
+            ? StoredPasswordError : null);
         options.Table.Changed += option =>
         {
             if (option == requirePass)
                 users.SetDefaultPassword(options.Security.RequirePass);
         };
+    }
+
+    /// <summary>
+    /// The error for a CONFIG SET that empties an empty requirepass while the group stores a password; otherwise null.
+    /// The option would not change, so no callback would run, and OK would falsely confirm a removal.
+    /// </summary>
+    public static string? CheckRemoval(UserDirectory users, string option, string value)
+    {
+        bool removes = value.Length == 0 && option.Equals("requirepass", StringComparison.OrdinalIgnoreCase);
+        return removes && users.RequirePassHash is null && users.DemandsStoredPassword
+            ? OptionTable.Failed(option, $"{StoredPasswordError} nopass") : null;
     }
 
     /// <summary>
@@ -93,9 +108,17 @@ internal static class ConfiguredUsers
     public static string? Rewrite(
         UserDirectory users, ServerOptions options, bool mayBeStale, bool writesDefaults = false)
     {
-        if (mayBeStale || users.UsesFile || options.ConfigFile is null)
-            return ConfigRewrite.Write(options, userLines: null, writesDefaults);
+        string? refusal = mayBeStale || users.UsesFile || options.ConfigFile is null
+            ? ConfigRewrite.Write(options, userLines: null, writesDefaults)
+            : RewriteWithUsers(users, options, writesDefaults);
+        if (refusal is null)
+            users.MarkRequirePassSaved();
 
+        return refusal;
+    }
+
+    private static string? RewriteWithUsers(UserDirectory users, ServerOptions options, bool writesDefaults)
+    {
         // A user may be defined only once, so those of included files and of the command line are left out.
         ServerOptions next = options.Configured?.TryRead() ?? options;
         List<Directive> elsewhere = next.Security.Users.FindAll(line => line.Source != options.ConfigFile);

@@ -35,6 +35,9 @@ internal sealed class UserDirectory
     // CONFIG SET has emptied requirepass, but the default user still inherits stored passwords.
     private bool _isRemovingPassword;
 
+    // Whether the next start would find no password for the default user.
+    private bool _isDefaultOpenInFiles;
+
     public UserDirectory(CommandTable table, SecuritySection options)
     {
         Table = table;
@@ -119,6 +122,23 @@ internal sealed class UserDirectory
     public string? RequirePassHash =>
         _options.RequirePass is { Length: > 0 } password ? AclPassword.Hash(ByteText.Encode(password)) : null;
 
+    /// <summary>
+    /// Whether the default user has a password that no file has. The group must not store it in place of "nopass",
+    /// because restarted nodes would then demand it, but not know it for their own logins.
+    /// </summary>
+    public bool HasUnsavedPassword => _isDefaultOpenInFiles && FindLocal(DefaultName) is { Passwords.Count: > 0 };
+
+    /// <summary>Whether the default user's password is one that emptying requirepass has not begun to remove.</summary>
+    public bool DemandsStoredPassword =>
+        IsReplicated(DefaultName) && Default.Rights.Passwords.Count > 0 && !_isRemovingPassword;
+
+    /// <summary>Records that the files have the present requirepass.</summary>
+    public void MarkRequirePassSaved() => _isDefaultOpenInFiles = FindLocal(DefaultName)!.NeedsNoPassword;
+
+    /// <summary>The hash with which this node logs in to others, if that is requirepass; otherwise empty.</summary>
+    public string PeerPasswordHash(RaftSection raft) =>
+        raft is { ClusterUser: DefaultName, ClusterPassword.Length: 0 } ? RequirePassHash ?? "" : "";
+
     /// <summary>Records that the files have the effective rights of these users.</summary>
     public void MarkSaved(IEnumerable<AclUser> users)
     {
@@ -161,12 +181,16 @@ internal sealed class UserDirectory
     /// <summary>The local users that the log has too, for <see cref="MemberPasswords"/>.</summary>
     public IEnumerable<(string Name, IReadOnlyList<string> Hashes)> Announcement()
     {
+        Replicated.TryFind(DefaultName, out AclRights? stored);
+        bool withholdsPassword = HasUnsavedPassword && stored is { NeedsNoPassword: true };
         foreach ((string name, _) in LocalUsers.Where(local => IsReplicated(local.Name)))
         {
             IReadOnlyList<string> hashes = Replicated.InheritsPasswords(name) ? ConfiguredPasswordsOf(name) : [];
-            if (name == DefaultName && _isRemovingPassword)
+            if (name != DefaultName)
+                yield return (name, hashes);
+            else if (_isRemovingPassword)
                 yield return (name, [MemberPasswords.NoPassword]);
-            else if (name != DefaultName || hashes.Count > 0) // every node has the default user
+            else if (hashes.Count > 0 && !withholdsPassword) // every node has the default user
                 yield return (name, hashes);
         }
     }

@@ -154,6 +154,12 @@ internal sealed class UserEntries(UserDirectory users)
         if (users.Replicated.InheritsPasswords(name))
             localRights = localRights?.WithPasswords(users.ConfiguredPasswordsOf(name));
 
+        // While the user inherits, each node goes on demanding its own password, so the entry need not store it.
+        bool inherits = groupVersion >= GroupVersion.CurrentPasswords
+            && !Array.Exists(AclText.Decode(args, ClientRulesAt), AclRules.ChangesPasswords);
+        if (inherits && name == UserDirectory.DefaultName && users.HasUnsavedPassword)
+            localRights = localRights?.WithCredentials([], isOpen: true);
+
         string localRules = localRights is null ? "" : AclText.Rules(localRights, groupVersion);
         List<byte[]> words =
         [

@@ -40,7 +40,12 @@ internal sealed class AccessWarnings(ModuleContext node, ILogger logger)
             return null;
 
         if (!AcceptsAny(node, node.Options.PeerLogins))
-            return $"A restart would lock this node out, because the nodes' user no longer accepts its login: {Cure}";
+        {
+            string putBack = node.Options.PeerCredentials is null ? ", or put a removed requirepass back" : "";
+            return "A restart would lock this node out, because the nodes' user no longer accepts its login: "
+                + Cure + putBack;
+        }
+
         if (node.Status.RefusingMembers is [int member, ..])
             return $"A restart would lock this node out, because node {member} refuses its password: {Cure}";
         if (node.Options.Configured is not { } configured || AcceptsAny(node, configured.PeerLogins))
