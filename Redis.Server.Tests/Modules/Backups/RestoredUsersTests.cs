@@ -80,6 +80,6 @@ internal sealed class RestoredUsersTests
 
         await node.AskAsync("ACL", "SETUSER", "admin", "on", ">secret", "~*", "+@all");
         Assert.That(await RestoreAsync("--user", "admin", "--password", "secret"),
-            Does.Contain("users are now as in the backup").And.Contain("restored in"));
+            Does.Contain("the backup's users are restored").And.Contain("restored in"));
     }
 }

@@ -260,10 +260,49 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         // Earlier releases apply this entry too.
         Dictionary<string, ReplicatedUser> restored = ParseUsers(extras, Version(), narrowed: []);
         if (Version() >= GroupVersion.RetiredPasswords)
-            KeepPresentPasswords(restored);
+            KeepPresentPasswords(restored, LocksOutPeers(restored, Announced.PeerPasswords));
 
         ReplaceAllUsers(restored, EntryTime());
         UpdateLockedAtAndRevision();
+    }
+
+    /// <summary>The users as text for <see cref="Foresee"/>: the values of two fields of a snapshot.</summary>
+    public byte[][] Export()
+    {
+        RdbExtras extras = [];
+        SaveUsers(extras);
+        return [extras.Find(UsersField) ?? [], extras.Find(InheritingField) ?? []];
+    }
+
+    /// <summary>The users that <see cref="RestoreBackup"/> would not take from a backup. It changes nothing.</summary>
+    /// <param name="exported">The backup's <see cref="Export"/>.</param>
+    /// <param name="peerPasswords">The hashes that the members would announce for their logins.</param>
+    /// <exception cref="FormatException">The text is invalid.</exception>
+    public IEnumerable<KeptUser> Foresee(byte[][] exported, IEnumerable<string> peerPasswords)
+    {
+        if (Version() < GroupVersion.RetiredPasswords)
+            yield break;
+
+        RdbExtras extras = new() { { UsersField, exported[0] }, { InheritingField, exported[1] } };
+        Dictionary<string, ReplicatedUser> backup = ParseUsers(extras, Version(), narrowed: []);
+        Dictionary<string, ReplicatedUser> restored = new(backup);
+        bool keepsDefault = LocksOutPeers(backup, peerPasswords);
+        KeepPresentPasswords(restored, keepsDefault);
+        foreach (string name in backup.Keys.Union(_users.Keys).Order(StringComparer.Ordinal))
+        {
+            ReplicatedUser? saved = backup.GetValueOrDefault(name), next = restored.GetValueOrDefault(name);
+            KeptPart? part = (saved, next) switch
+            {
+                _ when keepsDefault && name == AclUser.DefaultName => KeptPart.LoginOfNodes,
+                (null, null) => KeptPart.Line,
+                (not { IsTombstone: true }, { IsTombstone: true }) => KeptPart.Deletion,
+                (null, _) => KeptPart.Rules,
+                ({ InheritsPasswords: true }, { InheritsPasswords: false }) => KeptPart.Passwords,
+                _ => null,
+            };
+            if (part is not null)
+                yield return new KeptUser(name, part.Value, saved?.Rights);
+        }
     }
 
     private static ReplicatedUser Settle(
@@ -275,9 +314,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// Where a backup leaves a user or its passwords to the configuration, the present ones stay. The nodes cannot
     /// return to their files instead, because some may have read theirs again since CONFIG REWRITE, and others not.
     /// </summary>
-    private void KeepPresentPasswords(Dictionary<string, ReplicatedUser> restored)
+    private void KeepPresentPasswords(Dictionary<string, ReplicatedUser> restored, bool keepsDefault)
     {
-        bool keepsDefault = restored.GetValueOrDefault(AclUser.DefaultName) is { } ofNodes && LocksOutPeers(ofNodes);
         if (keepsDefault)
             restored.Remove(AclUser.DefaultName);
 
@@ -304,8 +342,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             restored[name] = Settle(name, user, members);
     }
 
-    private bool LocksOutPeers(ReplicatedUser user) => user.Rights is { } rights && Announced.PeerPasswords.Any(
-        hash => !AllowsLinks(rights) || !(user.InheritsPasswords ? rights.IsEnabled : rights.Accepts(hash)));
+    private bool LocksOutPeers(Dictionary<string, ReplicatedUser> users, IEnumerable<string> peerPasswords) =>
+        users.GetValueOrDefault(AclUser.DefaultName) is { Rights: { } rights } user && peerPasswords.Any(
+            hash => !AllowsLinks(rights) || !(user.InheritsPasswords ? rights.IsEnabled : rights.Accepts(hash)));
 
     private static string MarkerOf(ReplicatedUser user) =>
         user.IsTombstone ? TombstoneMarker
@@ -388,12 +427,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         Dictionary<string, ReplicatedUser> users = [];
         foreach (string line in LinesOf(extras, UsersField))
         {
-            string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)
-            string marker = parts[1];
-            AclRights? rights = marker == TombstoneMarker
-                ? null : MarkNarrowed(parts[0], rules.Parse(parts[2]), narrowed);
-            users[parts[0]] =
-                new ReplicatedUser(rights, HidesLocal: marker != PlainMarker, inheriting.Contains(parts[0]));
+            if (line.Split(' ', 3) is not [var name, var marker, var text])
+                throw new FormatException($"{UsersField} has an unknown format");
+
+            AclRights? rights = marker == TombstoneMarker ? null : MarkNarrowed(name, rules.Parse(text), narrowed);
+            users[name] = new ReplicatedUser(rights, HidesLocal: marker != PlainMarker, inheriting.Contains(name));
         }
 
         return users;

@@ -141,7 +141,7 @@ internal sealed class NodeFrontend : IDisposable
             new HeldCommand(group, nodeStatus, control.Holds, applyLoop),
             new MemberCommands(options, group, membership, nodeClient, hooks, Drain, clientCommands),
             new NodeShutdownCommand(group, membership, control),
-            new AccessCommand(_access),
+            new AccessCommand(_access, users, options, control),
             new RaftConfigCommand(config),
             new WaitCommands(group, applyLoop, hooks),
         ]);

@@ -28,6 +28,9 @@ internal sealed record LoadVerdict(LoadOutcome Outcome, string Reason)
 
     public IReadOnlyList<SavedUser> Users { get; init; } = [];
 
+    /// <summary>The file's <see cref="ReplicatedUsers.Export"/>; null if it was not read.</summary>
+    public byte[][]? ExportedUsers { get; init; }
+
     /// <summary>Whether the check could not tell if the file loads.</summary>
     public bool IsUndecided => Outcome is LoadOutcome.LacksMemory or LoadOutcome.LaterRelease;
 

@@ -30,7 +30,14 @@ internal sealed record SnapshotCheck(Func<CommandContext> CreateState, bool IsIn
             return new LoadVerdict(LoadOutcome.LaterRelease, "a later release has written it");
 
         string? reason = FindReasonForVersion10(inspection, state.Table);
-        return verdict with { Warnings = inspection.Warnings, ReasonForVersion10 = reason, Users = UsersOf(state) };
+        bool hasReadUsers = verdict.Outcome is LoadOutcome.Loads or LoadOutcome.BadBookkeeping;
+        return verdict with
+        {
+            Warnings = inspection.Warnings,
+            ReasonForVersion10 = reason,
+            Users = UsersOf(state),
+            ExportedUsers = hasReadUsers ? ReplicatedUsers.Of(state).Export() : null,
+        };
     }
 
     public CheckMemory CreateMemory(CancellationToken stop) => new(Heap ?? NodeHeap.OfProcess, IsInNode, stop);

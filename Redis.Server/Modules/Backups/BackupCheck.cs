@@ -32,9 +32,16 @@ internal sealed class BackupCheck(SnapshotCheck loading, CancellationToken stop)
         string[] warnings = [.. Verdict.Warnings, .. verdict.Warnings];
         string? reason = Verdict.ReasonForVersion10 ?? verdict.ReasonForVersion10;
         IReadOnlyList<SavedUser> users = [.. Verdict.Users.UnionBy(verdict.Users, user => user.Name)];
+        byte[][]? exported = Verdict.ExportedUsers ?? verdict.ExportedUsers; // all groups have the same
         if (verdict.Outcome > Verdict.Outcome)
             Verdict = verdict with { Reason = $"in group {group.ShortId}, {verdict.Reason}" };
 
-        Verdict = Verdict with { Warnings = warnings, ReasonForVersion10 = reason, Users = users };
+        Verdict = Verdict with
+        {
+            Warnings = warnings,
+            ReasonForVersion10 = reason,
+            Users = users,
+            ExportedUsers = exported,
+        };
     }
 }

@@ -29,10 +29,24 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     /// <summary>Whether the backup loads, once it has been read.</summary>
     public LoadVerdict Verdict => _check.Verdict;
 
-    /// <summary>Reads and checks the whole backup, and prints its contents.</summary>
+    /// <summary>
+    /// Reads and checks the whole backup, and prints its contents. If nodes are named, it also warns of what a restore
+    /// would do to their users.
+    /// </summary>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     /// <exception cref="UnloadableBackupException">It does not load.</exception>
-    public void Verify(IBackupStore store, string name) => Check(store, name, leastFatal: LoadOutcome.BadBookkeeping);
+    public void Verify(IBackupStore store, string name)
+    {
+        Check(store, name, leastFatal: LoadOutcome.BadBookkeeping);
+        if (request.Groups is not [var nodes, ..])
+            return;
+
+        using RestoreTarget target = new(request.Access, new MappedGroup("", [.. nodes.Select(one => ("", one))], []));
+        if (target.ListUsers() is { } users)
+            WarnOfUsers([target], users);
+        else
+            Output(UserChanges.UnknownKept);
+    }
 
     /// <summary>Restores a backup. Nothing is changed until the backup and all nodes have been checked.</summary>
     /// <exception cref="IOException">
@@ -48,10 +62,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         Prepare(contents, destinations);
         RequireGroupVersion();
         string[]? usersBefore = _targets[0].ListUsers(); // all groups have the same
-        bool keepsPasswords = _targets.TrueForAll(target => target.KeepsPasswords() != false);
-        foreach (string warning in UserChanges.Predict(usersBefore, Verdict.Users, keepsPasswords))
-            Output(warning);
-
+        WarnOfUsers(_targets, usersBefore);
         Send(store, name, contents);
         context.Progress?.Show("waiting for the nodes to load the backup");
         _targets.ForEach(target => target.Check());
@@ -102,6 +113,20 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
             target.Dispose();
         }
+    }
+
+    private void WarnOfUsers(List<RestoreTarget> targets, string[]? present)
+    {
+        bool keepsPasswords = targets.TrueForAll(target => target.KeepsPasswords() != false);
+        foreach (string warning in UserChanges.Predict(present, Verdict.Users, keepsPasswords))
+            Output(warning);
+
+        if (!keepsPasswords)
+            return;
+
+        string[]? kept = Verdict.ExportedUsers is { } exported ? targets[0].ListKeptUsers(exported) : null;
+        foreach (string warning in kept?.Select(text => $"WARNING: {text}") ?? [UserChanges.UnknownKept])
+            Output(warning);
     }
 
     /// <summary>Also records the memory that each group needs. A download that breaks off begins again.</summary>

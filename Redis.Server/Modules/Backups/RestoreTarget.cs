@@ -63,6 +63,11 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     /// <summary>The lines of ACL LIST; null if this login may not read them, or the group does not reply.</summary>
     public string[]? ListUsers() => TryCall("ACL", "LIST")?.Items.Select(line => line.Text).ToArray();
 
+    /// <summary>The changes of users that a restore leaves; null if the login or the release cannot tell.</summary>
+    public string[]? ListKeptUsers(byte[][] exported) =>
+        TryCall(["RAFT.ACCESS", "RESTORE", .. exported.Select(text => ByteText.Decode(text))])
+            ?.Items.Select(line => line.Text).ToArray();
+
     /// <summary>Whether the group's version lets a restore keep present passwords; null if it does not say.</summary>
     public bool? KeepsPasswords() => TryCall("INFO", "raft") is { } info
         ? new RaftInfo(info.Text).Number("raft_group_version") >= GroupVersion.RetiredPasswords : null;

@@ -6,7 +6,10 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 internal static class UserChanges
 {
-    private const string Warning = "WARNING: users are now as in the backup, which may undo a revocation";
+    public const string UnknownKept = "WARNING: cannot tell whether configured users were changed or deleted after "
+        + "the backup. A restore leaves such changes, so check ACL LIST";
+
+    private const string Warning = "WARNING: the backup's users are restored, which may undo a revocation";
     private const string Separator = ". ";
     private const int MaxNames = 20;
 
