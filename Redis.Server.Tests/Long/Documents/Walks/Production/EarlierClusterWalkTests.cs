@@ -92,7 +92,7 @@ internal sealed class EarlierClusterWalkTests
     public async Task APlainCluster_TurnsOnTls()
     {
         const string section = "Turn on TLS in a running cluster";
-        Page page = Page.ReadAll("security.md");
+        Page page = Page.ReadAll("security.md", "more-security.md");
         using ProductionCluster cluster = await PrepareAsync(ServerProcess.Program);
         await cluster.RunAsync("sed -i '/^tls-/d; /^port 0/d' redis-raft-production.conf; admin_tls=()");
         await cluster.SetUpNodesAsync(Nodes);

@@ -228,15 +228,15 @@ internal sealed class ProductionWalkTests
     [Test]
     public async Task ThePassword_TheCertificates_AndTheAuthority_AreRenewed()
     {
-        const string section = "Renewing";
-        Page page = Page.ReadAll("security.md");
+        const string section = "Renewing", authority = "Replace the CA";
+        Page page = Page.ReadAll("security.md", "more-security.md");
         await Ledger.StartAsync(Cluster.Sample);
         int before = Ledger.Position;
         await Cluster.FollowAsync(page.Steps(section, "old="));
-        await Cluster.FollowAsync(page.Steps(section, "authority"));
+        await Cluster.FollowAsync(page.Steps(authority, "authority"));
         await Cluster.FollowAsync(page.Steps(section, "for n in"));
-        await Cluster.FollowAsync(page.Steps(section, "for node in node1 node2 node3; do redis-cli --cacert"));
-        await Cluster.FollowAsync(page.Steps(section, "authority")[^1]);
+        await Cluster.FollowAsync(page.Steps(authority, "for node in node1 node2 node3; do redis-cli --cacert"));
+        await Cluster.FollowAsync(page.Steps(authority, "authority")[^1]);
         await Ledger.ProgressAsync();
         Assert.That(Ledger.FailuresSince(before), Is.Empty);
 
@@ -248,6 +248,7 @@ internal sealed class ProductionWalkTests
         }
 
         await Cluster.ExpectAsync("redis-cli -h node1.example AUTH nodes $old", "WRONGPASS");
+        Assert.That(page.NotFollowed(authority), Is.Empty);
         await FinishAsync(page, section);
     }
 
@@ -331,7 +332,11 @@ internal sealed class ProductionWalkTests
         await TypeAsync("systemctl stop");
         string first = await TypeAsync("runuser");
         Assert.That(first, Does.Contain("Type \"recover\" to go on:").And.Contain("Recovered: cluster "));
-        await TypeAsync("cd /var/lib/redis-raft");
+        string undo = string.Join(" && ", Page.ReadAll("more-backups.md").Steps("Undo a recovery", "cd")
+            .Select(step => step.Command));
+        string oldFiles = Regex.Match(first, "before-recovery-[0-9a-f-]+").Value;
+        await Cluster.RunOnAsync(
+            $"node{survivor}", undo.Replace("before-recovery-139d2eae", oldFiles, StringComparison.Ordinal));
         Assert.That((await TypeAsync("runuser")).Split('\n')[..3], Is.EqualTo(first.Split('\n')[..3]),
             "the first recovery was undone");
         await TypeAsync("systemctl start");
