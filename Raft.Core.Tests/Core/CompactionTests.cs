@@ -132,6 +132,27 @@ public sealed class CompactionTests
         Assert.That(leader.Base, Is.EqualTo(isHeld ? first.Last : leader.Last));
     }
 
+    [TestCase(6, 8)]
+    [TestCase(8, 6)]
+    public void TheLog_IsKeptForThePeerThatIsFurthestBehind_WhenTwoCatchUp(long ofNode2, long ofNode3)
+    {
+        LoneServer leader = Follower(new RaftOptions { KeptEntries = 0 });
+        SnapshotId sent = At(leader, 4);
+        leader.Server.SnapshotTaken(sent);
+        leader.Server.Periodic(TimeSpan.Zero);
+        leader.BecomeLeader();
+        long term = leader.Server.Term;
+        foreach ((int peer, long match) in new[] { (2, ofNode2), (3, ofNode3) })
+        {
+            leader.Server.Receive(peer, new AppendReply(term, false, Entries, EntryId.None, 0, peer));
+            leader.Server.Receive(peer, new SnapshotReply(term, sent, sent.Size, Installed: true, 0, peer));
+            leader.Server.Receive(peer, new AppendReply(term, true, match, default, 0, peer));
+        }
+
+        leader.Server.SnapshotTaken(At(leader, Entries));
+        Assert.That(leader.Base.Index, Is.EqualTo(6));
+    }
+
     /// <summary>
     /// Creates a leader that retains no entries before its snapshot, and whose peer 3 has an empty log.
     /// </summary>

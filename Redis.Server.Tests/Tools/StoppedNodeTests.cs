@@ -6,6 +6,7 @@ using Redis.Server.Frontend.Configuration;
 using Redis.Server.Protocol;
 using Redis.Server.Replica;
 using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tests.Tools;
@@ -139,6 +140,17 @@ internal sealed class StoppedNodeTests : IDisposable
     }
 
     [Test]
+    public void Recover_KilledBetweenItsJournalAndItsFirstMove_KeepsTheSurvivorsFiles()
+    {
+        Run(ExitCode.Success, $"skip {_index}");
+        string journal = Path.Combine(_directory.Path, RecoverySwap.ScratchName, "journal");
+        Assert.That(IsKilledWhen(() => File.Exists(journal)));
+        AssertUnchanged(_directory.Path, _files.Keys);
+
+        AssertRepeatable();
+    }
+
+    [Test]
     public void AfterAKilledRecover_NoNodeStarts_UntilItIsRepeatedOrDeclined([Values] bool isRepeated)
     {
         Run(ExitCode.Success, $"skip {_index}");
@@ -204,12 +216,14 @@ internal sealed class StoppedNodeTests : IDisposable
     private static bool IsLogOrMetadata(string name) =>
         name == "raft.meta" || name.StartsWith("redisraft.db.", StringComparison.Ordinal);
 
-    private bool IsKilledAt(int change)
+    private bool IsKilledAt(int change) => IsKilledWhen(() => --change <= 0);
+
+    private bool IsKilledWhen(Func<bool> isDue)
     {
         ToolContext context = Redis.Server.Program.Tools(TextReader.Null, TextWriter.Null);
         try
         {
-            context = context with { Disk = new KillingDisk(change) };
+            context = context with { Disk = new KillingDisk(isDue) };
             Assert.That(context.Run("recover", ["--yes", "--dir", _directory.Path]), Is.Zero);
             return false;
         }
@@ -246,13 +260,12 @@ internal sealed class StoppedNodeTests : IDisposable
         return $"{output}";
     }
 
-    /// <summary>The real disk, for a process that is killed just before it changes a name for the nth time.</summary>
-    private sealed class KillingDisk(int change) : IDisk
+    /// <summary>The real disk, for a process that may be killed just before each change of a name.</summary>
+    private sealed class KillingDisk(Func<bool> isDue) : IDisk
     {
         private readonly PosixDisk _disk = new();
-        private int _left = change;
 
-        private PosixDisk Changing => --_left > 0 ? _disk : throw new OperationCanceledException();
+        private PosixDisk Changing => isDue() ? throw new OperationCanceledException() : _disk;
 
         public bool Exists(string path) => _disk.Exists(path);
 

@@ -150,6 +150,21 @@ public sealed class RaftDictionaryTests
         }
     }
 
+    [Test]
+    public void ASnapshot_KeepsTheItemWhoseChangeHasJustLeftTheHistory()
+    {
+        byte[] large = new byte[(DictionaryState.MaxHistoryBytes / 2) + 1];
+        string[] keys = ["a", "b", "c"];
+        DictionaryState state = keys.Aggregate(DictionaryState.Empty, (before, key) =>
+            before.Apply([.. DictionaryState.Command(key, DictionaryState.AnyVersion, false), .. large]));
+        using MemoryStream snapshot = new();
+        state.Write(snapshot);
+        snapshot.Position = 0;
+
+        Assert.That(state.Items.Single(item => item.Key == "b").Version, Is.EqualTo(state.HistoryBase));
+        Assert.That(DictionaryState.Read(snapshot).Items.Select(item => item.Key), Is.EqualTo(keys));
+    }
+
     private Task<RaftTestCluster<long>> StartAsync(int nodes) => RaftTestCluster.StartAsync(
         nodes, node => _maps[node] = new RaftDictionary<int>(JsonSerializerOptions.Default), TestCluster.Patient);
 }

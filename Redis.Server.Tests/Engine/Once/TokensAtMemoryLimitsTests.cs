@@ -67,6 +67,23 @@ internal sealed class TokensAtMemoryLimitsTests
     }
 
     [Test]
+    public void AtTheEdgeOfTheReserve_AReplyIsStored_InThePlaceOfWhatItsRequestRemoved(
+        [Values("LPOP jobs", "BRPOP jobs 0", "EVAL \"return redis.call('LPOP', 'jobs')\" 0")] string pop)
+    {
+        using SimulatedCluster cluster = StartFull(isAtHardLimit: true, GroupVersion.Newest);
+        using SimulatedClient client = cluster[1].Connect();
+        MemoryBudget budget = cluster[1].Server.Context.Budget;
+        long end = budget.HardLimit + MemoryRules.ReplyReserve(budget.HardLimit);
+        for (int number = 0; number < 200 && end - budget.UsedBytes > Job.Length * 3 / 4; number++)
+            client.Call($"RAFT.ONCE {LongToken(number)} DEL none");
+
+        Assert.That(end - budget.UsedBytes, Is.InRange(Job.Length / 4, Job.Length - 1));
+        Assert.That(client.Call($"RAFT.ONCE t {pop}"), Does.Contain(Job));
+        Assert.That(client.Call($"RAFT.ONCE t {pop}"), Does.Contain(Job));
+        Assert.That(client.Call("LLEN jobs"), Is.EqualTo("19"));
+    }
+
+    [Test]
     public void AWorkerThatReleasesNothing_GetsEveryJob_AndAllNodesStoreTheSame()
     {
         using SimulatedCluster cluster = StartFull(isAtHardLimit: true, GroupVersion.Newest, nodes: 3);

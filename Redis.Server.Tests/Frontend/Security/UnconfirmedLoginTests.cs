@@ -96,6 +96,27 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
     }
 
     [Test]
+    [LongInGate(DefaultCases = 4)]
+    public void EachRevocation_StopsATransaction_OfEachKindOfUser(
+        [Values("SETUSER {0} off", "SETUSER {0} <old", "SETUSER {0} resetpass", "DELUSER {0}")] string revocation,
+        [Values("inheriting", "configured", "stored")] string kind)
+    {
+        string user = kind == "stored" ? "job" : "app";
+        Administer("ACL SETUSER job on >old ~* +@all");
+        if (kind == "inheriting")
+            Administer("ACL SETUSER app -flushall");
+
+        SimulatedClient client = ConnectToANodeThatMisses($"ACL {string.Format(null, revocation, user)}");
+        Assert.That(client.Call($"AUTH {user} old"), Is.EqualTo("OK"));
+        client.Send("MULTI", "SET k changed", "EXEC");
+        Cluster.RunFor(100);
+        Cluster.Network.Heal();
+        Cluster.RunFor(5000);
+
+        Assert.That((client.IsClosed, _admin.Call("GET k")), Is.EqualTo((true, "private")));
+    }
+
+    [Test]
     public void ASecondLogin_IsNotConfirmedByTheBarrierOfTheFirst([Values("AUTH", "HELLO 2 AUTH")] string login)
     {
         Administer("ACL SETUSER guest on >guest ~* +@all");

@@ -72,7 +72,6 @@ internal sealed class GroupReplayTests
     }
 
     [Test]
-    [LongInGate(DefaultCases = 1)]
     public void ANodeThatStartsFromOlderFiles_IsRestored_WithoutTheFilesBeforeThem([Values(1, 40)] int writes)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(
