@@ -6,13 +6,16 @@ namespace Raft.Core;
 /// </summary>
 /// <remarks>
 /// For stable leadership, make the heartbeat interval several times shorter than the election timeout, and both well
-/// above a round trip plus a disk sync. The server does not enforce this.
+/// above a round trip plus a disk sync. The server does not enforce this, but <see cref="RaftStatus.Warnings"/> reports
+/// a heartbeat interval that is not shorter than the election timeout.
 /// </remarks>
 public sealed record RaftOptions
 {
     private const long DefaultLimit = 1L << 30;
+    private const long LongestDefaultHeartbeatTicks = 200 * TimeSpan.TicksPerMillisecond;
 
-    // Null unless set explicitly, which WithDefaultLimits must know.
+    // Null unless set explicitly, because the defaults depend on other settings.
+    private readonly TimeSpan? _heartbeatInterval;
     private readonly long? _maxUncommittedBytes;
     private readonly long? _maxEntryBytes;
 
@@ -22,8 +25,15 @@ public sealed record RaftOptions
     /// </summary>
     public TimeSpan ElectionTimeout { get; init; } = TimeSpan.FromMilliseconds(1000);
 
-    /// <summary>How often a leader sends heartbeats if it has no new entries. More than 0, default 200 ms.</summary>
-    public TimeSpan HeartbeatInterval { get; init; } = TimeSpan.FromMilliseconds(200);
+    /// <summary>
+    /// How often a leader sends heartbeats if it has no new entries. More than 0. The default is 200 ms, or a fifth of
+    /// <see cref="ElectionTimeout"/> if that is less.
+    /// </summary>
+    public TimeSpan HeartbeatInterval
+    {
+        get => _heartbeatInterval ?? new(Math.Clamp(ElectionTimeout.Ticks / 5, 1, LongestDefaultHeartbeatTicks));
+        init => _heartbeatInterval = value;
+    }
 
     /// <summary>
     /// A longer heartbeat interval for an idle cluster (quiescence), used after nothing has been read or written for an

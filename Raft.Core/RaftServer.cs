@@ -106,7 +106,7 @@ public sealed class RaftServer
         _state.Tick(elapsed);
         if (_state.Role == RaftRole.Leader)
         {
-            _replication.Periodic();
+            _replication.Periodic(elapsed);
         }
         else
         {
@@ -385,6 +385,11 @@ public sealed class RaftServer
     /// <summary>
     /// Removes a member. A leader that removes itself leads until that is committed (thesis, section 4.2.2).
     /// </summary>
+    /// <remarks>
+    /// <b>This call does not check who answers.</b> If the voters that remain have no running majority, the cluster
+    /// stops until they have one, and the change cannot be undone. So call <see cref="BeginRound"/> first, and wait for
+    /// their answers. The same holds for every other call that takes a member's vote.
+    /// </remarks>
     /// <param name="nodeId">A member's id; it is never used again.</param>
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>

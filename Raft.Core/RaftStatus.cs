@@ -46,8 +46,8 @@ public sealed record RaftStatus(
     public bool HasForgotten { get; init; }
 
     /// <summary>
-    /// Why this server or a member makes no progress, where the cause lies with a host or its disk. These are sentences
-    /// for the host's log, which stay the same while their cause lasts. Normally there are none.
+    /// Why this server or a member makes no progress. These are sentences for the host's log, which stay the same while
+    /// their cause lasts. Only the leader warns about other members. A healthy cluster has no warnings.
     /// </summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
 }

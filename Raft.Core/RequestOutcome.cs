@@ -1,6 +1,6 @@
 namespace Raft.Core;
 
-/// <summary>How a request to a <see cref="SimpleRaftServer"/> has ended.</summary>
+/// <summary>How a request has ended. <see cref="SimpleRaftServer.OutcomeReason"/> says why.</summary>
 public enum RequestOutcome
 {
     /// <summary>The request may or may not take effect, now or later. Do not report it as failed.</summary>
@@ -15,6 +15,6 @@ public enum RequestOutcome
     /// <summary>The request had no effect, because the leader is busy, or no leader has confirmed the read.</summary>
     TryAgain,
 
-    /// <summary>The request had no effect, and repeating it will not help.</summary>
+    /// <summary>The request had no effect, and repeating it will not help until its cause is removed.</summary>
     Rejected,
 }

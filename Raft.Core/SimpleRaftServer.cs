@@ -90,6 +90,12 @@ public sealed class SimpleRaftServer
         _state.Applied >= _server.State.Leadership?.FirstIndex && !_handOvers.IsInProgress && _phase != Phase.Stopped
             ? _server.Term : null;
 
+    /// <summary>
+    /// Why the request that was reported last has not succeeded, and what to do about it; null if it has succeeded.
+    /// Read it in the request's callback. It is text for a log, and its wording may change.
+    /// </summary>
+    public string? OutcomeReason { get; private set; }
+
     /// <summary>Without snapshots, commands are rejected from here on, because a restart takes at most 2 GiB.</summary>
     internal long MaxStoredBytes { get; init; } = 1536 << 20;
 
@@ -97,6 +103,8 @@ public sealed class SimpleRaftServer
     internal StoredState Stored => _stored;
 
     private bool IsStorageFull => _stored.Length >= MaxStoredBytes;
+
+    private bool IsLogFull => IsStorageFull && _host is not ISimpleRaftSnapshotHost;
 
     private TimeSpan Deadline => _server.State.Now + _requestTimeout;
 
@@ -207,8 +215,10 @@ public sealed class SimpleRaftServer
     {
         BeginRequest(onOutcome);
         EntryId id = default;
-        bool isFull = IsStorageFull && _host is not ISimpleRaftSnapshotHost;
-        ProposeResult result = isFull ? ProposeResult.NoRoom : _server.Propose(_stored.Payloads.Copy(command), out id);
+        ProposeResult result =
+            IsLogFull ? ProposeResult.NoRoom
+            : _handOvers.IsInProgress && Leader == NodeId ? ProposeResult.Transferring
+            : _server.Propose(_stored.Payloads.Copy(command), out id);
         if (result == ProposeResult.Accepted)
         {
             _stored.Payloads.KeepLastCopy();
@@ -216,12 +226,7 @@ public sealed class SimpleRaftServer
             return;
         }
 
-        _outputs.Report(onOutcome, result switch
-        {
-            ProposeResult.NotLeader => RequestOutcome.NotLeader,
-            ProposeResult.TooLarge or ProposeResult.NoRoom => RequestOutcome.Rejected,
-            _ => RequestOutcome.TryAgain,
-        });
+        _outputs.Report(onOutcome, Verdict.Of(result));
     }
 
     /// <summary>Begins a linearizable read, at any member. It ends within ten election timeouts.</summary>
@@ -251,13 +256,13 @@ public sealed class SimpleRaftServer
         BeginRequest(onOutcome);
         if (_stored.ClusterId != 0)
         {
-            _outputs.Report(onOutcome, RequestOutcome.Rejected);
+            _outputs.Report(onOutcome, Verdict.Rejected("This node already belongs to a cluster."));
             return;
         }
 
         _stored.ClusterId = _server.State.StoreId;
         _server.Bootstrap(address);
-        _outputs.Reports.Add((_stored.Log.Last.Index, onOutcome, RequestOutcome.Succeeded));
+        _outputs.Reports.Add((_stored.Log.Last.Index, onOutcome, Verdict.Succeeded));
     }
 
     /// <summary>
@@ -296,6 +301,10 @@ public sealed class SimpleRaftServer
     /// Removes a member for good, at the leader. It is safe to repeat the call. A removed follower is not notified, so
     /// stop it yourself.
     /// </summary>
+    /// <remarks>
+    /// The call is rejected unless a majority of the voters that would remain answers and has caught up. Otherwise the
+    /// cluster would stop. So remove dead members first.
+    /// </remarks>
     /// <param name="nodeId">The member's id. That of the last voter, or one that was never used, is rejected.</param>
     /// <param name="onOutcome">Gets the outcome.</param>
     public void RemoveMember(int nodeId, Action<RequestOutcome> onOutcome) =>
@@ -303,12 +312,15 @@ public sealed class SimpleRaftServer
 
     /// <summary>
     /// Hands the leadership to another voter, so that a clean stop costs no election timeout. Call it on any node that
-    /// is about to stop, and keep stepping until the outcome arrives. Proposals may have to be tried again meanwhile.
+    /// is about to stop, and keep stepping until the outcome arrives. Proposals must be tried again meanwhile.
     /// </summary>
+    /// <remarks>
+    /// This also works if the host can still send but no longer receive. The outcome is then unknown, and takes longer.
+    /// </remarks>
     /// <param name="onOutcome">
     /// Gets <see cref="RequestOutcome.Succeeded"/> once another node leads. A follower gets
     /// <see cref="RequestOutcome.NotLeader"/>, and the only voter <see cref="RequestOutcome.Rejected"/>. Any other
-    /// outcome means that no voter took over in time (<see cref="RaftOptions.TransferTimeout"/>).
+    /// outcome means that no voter was seen to take over in time (<see cref="RaftOptions.TransferTimeout"/>).
     /// </param>
     public void HandOver(Action<RequestOutcome> onOutcome)
     {
@@ -347,6 +359,9 @@ public sealed class SimpleRaftServer
     {
         RaftStatus status = _server.Status();
         status = status with { Peers = [.. status.Peers.Select(WithKnownLagTime)] };
+        if (IsLogFull)
+            status = status with { Warnings = [.. status.Warnings, Verdict.Of(ProposeResult.NoRoom).Reason!] };
+
         return _server.State.Now < _refusal.Until
             ? status with { Warnings = [.. status.Warnings, $"A message was refused. {_refusal.Reason}"] }
             : status;
@@ -408,9 +423,10 @@ public sealed class SimpleRaftServer
         _messages.SendAll(_host);
         for (; reports > 0; reports--)
         {
-            (long index, Action<RequestOutcome> onOutcome, RequestOutcome outcome) = _outputs.Reports.Take();
+            (long index, Action<RequestOutcome> onOutcome, Verdict verdict) = _outputs.Reports.Take();
             _state.ApplyThrough(index);
-            onOutcome(outcome);
+            OutcomeReason = verdict.Reason;
+            onOutcome(verdict.Outcome);
         }
 
         _state.ApplyThrough(committed);

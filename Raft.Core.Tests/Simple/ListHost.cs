@@ -69,6 +69,8 @@ internal class ListHost(int id, Random random, RaftOptions? options = null) : IS
         request(outcome =>
         {
             OnCallback();
+            bool isExplained = !string.IsNullOrEmpty(Raft.OutcomeReason);
+            Check.That(isExplained == (outcome != RequestOutcome.Succeeded), "each failure has a reason");
             outcomes.Add(outcome);
         });
         return outcomes;

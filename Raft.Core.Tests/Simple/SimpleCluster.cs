@@ -8,16 +8,19 @@ internal sealed class SimpleCluster
 {
     private readonly Random _random;
     private readonly bool _hasSnapshots;
+    private readonly RaftOptions? _options;
     private readonly List<(int From, int To, byte[] Bytes)> _inFlight = [];
     private readonly Dictionary<long, int> _leaders = [];
 
-    public SimpleCluster(int seed = 1, bool hasSnapshots = true)
+    /// <summary>Node 1 leads at first. Hosts with snapshots have options of their own.</summary>
+    public SimpleCluster(int seed = 1, bool hasSnapshots = true, int size = 3, RaftOptions? options = null)
     {
         _random = new Random(seed);
         _hasSnapshots = hasSnapshots;
+        _options = options;
         ListHost first = AddHost().Found();
-        List<RequestOutcome>[] added = [AddMember(first), AddMember(first)];
-        Run(30);
+        List<RequestOutcome>[] added = [.. Enumerable.Range(1, size - 1).Select(_ => AddMember(first))];
+        Run(10 * Math.Max(size, 3));
         Check.That(added.All(outcomes => outcomes is [RequestOutcome.Succeeded]), "the cluster forms");
     }
 
@@ -42,6 +45,8 @@ internal sealed class SimpleCluster
     /// <summary>Nodes that a recovery has left behind. They have their own history, and are refused.</summary>
     public HashSet<int> Replaced { get; } = [];
 
+    public IEnumerable<string> Warnings => Running.SelectMany(host => host.Raft.Status().Warnings);
+
     public ListHost Leader =>
         Current.MaxBy(host => host.Raft.Leader == host.Raft.NodeId ? host.Raft.Status().Term : 0)!;
 
@@ -59,6 +64,9 @@ internal sealed class SimpleCluster
         for (int other = 1; other <= Hosts.Count; other++)
             CutLinks.UnionWith([(id, other), (other, id)]);
     }
+
+    /// <summary>The node can still send.</summary>
+    public void Deafen(int id) => CutLinks.UnionWith(Hosts.Select(host => (host.Id, id)));
 
     public void Heal()
     {
@@ -123,7 +131,7 @@ internal sealed class SimpleCluster
     public ListHost AddHost()
     {
         int id = Hosts.Count + 1;
-        Hosts.Add(_hasSnapshots ? new SnapshotListHost(id, _random) : new ListHost(id, _random));
+        Hosts.Add(_hasSnapshots ? new SnapshotListHost(id, _random) : new ListHost(id, _random, _options));
         return this[id].Start();
     }
 

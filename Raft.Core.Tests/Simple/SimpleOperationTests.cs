@@ -55,6 +55,62 @@ public sealed class SimpleOperationTests
         Assert.That(cluster.Await(cluster[1].Raft.HandOver), Is.AnyOf(TryAgain, Unknown));
     }
 
+    /// <summary>The nodes in <paramref name="stopped"/> have just failed, so they still look healthy.</summary>
+    [Test]
+    public void AHandOver_CostsLessThanAKill_IfTheLeaderCannotReceive(
+        [Values("", "2", "5")] string stopped, [Values] bool isWriting, [Values(0, 1, 2, 3)] int deafAfterSteps)
+    {
+        SimpleCluster cluster = new(hasSnapshots: false, size: 5);
+        cluster.Stopped.UnionWith(stopped.Select(id => id - '0'));
+        if (isWriting)
+            cluster[1].Propose("a");
+
+        List<RequestOutcome> call = cluster[1].Request(cluster[1].Raft.HandOver);
+        cluster.Run(deafAfterSteps);
+        cluster.Deafen(1);
+        int steps = cluster.RunUntil(() => cluster.Hosts.Any(host => host.Raft.LeadingTerm > 2));
+        Assert.That(deafAfterSteps + steps, Is.LessThan(StepsPerTimeout));
+        Assert.That(cluster.RunUntil(() => call.Count > 0), Is.LessThan(2 * StepsPerTimeout));
+    }
+
+    [Test]
+    public void AHandOver_WaitsForNoAnswer_IfAllConnectionsHaveClosed()
+    {
+        SimpleCluster cluster = new();
+        cluster.Deafen(1);
+        cluster[1].Propose("a");
+        cluster[1].Raft.PeerDisconnected(2);
+        cluster[1].Raft.PeerDisconnected(3);
+        cluster.Hosts.ForEach(host => host.Raft.PeerDisconnected(1));
+        cluster[1].Raft.HandOver(_ => { });
+        Assert.That(cluster.RunUntil(() => cluster.Leader.Id != 1), Is.AtMost(4));
+    }
+
+    [Test]
+    public void AHandOver_ChoosesAgain_IfTheSuccessorFailsAfterItsAnswer()
+    {
+        SimpleCluster cluster = new(size: 5);
+        List<RequestOutcome> call = cluster[1].Request(cluster[1].Raft.HandOver);
+        cluster.Run(2);
+        cluster.Stopped.Add(2);
+        Assert.That(cluster.RunUntil(() => call.Count > 0), Is.LessThan(StepsPerTimeout));
+        Assert.That(call.Single(), Is.EqualTo(Succeeded));
+    }
+
+    [Test]
+    public void AHandOver_LeavesNoOutcomeUnknown_IfTheVotersAreSlow()
+    {
+        SimpleCluster cluster = new(hasSnapshots: false);
+        List<RequestOutcome> write = cluster[1].Propose("a");
+        List<RequestOutcome> call = cluster[1].Request(cluster[1].Raft.HandOver);
+        List<RequestOutcome> late = cluster[1].Propose("b");
+        cluster.BytesPerStep = 0;
+        cluster.Run(3);
+        cluster.Heal();
+        cluster.Run(StepsPerTimeout / 2);
+        Assert.That((write.Single(), call.Single(), late.Single()), Is.EqualTo((Succeeded, Succeeded, TryAgain)));
+    }
+
     [Test]
     public void AClosedConnection_CausesAnElectionAtOnce_ButOnlyIfTheLeaderIsGone()
     {
@@ -124,8 +180,11 @@ public sealed class SimpleOperationTests
     public void AChangeOfMembers_SucceedsOnlyOnceItIsCommitted()
     {
         SimpleCluster cluster = new();
+        List<RequestOutcome> removal = cluster[1].Request(done => cluster[1].Raft.RemoveMember(3, done));
+        cluster.RunUntil(() => cluster[1].Raft.Status().Configuration.Find(3) is null);
         cluster.Isolate(1);
-        Assert.That(cluster.Await(done => cluster[1].Raft.RemoveMember(3, done)), Is.EqualTo(Unknown));
+        cluster.Run(2 * StepsPerTimeout);
+        Assert.That(removal.Single(), Is.EqualTo(Unknown));
     }
 
     [TestCase("healthy", Succeeded)]
@@ -161,7 +220,7 @@ public sealed class SimpleOperationTests
         cluster.Isolate(3);
         cluster[1].Propose(new string('a', 1000));
         cluster.Run(10 * StepsPerTimeout);
-        Assert.That(cluster[1].Raft.Status().Warnings, Is.Empty, "a silent peer is a different matter");
+        Assert.That(cluster[1].Raft.Status().Warnings, Has.One.StartsWith("Node 3 does not answer"));
 
         // A request for the snapshot's offset fits, and one with a chunk does not.
         cluster.Heal();

@@ -90,6 +90,7 @@ public sealed class SimpleRecoveryTests
         // Nodes 3 and 4 are a majority of 2, 3 and 4, but node 3 still believes in 1, 2 and 3.
         cluster.Stopped.Remove(3);
         Assert.That(cluster.Await(done => cluster[3].Start().Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        Assert.That(cluster[3].Raft.OutcomeReason, Does.StartWith("Node 4 has joined"));
         cluster.RunUntil(() => cluster[4].Raft.LeadingTerm is not null);
     }
 
@@ -155,6 +156,7 @@ public sealed class SimpleRecoveryTests
         SimpleCluster cluster = Start();
         cluster.CutLinks.UnionWith([(2, 1), (2, 3)]);
         Assert.That(cluster.Await(done => cluster[2].Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        Assert.That(cluster[2].Raft.OutcomeReason, Does.StartWith("Node 1 leads"));
     }
 
     [Test]
@@ -202,6 +204,7 @@ public sealed class SimpleRecoveryTests
         cluster.Stopped.Remove(5);
         Assert.That(cluster.Await(done => cluster[4].Raft.RecoverAlone(done)), Is.EqualTo(Succeeded));
         Assert.That(cluster.Await(done => cluster[5].Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        Assert.That(cluster[5].Raft.OutcomeReason, Does.StartWith("Node 4 has been recovered"));
     }
 
     [Test]

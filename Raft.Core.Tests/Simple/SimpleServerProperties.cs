@@ -20,6 +20,36 @@ public sealed class SimpleServerProperties
     public Property AnySurvivor_RecoversWhatItHasApplied() =>
         ForAllSchedules(hasSnapshots: true, run => run.RecoverAndCheck());
 
+    [FsCheck.NUnit.Property(MaxTest = 25)]
+    public Property ANodeThatDoesNotAdvance_IsExplained_WithSnapshots() =>
+        ForAllSchedules(hasSnapshots: true, run => run.KeepFaultsAndCheck());
+
+    [FsCheck.NUnit.Property(MaxTest = 25)]
+    public Property ANodeThatDoesNotAdvance_IsExplained_WithoutSnapshots() =>
+        ForAllSchedules(hasSnapshots: false, run => run.KeepFaultsAndCheck());
+
+    [FsCheck.NUnit.Property(MaxTest = 25)]
+    public Property AHealthyCluster_NeverWarns()
+    {
+        Gen<SimpleCluster> clusters =
+            from seed in Gen.Choose(1, 1_000_000)
+            from size in Gen.Choose(1, 5)
+            from hasSnapshots in Gen.Elements(true, false)
+            from idleSeconds in Gen.Elements(0, 30)
+            select new SimpleCluster(
+                seed, hasSnapshots, size, new() { IdleHeartbeatInterval = TimeSpan.FromSeconds(idleSeconds) });
+        Gen<(string, int)> step =
+            from verb in Gen.Elements("write", "read", "idle", "hand over", "move", "grow", "shrink", "start all")
+            from number in Gen.Choose(0, 100_000)
+            select (verb, number);
+        return Prop.ForAll(clusters.ToArbitrary(), Arb.From(step.ArrayOf(12)), (cluster, steps) =>
+        {
+            FaultRun run = new(cluster);
+            foreach ((string verb, int number) in steps)
+                run.TakeWithoutWarnings(verb, number);
+        });
+    }
+
     private static Property ForAllSchedules(bool hasSnapshots, Action<FaultRun> finish)
     {
         Gen<(string, int)> step =
@@ -74,6 +104,45 @@ public sealed class SimpleServerProperties
                 _ => () => _requests.Add((leader.Raft, leader.Request(done => leader.Raft.RemoveMember(id, done)))),
             };
             action();
+        }
+
+        public void TakeWithoutWarnings(string verb, int number)
+        {
+            if (verb == "start all")
+                cluster.Hosts.ForEach(host => host.Start());
+            else if (verb != "idle")
+                Take(verb switch { "grow" => "add", "shrink" => "remove", _ => verb }, number);
+
+            for (int left = verb == "idle" ? 300 : 15; left > 0 || cluster.Leader.Raft.LeadingTerm is null; left--)
+            {
+                Assert.That(left, Is.GreaterThan(-200), "a leader is elected");
+                cluster.Run(1);
+                IEnumerable<Member> members = cluster.Hosts.MaxBy(host => host.Raft.Status().LastEntry)!
+                    .Raft.Status().Configuration.Members;
+                Assert.That(members.SelectMany(member => cluster[member.Id].Raft.Status().Warnings), Is.Empty);
+            }
+        }
+
+        /// <summary>
+        /// Writes for 30 s. A node that applies nothing in the last 15 has a warning, or a leader has one that names
+        /// it. If no node applies anything, any warning of its leader will do.
+        /// </summary>
+        public void KeepFaultsAndCheck()
+        {
+            cluster.Hosts.ForEach(host => host.CrashAt = null);
+            WriteFor(seconds: 15);
+            int[] applied = [.. cluster.Hosts.Select(host => host.State.Count)];
+            int history = cluster.History.Count;
+            WriteFor(seconds: 15);
+            foreach (ListHost host in cluster.Hosts.Where(host => host.State.Count == applied[host.Id - 1]))
+            {
+                RaftStatus own = host.Raft.Status();
+                bool isNamed =
+                    cluster.Warnings.Any(text => text.Split(' ') is ["Node", var id, ..] && id == $"{host.Id}");
+                bool waitsWithLeader = history == cluster.History.Count && own.Leader != 0
+                    && cluster[own.Leader].Raft.Status().Warnings.Count > 0;
+                Assert.That(own.Warnings.Count > 0 || isNamed || waitsWithLeader, $"{own}");
+            }
         }
 
         public void HealAndCheck()
@@ -154,6 +223,15 @@ public sealed class SimpleServerProperties
             ClusterConfiguration members = cluster.Leader.Raft.Status().Configuration;
             if (members.Members.Count > 1 && members.Find(host.Id) is not null)
                 Assert.That(cluster.Await(done => host.Start().Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        }
+
+        private void WriteFor(int seconds)
+        {
+            for (; seconds > 0; seconds--)
+            {
+                Write(cluster.Leader, padding: 0);
+                cluster.Run(20);
+            }
         }
 
         private void Write(ListHost host, int padding)

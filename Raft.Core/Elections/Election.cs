@@ -150,6 +150,7 @@ internal sealed class Election
         if (message.Term == _state.Term && _state.Role == RaftRole.Follower && _state.Leader == from
             && _state.MayCampaign)
         {
+            _state.ElectionMonitor.OnTransfer();
             Campaign(isTransfer: true, "leadership was handed over");
         }
     }
@@ -166,6 +167,8 @@ internal sealed class Election
         bool isTransfer = request.IsTransfer && isVoter;
         if (isVoter)
             OnVoterLostLeader(request.Candidate);
+        if (isTransfer)
+            _state.ElectionMonitor.OnTransfer();
 
         // Stickiness also ends when the leader itself requests votes, because it has evidently stepped down.
         bool overridesStickiness = isTransfer || (request.Candidate == _state.Leader && !IsBoundByEarlierRun);
@@ -252,6 +255,7 @@ internal sealed class Election
         if (_state.Configuration.Find(from) is not { IsVoter: true } voter || voter.StoreId != reply.StoreId)
             return;
 
+        _state.ElectionMonitor.OnAnswer(from);
         if (!reply.Granted && reply.Term > _state.Term)
         {
             // The reply may belong to a campaign that has ended. If this server is by now a follower in contact with a

@@ -59,13 +59,13 @@ internal sealed class LeaderReplication(
     }
 
     /// <summary>Sends the heartbeats that are due, and steps down if no majority has responded in time.</summary>
-    public void Periodic()
+    public void Periodic(TimeSpan elapsed)
     {
         foreach (Peer peer in Leadership.Peers)
         {
             peer.Tick(state.Now, quiescence.HeartbeatIntervalOf(peer));
             peer.IsCatchingUp = peer.IsCatchingUp && MayStillCatchUp(peer);
-            peer.Monitor.OnTick(state, peer);
+            peer.Monitor.OnTick(state, peer, elapsed);
         }
 
         if (state.Now - Leadership.QuorumContact(state.Now) >= state.Options.ElectionTimeout)

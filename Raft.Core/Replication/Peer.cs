@@ -153,7 +153,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool IsCatchingUp { get; set; }
 
-    public PeerMonitor Monitor { get; } = new(now);
+    public PeerMonitor Monitor { get; } = new();
 
     /// <summary>
     /// The index that ends the current catch-up round (thesis, section 4.2.1). A non-voter that reaches it within an

@@ -13,14 +13,14 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
     public PendingProposals<Action<RequestOutcome>> Proposals { get; } = new();
 
     /// <summary>The outcomes to report, each with the index up to which the log must be applied first.</summary>
-    public RingBuffer<(long Index, Action<RequestOutcome> OnOutcome, RequestOutcome Outcome)> Reports { get; } = new();
+    public RingBuffer<(long Index, Action<RequestOutcome> OnOutcome, Verdict Verdict)> Reports { get; } = new();
 
     public BatchBuffer ReceivedSnapshot { get; } = new();
 
     public bool HasReads => _reads.Count > 0;
 
-    public void Report(Action<RequestOutcome> onOutcome, RequestOutcome outcome) =>
-        Reports.Add((_delivered, onOutcome, outcome));
+    public void Report(Action<RequestOutcome> onOutcome, Verdict verdict) =>
+        Reports.Add((_delivered, onOutcome, verdict));
 
     public long AddRead(Action<RequestOutcome> onOutcome, TimeSpan deadline)
     {
@@ -31,7 +31,7 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
     public void ExpireReads(TimeSpan now)
     {
         while (_reads.Count > 0 && _reads[0].Deadline <= now)
-            Report(_reads.Take().OnOutcome, RequestOutcome.TryAgain);
+            Report(_reads.Take().OnOutcome, Verdict.TryAgain("No leader has confirmed the read."));
     }
 
     /// <summary>Ends proposals if nothing commits for long, as when only heartbeats reach the followers.</summary>
@@ -41,7 +41,7 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
         if (isStalled && now < _progress.Deadline)
             return;
         if (isStalled)
-            AbandonProposals();
+            AbandonProposals(Verdict.Unknown("Nothing was committed for ten election timeouts. See the warnings."));
 
         _progress = (Proposals.Count > 0 ? _delivered : null, nextDeadline);
     }
@@ -51,17 +51,17 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
     public void ReadReady(long readId)
     {
         while (_reads.Count > 0 && _reads[0].Id <= readId)
-            Report(_reads.Take().OnOutcome, RequestOutcome.Succeeded);
+            Report(_reads.Take().OnOutcome, Verdict.Succeeded);
     }
 
     public void Apply(in LogEntry entry)
     {
         _delivered = entry.Index;
         while (Proposals.TryResolve(entry.Id, out Action<RequestOutcome> onOutcome, out ProposalFate fate))
-            Report(onOutcome, fate == ProposalFate.Committed ? RequestOutcome.Succeeded : RequestOutcome.Unknown);
+            Report(onOutcome, fate == ProposalFate.Committed ? Verdict.Succeeded : Verdict.Deposed);
     }
 
-    public void StateChanged(in RaftChange change) => AbandonProposals();
+    public void StateChanged(in RaftChange change) => AbandonProposals(Verdict.Deposed);
 
     public ReadOnlyMemory<byte> ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
         snapshot == stored.ImageId
@@ -93,9 +93,9 @@ internal sealed class HeldOutputs(MessageBatch messages, StoredState stored) : I
     public void Send(int to, in ReadIndexReply message) =>
         Write(messages.Add(to, LengthOfReadIndexReply(0)), message, 0);
 
-    private void AbandonProposals()
+    private void AbandonProposals(Verdict verdict)
     {
         while (Proposals.TryAbandon(out Action<RequestOutcome> onOutcome))
-            Report(onOutcome, RequestOutcome.Unknown);
+            Report(onOutcome, verdict);
     }
 }

@@ -25,7 +25,7 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
     private TimeSpan _listened;
     private TimeSpan _nextProbe;
     private long _minTerm;
-    private bool _isClusterAlive;
+    private string? _signOfLife;
 
     public bool IsListening => _requests.Count > 0;
 
@@ -36,7 +36,7 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
     {
         if (server.Configuration.UsedIds.Count == 0)
         {
-            outputs.Report(onOutcome, RequestOutcome.Rejected);
+            outputs.Report(onOutcome, Verdict.Rejected("This node has no data. Start it from the stored bytes."));
             return;
         }
 
@@ -44,7 +44,7 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
         {
             _listened = TimeSpan.Zero;
             _answers.Restart(server.NodeId);
-            _isClusterAlive = false;
+            _signOfLife = null;
         }
 
         _minTerm = Math.Max(_minTerm, minTerm);
@@ -67,11 +67,13 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
         switch (MessageCodec.Kind(frame))
         {
             case MessageKind.AppendRequest or MessageKind.SnapshotRequest:
-                _isClusterAlive |= AreMessagesFresh;
+                OnSignOfLife($"Node {from} leads this cluster, so it needs no recovery.");
                 return true;
             case MessageKind.VoteRequest:
                 // An unknown candidate has joined since this node's last entry, so the two may well be a majority.
-                _isClusterAlive |= AreMessagesFresh && !server.Configuration.UsedIds.Contains(from);
+                if (!server.Configuration.UsedIds.Contains(from))
+                    OnSignOfLife($"Node {from} has joined this cluster and campaigns, so a majority may still run.");
+
                 OnAnswer(from);
                 return false;
             case MessageKind.VoteReply:
@@ -101,7 +103,8 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
         if (isProbe && members.Find(from) is null && members.UsedIds.Contains(from))
             outputs.Send(from, new VoteReply(server.Term, IsPreVote: true, Granted: false, server.State.StoreId));
 
-        _isClusterAlive |= kind == MessageKind.VoteReply && AreMessagesFresh;
+        if (kind == MessageKind.VoteReply)
+            OnSignOfLife($"Node {from} has been recovered already. Add an empty node there, under a new id.");
     }
 
     public void Advance()
@@ -110,8 +113,8 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
             return;
 
         bool hasListened = _listened >= ListeningTimeouts * server.Options.ElectionTimeout;
-        if (_isClusterAlive)
-            End(RequestOutcome.Rejected, server.State.Delivered);
+        if (_signOfLife is not null)
+            End(Verdict.Rejected(_signOfLife), server.State.Delivered);
         else if (hasListened && server.State.Installing is null)
             Recover();
         else
@@ -124,7 +127,14 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
             return;
 
         _answers.Record(from, isGranted: true);
-        _isClusterAlive |= _answers.OutcomeIn(server.Configuration) == VoteOutcome.Won;
+        if (_answers.OutcomeIn(server.Configuration) == VoteOutcome.Won)
+            OnSignOfLife("A majority of the voters answers, so this cluster needs no recovery.");
+    }
+
+    private void OnSignOfLife(string reason)
+    {
+        if (AreMessagesFresh)
+            _signOfLife ??= reason;
     }
 
     private void ProbeIfDue()
@@ -143,13 +153,13 @@ internal sealed class Recovery(RaftServer server, StoredState stored, HeldOutput
     {
         stored.ClusterId = random.NextInt64(1, long.MaxValue);
         server.RecoverAlone(Math.Max(_minTerm, server.Term + SkippedTerms));
-        End(RequestOutcome.Succeeded, stored.Log.Last.Index); // a sole voter commits its whole log in this batch
+        End(Verdict.Succeeded, stored.Log.Last.Index); // a sole voter commits its whole log in this batch
     }
 
-    private void End(RequestOutcome outcome, long afterIndex)
+    private void End(Verdict verdict, long afterIndex)
     {
         foreach (Action<RequestOutcome> onOutcome in _requests)
-            outputs.Reports.Add((afterIndex, onOutcome, outcome));
+            outputs.Reports.Add((afterIndex, onOutcome, verdict));
 
         _requests.Clear();
     }

@@ -89,6 +89,8 @@ internal sealed class SnapshotSender(RaftState state)
         {
             progress.Acknowledge(reply.Received, reply.Round, state.Now);
         }
+
+        peer.Monitor.OnSnapshotReply(progress, state.Now);
     }
 
     private void Send(Peer peer, ReadOnlyMemory<byte> chunk)

@@ -26,6 +26,7 @@ internal sealed class RaftState
         VotedFor = restart.VotedFor;
         Snapshot = restart.Snapshot;
         Monitor = new HostMonitor(this);
+        ElectionMonitor = new ElectionMonitor(this);
         RestoreLog(restart.Snapshot);
         _notified = new RaftChange(Role, Term, Leader, "");
     }
@@ -42,6 +43,8 @@ internal sealed class RaftState
     public Random Random { get; }
 
     public HostMonitor Monitor { get; }
+
+    public ElectionMonitor ElectionMonitor { get; }
 
     public RaftOptions Options { get; set; }
 
@@ -291,6 +294,7 @@ internal sealed class RaftState
     {
         Now += elapsed;
         Monitor.OnTick(elapsed);
+        ElectionMonitor.OnTick(elapsed);
         SyncWait = Synced < Log.Last.Index ? SyncWait + elapsed : TimeSpan.Zero;
         if (HeardLeader)
         {
@@ -462,6 +466,7 @@ internal sealed class RaftState
         {
             IsCampaignOpen = false;
             TimedOutCampaigns = 0;
+            ElectionMonitor.OnLeaderFound();
         }
 
         Role = role;

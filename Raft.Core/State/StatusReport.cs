@@ -37,6 +37,15 @@ internal static class StatusReport
 
     private static IEnumerable<string> Warnings(RaftState state, List<PeerStatus> peers)
     {
+        if (state.Options.HeartbeatInterval >= state.Options.ElectionTimeout)
+        {
+            yield return "HeartbeatInterval is not shorter than ElectionTimeout, so an idle cluster keeps electing. "
+                + "Leave it unset, or make it about a fifth of that timeout.";
+        }
+
+        if (state.ElectionMonitor.FindWarning() is { } election)
+            yield return election;
+
         if (state.SyncWait >= 2 * state.Options.ElectionTimeout)
         {
             yield return "The log has not been synced for two election timeouts. Either the disk has stalled, or the "

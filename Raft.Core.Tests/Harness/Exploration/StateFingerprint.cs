@@ -11,7 +11,7 @@ internal sealed class StateFingerprint
 {
     /// <summary>Texts and warnings for the host's log, and a scratch buffer. None influences a later step.</summary>
     private static readonly string[] IgnoredFields =
-        ["_reason", "<Reason>k__BackingField", "<Monitor>k__BackingField", "_stripped"];
+        ["_reason", "<Reason>k__BackingField", "<Monitor>k__BackingField", "<ElectionMonitor>k__BackingField", "_stripped"];
 
     private static readonly ConcurrentDictionary<Type, FieldInfo[]> Fields = new();
 

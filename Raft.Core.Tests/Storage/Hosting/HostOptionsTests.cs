@@ -35,6 +35,12 @@ public sealed class HostOptionsTests
         Assert.That(node.SkippedEntries, Is.EqualTo(new[] { 9, 17 }));
     }
 
+    [TestCase(30, "ElectionTimeout=00:00:00.15")]
+    [TestCase(200, "ElectionTimeout=00:00:05")]
+    [TestCase(100, "ElectionTimeout=00:00:00.15", "HeartbeatInterval=00:00:00.1")]
+    public void TheHeartbeat_FollowsAShortElectionTimeout_UnlessItIsSet(int milliseconds, params string[] settings) =>
+        Assert.That(Read([.. Needed, .. settings]).Raft.HeartbeatInterval.TotalMilliseconds, Is.EqualTo(milliseconds));
+
     [Test]
     public void UnsetOptions_KeepTheirDefaults()
     {

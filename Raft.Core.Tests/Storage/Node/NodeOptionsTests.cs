@@ -13,7 +13,7 @@ public sealed class NodeOptionsTests
 
     private static readonly Dictionary<string, RaftNodeOptions> Wrong = new()
     {
-        ["HeartbeatInterval"] = Good with { Raft = new() { ElectionTimeout = TimeSpan.FromMilliseconds(200) } },
+        ["HeartbeatInterval"] = Good with { Raft = new() { HeartbeatInterval = TimeSpan.FromSeconds(1) } },
         ["ElectionTimeout"] = Good with { Raft = new() { ElectionTimeout = TimeSpan.MaxValue } },
         ["TransferTimeout"] = Good with { Raft = new() { TransferTimeout = TimeSpan.MaxValue } },
         ["Priority"] = Good with { Raft = new() { Priority = 200 } },

@@ -134,10 +134,11 @@ public sealed class RaftHostOptions
             {
                 ElectionTimeout =
                     CheckedDuration(ElectionTimeout, nameof(ElectionTimeout)) ?? node.Raft.ElectionTimeout,
-                HeartbeatInterval =
-                    CheckedDuration(HeartbeatInterval, nameof(HeartbeatInterval)) ?? node.Raft.HeartbeatInterval,
             },
         };
+        if (CheckedDuration(HeartbeatInterval, nameof(HeartbeatInterval)) is { } heartbeat)
+            node = node with { Raft = node.Raft with { HeartbeatInterval = heartbeat } };
+
         if (SnapshotInterval is { } interval)
             node = node with { SnapshotInterval = interval };
 

@@ -4,9 +4,8 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Membership;
 
 /// <summary>
-/// Checks on the leader that voters can safely be removed, demoted or replaced. A majority of the remaining voters must
-/// be able to acknowledge; otherwise nothing could be committed any more, not even an entry that reverts the change.
-/// The hosting program may object too. <c>gaining</c> and <c>losing</c> are the ids of the members that gain and lose a
+/// Checks on the leader, by <see cref="RemovalRule"/>, that voters can safely be removed, demoted or replaced. The
+/// hosting program may object too. <c>gaining</c> and <c>losing</c> are the ids of the members that gain and lose a
 /// vote, and <c>round</c> is the round of heartbeats that was started for this check.
 /// </summary>
 /// <remarks>
@@ -19,15 +18,6 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
 
     private readonly DiskSurvey _disks = new(context.Replica);
     private readonly long _began = Platform.Timestamp;
-
-    /// <summary>Whether one of the voters after the change can be counted on to acknowledge entries.</summary>
-    private enum Finding
-    {
-        Undecided,
-        Acknowledges,
-        Silent,
-        BadDisk,
-    }
 
     /// <summary>Checks that one member can lose its vote.</summary>
     /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
@@ -61,17 +51,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         if (server.Role != RaftRole.Leader || !losing.All(id => server.Configuration.Find(id) is { IsVoter: true }))
             return (IsSettled: true, Objection: null);
 
-        ClusterConfiguration remaining = AfterChange(server.Configuration);
-        Dictionary<int, Finding> findings = remaining.Members.Where(member => member.IsVoter)
-            .ToDictionary(voter => voter.Id, voter => Examine(server, voter.Id));
-        if (remaining.HasMajority(voter => findings[voter.Id] == Finding.Acknowledges))
-            return (IsSettled: true, Objection: null);
-
-        // Keep waiting while the undecided voters could still complete a majority.
-        if (remaining.HasMajority(voter => findings[voter.Id] is Finding.Acknowledges or Finding.Undecided))
-            return (IsSettled: false, Objection: null);
-
-        return (IsSettled: true, Objection: Describe(findings));
+        return RemovalRule.Judge(AfterChange(server.Configuration), losing, id => Examine(server, id));
     }
 
     private ClusterConfiguration AfterChange(ClusterConfiguration members)
@@ -88,7 +68,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         return remaining;
     }
 
-    private Finding Examine(RaftServer server, int id)
+    private VoterFinding Examine(RaftServer server, int id)
     {
         if (PeerOf(server, id) is not { } peer)
             return ExamineDisk(server, id); // this leader
@@ -100,35 +80,35 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
     /// Counts a new voter even if it does not answer. Raft itself then refuses the change, with a result that makes the
     /// sender retry.
     /// </summary>
-    private Finding ExamineNewVoter(RaftServer server, PeerStatus peer) =>
-        IsInContact(server, peer) ? ExamineDiskOfPeer(server, peer) : Finding.Acknowledges;
+    private VoterFinding ExamineNewVoter(RaftServer server, PeerStatus peer) =>
+        IsInContact(server, peer) ? ExamineDiskOfPeer(server, peer) : VoterFinding.Acknowledges;
 
-    private Finding ExamineRemainingVoter(RaftServer server, PeerStatus peer)
+    private VoterFinding ExamineRemainingVoter(RaftServer server, PeerStatus peer)
     {
         if (!context.Mesh.IsConnected(peer.Id))
-            return Finding.Silent;
+            return VoterFinding.Silent;
 
         // The answers of a member that has lost its disk (IsWiped) do not count.
         if (peer.AnsweredRound >= round && !peer.IsWiped)
             return ExamineDiskOfPeer(server, peer);
 
         bool hasTimedOut = Platform.ElapsedSince(_began) > server.Options.ElectionTimeout;
-        return hasTimedOut ? Finding.Silent : Finding.Undecided;
+        return hasTimedOut ? VoterFinding.Silent : VoterFinding.Undecided;
     }
 
     // A member stores each part of a snapshot before it answers, so its disk works.
-    private Finding ExamineDiskOfPeer(RaftServer server, PeerStatus peer) =>
-        peer.State == PeerState.Snapshot ? Finding.Acknowledges : ExamineDisk(server, peer.Id);
+    private VoterFinding ExamineDiskOfPeer(RaftServer server, PeerStatus peer) =>
+        peer.State == PeerState.Snapshot ? VoterFinding.Acknowledges : ExamineDisk(server, peer.Id);
 
-    private Finding ExamineDisk(RaftServer server, int id) => _disks.PollMember(server, id) switch
+    private VoterFinding ExamineDisk(RaftServer server, int id) => _disks.PollMember(server, id) switch
     {
-        null => Finding.Undecided,
-        DiskState.Healthy => Finding.Acknowledges,
+        null => VoterFinding.Undecided,
+        DiskState.Healthy => VoterFinding.Acknowledges,
 
         // A member with a full disk still acknowledges, but writes that add data are refused if the majority depends on
         // it. So it counts only if no healthy voter leaves, because the change then makes nothing worse.
-        DiskState.Full when !losing.Any(voter => IsHealthy(server, voter)) => Finding.Acknowledges,
-        _ => Finding.BadDisk,
+        DiskState.Full when !losing.Any(voter => IsHealthy(server, voter)) => VoterFinding.Acknowledges,
+        _ => VoterFinding.Stalled,
     };
 
     private bool IsHealthy(RaftServer server, int id)
@@ -144,14 +124,4 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
 
     private static PeerStatus? PeerOf(RaftServer server, int id) =>
         server.Status().Peers.FirstOrDefault(peer => peer.Id == id);
-
-    private string Describe(Dictionary<int, Finding> findings)
-    {
-        string lost = string.Join(", ", findings.Keys.Where(id => findings[id] is Finding.Silent or Finding.BadDisk));
-        string cause = findings.ContainsValue(Finding.BadDisk)
-            ? "would not acknowledge writes now. Check those for a stalled or full disk, or a long transfer"
-            : "would not answer. Start or remove those first";
-        return $"without node {string.Join(", ", losing)} there would be no majority: "
-            + $"of {findings.Count} voting members {lost} {cause}";
-    }
 }

@@ -1,6 +1,11 @@
+// Raft.Storage compiles this file too.
+#if RAFT_CORE
+namespace Raft.Core.Voters;
+#else
 using Raft.Core;
 
 namespace Raft.Storage;
+#endif
 
 /// <summary>
 /// Answers whether some members are a majority of the voters. A joint configuration needs a majority of its old voters
