@@ -138,38 +138,21 @@ public sealed class StoredBytesTests
     public void TheClusterOfRelease0110_Opens_AndItsMembersGetAddresses(params int[] ids)
     {
         Dictionary<string, byte[]> files = ReadArchive("simple-74a18ce1.tar.gz");
-        Dictionary<int, ListHost> hosts = ids.ToDictionary(id => id, id => (ListHost)new ReleasedHost(id));
-        foreach (ListHost host in hosts.Values)
-        {
-            host.Stored.AddRange(files[$"node-{host.Id}.raft"]);
-            host.Start();
-        }
-
+        Dictionary<int, ListHost> hosts = Start(files, "node", ids);
         if (hosts.TryGetValue(1, out ListHost? founder))
             Assert.That(founder.Raft.Receive(files["message.bin"]));
         if (ids is [int survivor])
             hosts[survivor].Raft.RecoverAlone(_ => { });
 
-        Run();
+        Run(hosts);
         ListHost leader = hosts.Values.Single(host => host.Raft.LeadingTerm is not null);
         Assert.That(leader.Raft.AddressOf(4), Is.Null);
         leader.Raft.MoveMember(4, "four", _ => { });
-        Run();
+        Run(hosts);
         foreach (ListHost host in hosts.Values.Where(host => host.Id != 2))
         {
             Assert.That(host.State, Is.EqualTo(Enumerable.Range(0, 65).Select(Command)));
             Assert.That(host.Raft.AddressOf(4), Is.EqualTo("four"));
-        }
-
-        void Run()
-        {
-            for (int step = 0; step < 100 * ids.Length; step++)
-            {
-                ListHost host = hosts[ids[step % ids.Length]];
-                host.Step();
-                host.Sent.ForEach(sent => hosts.GetValueOrDefault(sent.To)?.Raft.Receive(sent.Bytes));
-                host.Sent.Clear();
-            }
         }
 
         static string Command(int number) => number switch
@@ -178,6 +161,61 @@ public sealed class StoredBytesTests
             63 => "\0\u00D2AFT\n\u00FF",
             _ => $"ticket {number} {new string('x', number % 7 * 5)}",
         };
+    }
+
+    /// <summary>Node 3 moved after the snapshots. Node 2 was then recovered, moved, and added 4 and 5.</summary>
+    [TestCase("addresses", 62, "one:7001,zwei-\u00FC:7002,three:7003,,", 1, 3)]
+    [TestCase("addresses", 62, "one:7001,zwei-\u00FC:7002,three:7003,,", 1, 2, 3)]
+    [TestCase("alone", 62, ",zwei-\u00FC:7002,,,", 2)]
+    [TestCase("recovered", 124, ",two:7002,,four:7004,five:7005", 4, 5)]
+    [TestCase("recovered", 124, ",two:7002,,four:7004,five:7005", 2, 4, 5)]
+    public void TheClustersOfRelease0120_Open_WithTheirAddresses(
+        string name, int commands, string addresses, params int[] ids)
+    {
+        Dictionary<int, ListHost> hosts = Start(ReadArchive("simple-6790ae84.tar.gz"), name, ids);
+        Run(hosts);
+        ListHost leader = hosts.Values.Single(host => host.Raft.LeadingTerm is not null);
+        Assert.That(leader.Raft.LeadingTerm > 1_800_000_000_000_000, Is.EqualTo(name != "addresses"));
+        leader.Propose($"ticket {commands}");
+        Run(hosts);
+        foreach (ListHost host in hosts.Values)
+        {
+            Assert.That(host.State, Is.EqualTo(Enumerable.Range(0, commands + 1).Select(number => $"ticket {number}")));
+            Assert.That(string.Join(',', Enumerable.Range(1, 5).Select(host.Start().Raft.AddressOf)),
+                Is.EqualTo(addresses));
+        }
+    }
+
+    [Test]
+    public void ANodeThatRelease0120Recovered_StillRefusesItsOldCluster()
+    {
+        Dictionary<string, byte[]> files = ReadArchive("simple-6790ae84.tar.gz");
+        Dictionary<int, ListHost> hosts = Start(files, "addresses", [1, 3]);
+        hosts[2] = Start(files, "alone", [2])[2];
+        Run(hosts);
+        Assert.That(hosts[2].Raft.LeadingTerm, Is.Not.Null);
+        Assert.That(hosts[2].Raft.Status().Warnings.Single(), Does.Contain("another cluster"));
+    }
+
+    private static Dictionary<int, ListHost> Start(Dictionary<string, byte[]> files, string name, int[] ids) =>
+        ids.ToDictionary(id => id, id =>
+        {
+            ReleasedHost host = new(id);
+            host.Stored.AddRange(files[$"{name}-{id}.raft"]);
+            return host.Start();
+        });
+
+    private static void Run(Dictionary<int, ListHost> hosts)
+    {
+        for (int step = 0; step < 100; step++)
+        {
+            foreach (ListHost host in hosts.Values)
+            {
+                host.Step();
+                host.Sent.ForEach(sent => hosts.GetValueOrDefault(sent.To)?.Raft.Receive(sent.Bytes));
+                host.Sent.Clear();
+            }
+        }
     }
 
     private static Dictionary<string, byte[]> ReadArchive(string name)
