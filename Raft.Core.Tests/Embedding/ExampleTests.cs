@@ -43,6 +43,17 @@ public sealed class ExampleTests
     }
 
     [Test]
+    public void ThreeCallbacks_ReplacesAConnection_ThatIsSilentOrClosed() => Check((addresses, directory) =>
+        ThreeCallbacksProcesses.CheckConnections(ProgramOf("ThreeCallbacks"), addresses, directory));
+
+    [Test]
+    public void ThreeCallbacks_GoesOn_WhenAllAddressesHaveChanged()
+    {
+        using TemporaryDirectory directory = new();
+        ThreeCallbacksProcesses.CheckMove(ProgramOf("ThreeCallbacks"), TestCluster.FreeAddresses(6), directory.Path);
+    }
+
+    [Test]
     public async Task KeyValueStore_LosesNoWrite_WhenItsNodesAreKilledInTurn()
     {
         using TemporaryDirectory directory = new();

@@ -25,6 +25,25 @@ internal sealed class ThreeCallbacksProcesses(string program, string[] addresses
         cluster.Operate();
     }
 
+    public static void CheckConnections(string program, string[] addresses, string directory)
+    {
+        using ThreeCallbacksProcesses cluster = new(program, addresses, directory);
+        cluster.PlayAFailingPeer();
+    }
+
+    public static void CheckMove(string program, string[] addresses, string directory)
+    {
+        using (ThreeCallbacksProcesses before = new(program, addresses[..3], directory))
+        {
+            before.Start(1, 2, 3);
+            Assert.That(before._nodes[1].Ask("bootstrap", ""), Is.EqualTo("Succeeded"));
+            before.Add(2, 3);
+        }
+
+        using ThreeCallbacksProcesses after = new(program, addresses[3..], directory);
+        after.MoveAll();
+    }
+
     public void Dispose() => Kill([.. _nodes.Keys]);
 
     private void Run()
@@ -82,6 +101,44 @@ internal sealed class ThreeCallbacksProcesses(string program, string[] addresses
         Add(5);
         _nodes[5].AskUntil("get color", "=blue");
         _nodes[5].AskUntil("get size", "=large");
+    }
+
+    private void MoveAll()
+    {
+        Start(1, 2, 3);
+        for (int id = 2; id <= 3; id++)
+            Assert.That(_nodes[1].Ask($"dial {id} {addresses[id - 1]}", ""), Is.EqualTo("Succeeded"));
+        for (int id = 1; id <= 3; id++)
+            AskLeader($"move {id} {addresses[id - 1]}");
+
+        AskLeader("set color blue");
+        foreach (ExampleProcess node in _nodes.Values)
+            node.AskUntil("get color", "=blue");
+
+        Kill(1, 2, 3);
+        Start(2, 3);
+        _nodes[3].AskUntil("get color", "=blue");
+    }
+
+    /// <summary>Node 2 accepts connections, but confirms nothing, as if the network had failed.</summary>
+    private void PlayAFailingPeer()
+    {
+        using TcpListener peer = new(IPEndPoint.Parse(addresses[1]));
+        peer.Start();
+        Start(1);
+        Assert.That(_nodes[1].Ask("bootstrap", ""), Is.EqualTo("Succeeded"));
+        Assert.That(_nodes[1].Ask($"add 2 {addresses[1]}", ""), Is.EqualTo("Unknown"));
+        Assert.That(() => _nodes[1].Output, Does.Contain("MoveMember").After(90_000, 20));
+        using Socket silent = Accept();
+        using Socket closed = Accept();
+        closed.Close();
+        Accept().Dispose();
+
+        Socket Accept()
+        {
+            Assert.That(peer.Pending, Is.True.After(90_000, 20), "the node connects again");
+            return peer.AcceptSocket();
+        }
     }
 
     private void SendHalfALine(int id, string text)

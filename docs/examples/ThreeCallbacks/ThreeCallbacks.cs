@@ -19,8 +19,8 @@ Host host = new(path, sender: $"{id} {self}");
 using BlockingCollection<Action> inbox = new(boundedCapacity: 1000); // only the main thread may call the server
 Stopwatch clock = Stopwatch.StartNew();
 SimpleRaftServer raft = new(id, host, File.Exists(path) ? File.ReadAllBytes(path) : [], Random.Shared);
-Dictionary<int, string> senders = []; // a joiner must answer a leader that it does not know yet
-host.AddressOf = node => senders.GetValueOrDefault(node) ?? raft.AddressOf(node) ?? DefaultAddress(node);
+Dictionary<int, (string Address, Stream? Input)> senders = []; // a joiner answers a leader that it does not know yet
+host.AddressOf = node => senders.GetValueOrDefault(node).Address ?? raft.AddressOf(node) ?? DefaultAddress(node);
 
 bool isStopped = false;
 using PosixSignalRegistration onTerminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
@@ -61,18 +61,30 @@ async Task ServeAsync(Stream input, Stream output)
     try
     {
         List<byte> unread = [];
-        for (byte[] buffer = new byte[65536]; await input.ReadAsync(buffer) is > 0 and int count;)
+        for (byte[] buffer = new byte[65536]; await ReadAsync(buffer) is > 0 and int count;)
         {
             unread.AddRange(buffer.AsSpan(0, count));
             for (int end; (end = unread.IndexOf((byte)'\n')) >= 0; unread.RemoveRange(0, end + 1))
                 await ServeLineAsync(Encoding.UTF8.GetString([.. unread[..end]]).TrimEnd('\r'));
+            if (peer > 0)
+                await output.WriteAsync("\n"u8.ToArray()); // shows the other node that its connection works
         }
     }
     finally
     {
         await input.DisposeAsync();
-        if (peer > 0)
-            inbox.Add(() => { senders.Remove(peer); raft.PeerDisconnected(peer); });
+        inbox.Add(() =>
+        {
+            // The end of a connection that the other node has already replaced says nothing about that node.
+            if (senders.GetValueOrDefault(peer).Input == input && senders.Remove(peer))
+                raft.PeerDisconnected(peer);
+        });
+    }
+
+    Task<int> ReadAsync(byte[] buffer)
+    {
+        Task<int> read = input.ReadAsync(buffer).AsTask();
+        return peer > 0 ? read.WaitAsync(2 * Host.LinkTimeout) : read; // by then, that node has given it up
     }
 
     async Task ServeLineAsync(string line)
@@ -81,7 +93,7 @@ async Task ServeAsync(Stream input, Stream output)
         {
             peer = int.Parse(from, provider: null);
             byte[] message = Convert.FromBase64String(base64);
-            inbox.Add(() => { senders[peer] = address; raft.Receive(message); });
+            inbox.Add(() => { senders[peer] = (address, input); raft.Receive(message); });
             return;
         }
 
@@ -105,6 +117,8 @@ void Handle(string line, Action<string> reply)
         raft.AddMember(node, words.ElementAtOrDefault(2) ?? DefaultAddress(node), Report);
     else if (words is ["move", _, string address])
         raft.MoveMember(node, address, Report);
+    else if (words is ["dial", _, string hint]) // without a leader, 'move' cannot change an address
+        Dial(hint);
     else if (words is ["remove", _])
         raft.RemoveMember(node, Report);
     else if (words is ["recover"])
@@ -113,11 +127,24 @@ void Handle(string line, Action<string> reply)
         reply($"leader={raft.Leader} leading-term={raft.LeadingTerm} last-entry={raft.Status().LastEntry} "
             + string.Join(' ', raft.Status().Warnings));
 
-    void Report(RequestOutcome outcome) => reply($"{outcome}");
+    void Dial(string address)
+    {
+        senders[node] = (address, Input: null);
+        reply($"{RequestOutcome.Succeeded}");
+    }
+
+    void Report(RequestOutcome outcome)
+    {
+        if (outcome is RequestOutcome.Rejected or RequestOutcome.Unknown)
+            Console.Error.WriteLine(raft.OutcomeReason);
+        reply($"{outcome}");
+    }
 }
 
 internal sealed class Host(string path, string sender) : ISimpleRaftHost, ISimpleRaftSnapshotHost
 {
+    public static readonly TimeSpan LinkTimeout = TimeSpan.FromSeconds(3);
+
     private readonly Dictionary<string, (Channel<string> Lines, Task Sending)> _links = [];
     private Dictionary<string, string> _values = [];
 
@@ -170,11 +197,27 @@ internal sealed class Host(string path, string sender) : ISimpleRaftHost, ISimpl
         Channel<string> lines = Channel.CreateBounded<string>(100);
         _links[address] = (lines, Task.Run(async () =>
         {
-            using TcpClient client = new() { NoDelay = true };
-            await client.ConnectAsync(IPEndPoint.Parse(address)).WaitAsync(TimeSpan.FromSeconds(2));
-            await foreach (string line in lines.Reader.ReadAllAsync())
-                await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(line));
+            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            await socket.ConnectAsync(IPEndPoint.Parse(address)).WaitAsync(TimeSpan.FromSeconds(2));
+            await Task.WhenAny(WriteAsync(socket, lines), WatchAsync(socket));
+            lines.Writer.Complete();
+            socket.Close(timeout: 0); // drops the unsent bytes, which would otherwise arrive late
         }));
         return lines;
+    }
+
+    private static async Task WriteAsync(Socket socket, ChannelReader<string> lines)
+    {
+        await foreach (string line in lines.ReadAllAsync())
+            await socket.SendAsync(Encoding.UTF8.GetBytes(line));
+    }
+
+    // Ends when the other node closes the connection or confirms nothing. TCP alone notices a restarted node only by
+    // losing a message, and after an outage of the network it can wait for minutes before it sends again.
+    private static async Task WatchAsync(Socket socket)
+    {
+        byte[] confirmations = new byte[1024];
+        while (await socket.ReceiveAsync(confirmations).WaitAsync(LinkTimeout) > 0)
+            continue;
     }
 }
