@@ -8,6 +8,10 @@ namespace Redis.Server.Frontend.Commands;
 /// have everything that had been applied at the time of the call. They count the replicas that INFO replication lists:
 /// the other Raft members, including learners, and external replicas (Redis servers that replicate from this node).
 /// </summary>
+/// <remarks>
+/// No node is known to have a write whose outcome is unknown, and waiting cannot change that. So until the client's
+/// next acknowledged write, both commands count no copies, and reply at once.
+/// </remarks>
 internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, ModuleHooks hooks)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
@@ -76,11 +80,11 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     {
         if (!client.Requests.Head!.IsFollowedByDrain)
         {
-            AnswerMetByCommit(args, reply);
+            AnswerMetByCommit(client, args, reply);
             return LocalResult.Replied;
         }
 
-        if (TryParse(args, reply, out WaitCondition wanted))
+        if (TryAccept(client, args, reply, out WaitCondition wanted))
             return Begin(client, wanted, reply);
 
         client.Requests.Blocking.Wait = null;
@@ -88,9 +92,9 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     }
 
     /// <summary>Answers a call that IsMetByCommit has selected. Writes may follow it, so it cannot wait.</summary>
-    private void AnswerMetByCommit(CommandArgs args, RespWriter reply)
+    private void AnswerMetByCommit(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (!TryParse(args, reply, out WaitCondition wanted))
+        if (!TryAccept(client, args, reply, out WaitCondition wanted))
             return;
 
         // If a voter has been removed since the call arrived, ProvenReplicas is lower, but the call's proof stands.
@@ -102,7 +106,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     /// <summary>Inside MULTI the command replies immediately.</summary>
     private void WaitInTransaction(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (TryParse(args, reply, out WaitCondition wanted))
+        if (TryAccept(client, args, reply, out WaitCondition wanted))
             wanted.Reply(reply, CountCopies(wanted));
     }
 
@@ -159,7 +163,8 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         return new Copies(isLocal, Math.Max(others, ProvenReplicas) + external);
     }
 
-    private bool TryParse(CommandArgs args, RespWriter reply, out WaitCondition wanted)
+    /// <summary>Returns false if it has replied, with an error or because a write is in doubt.</summary>
+    private bool TryAccept(ClientConnection client, CommandArgs args, RespWriter reply, out WaitCondition wanted)
     {
         wanted = default;
         if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
@@ -171,6 +176,12 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         long now = Platform.UnixMilliseconds;
         if (!WaitArguments.TryParse(args, now, reply, out WaitArguments arguments))
             return false;
+
+        if (client.Requests.HasWriteInDoubt)
+        {
+            arguments.Reply(reply, isLocal: false, 0);
+            return false;
+        }
 
         // A timeout of 0 waits for ever. Any other is capped, so that the sum does not overflow.
         long deadline = arguments.Timeout == 0 ? long.MaxValue

@@ -44,6 +44,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <summary>Whether <see cref="Responder"/> will flush the output at the end of its batch.</summary>
     public bool IsFlushPending { get; set; }
 
+    /// <summary>Whether a write has ended with an unknown outcome, and no later one was acknowledged.</summary>
+    public bool HasWriteInDoubt { get; private set; }
+
     // The next properties may be used from any thread.
 
     /// <summary>
@@ -166,6 +169,17 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         Volatile.Write(ref _lastPublished, request.Number);
     }
 
+    /// <summary>Notes what a reply tells the client about its writes. Apply thread only.</summary>
+    public void NoteOutcome(ClientRequest request, RespWriter reply)
+    {
+        // A function call that started as a read may have turned out to write. A read itself gets NoQuorum.
+        bool mayWrite = request.Kind == RequestKind.Write || request.Refusal == Refusal.InDoubt;
+        if (mayWrite && request.Refusal?.Is(Refusal.InDoubt) == true)
+            HasWriteInDoubt = true;
+        else if (mayWrite && HasWriteInDoubt)
+            HasWriteInDoubt = !IsAcknowledged(request, reply);
+    }
+
     /// <summary>Frees the request at the head, whose reply has been written. Apply thread only.</summary>
     public void Remove(ClientRequest request)
     {
@@ -278,6 +292,16 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
             _peak = 0;
         }
+    }
+
+    /// <summary>An error, an aborted EXEC, a wait that has timed out and a logged read acknowledge nothing.</summary>
+    private bool IsAcknowledged(ClientRequest write, RespWriter reply)
+    {
+        // The writer is empty after CLIENT REPLY OFF.
+        ReadOnlySpan<byte> head = write.State == RequestState.Resolved ? write.Reply.Span : reply.Head;
+        bool isError = head is [(byte)'-', ..] || (head.IsEmpty && reply.ErrorCount > 0);
+        bool hasNotRun = (write.Command is null || write.MayBlock) && head.SequenceEqual(NullReply);
+        return !isError && !hasNotRun && write.Command?.Has(CommandFlags.ReadOnly) != true;
     }
 
     /// <summary>

@@ -175,6 +175,8 @@ internal sealed class Responder
         if (isBlocking && IsWaitCancelled(queue) && reply.Head.SequenceEqual(queue.NullReply))
             ReplaceFalseTimeout(queue, reply);
 
+        queue.NoteOutcome(request, reply);
+
         // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
             queue.Client.CutOff(reply.IsOutOfMemory);
