@@ -77,6 +77,18 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
     }
 
+    [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void PipelinedSubscriptions_KeepTheOrderOfArrival([Range(0, 7)] int seed)
+    {
+        List<ServerStep> steps = [];
+        Races races = new(new Random(seed), GeneratedRun.SettingsOf(seed), line => steps.Add(ServerStep.Parse(line)));
+        for (int episode = 0; episode < 6; episode++)
+            races.PublishAfterSubscribe();
+
+        Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
+    }
+
     [TestCaseSource(nameof(Seeds), new object[] { 10 })]
     [Category("Long")]
     public void OutagesAndSlowLinks_LoseNoJobOrMessage(int seed)

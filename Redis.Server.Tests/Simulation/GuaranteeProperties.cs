@@ -42,7 +42,8 @@ public sealed class GuaranteeProperties
     public void NoWaiterStaysBlocked_OnAKeyThatCouldServeIt() => Check("missed wake-up");
 
     [Test]
-    public void SubscribersAndCaches_MissNothing() => Check("messages", "subscribers", "stale cache");
+    public void SubscribersAndCaches_MissNothing() =>
+        Check("messages", "order of arrival", "subscribers", "stale cache");
 
     [Test]
     public void ReplicasAndTheArchive_EqualTheHistory() =>

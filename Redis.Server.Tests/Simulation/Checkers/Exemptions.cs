@@ -250,6 +250,10 @@ internal static class Exemptions
     /// <summary>Known limit: a subscription that the log has no space for loses its place among the writes.</summary>
     public static bool SubscriptionOnFullDisk(Operation subscribe) => Use(subscribe.Met(Condition.FullDisk));
 
+    /// <summary>Unsubscribing succeeds without an entry once no leader is expected, or a snapshot hides that.</summary>
+    public static bool UnsubscribedWithoutLog(Operation change) => Use(!change.Subscribes
+        && (change.MetSnapshot || change.Conditions.HasFlag(Condition.Leaderless | Condition.TimeoutDue)));
+
     /// <summary>As in Redis, SWAPDB invalidates nothing. An EXEC whose commands are unknown may contain it.</summary>
     public static bool NoInvalidationForSwap(Operation?[] entry) =>
         Use(entry.SelectMany(change => change?.Queued ?? [change!]).Any(one => one?.Name is "swapdb" or "exec"));

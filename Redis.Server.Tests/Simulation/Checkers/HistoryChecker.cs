@@ -102,6 +102,7 @@ internal sealed class HistoryChecker
 
         CheckSubscribers("publish", "subscribe", "psubscribe");
         CheckSubscribers("spublish", "ssubscribe");
+        SubscriptionOrderChecker.Check(_history);
     }
 
     /// <summary>A write takes effect at most once, and not at all if its reply says so.</summary>
@@ -145,16 +146,23 @@ internal sealed class HistoryChecker
         }
     }
 
-    /// <summary>WAIT and WAITAOF count only nodes that have synced all that their client has written.</summary>
+    /// <summary>
+    /// WAIT and WAITAOF count only nodes that have synced all that their client has written. That includes the writes
+    /// in doubt since its last acknowledged one, and no node has those of them that were never committed.
+    /// </summary>
     private void CheckCopies(Operation wait)
     {
         if (wait is not { Name: "wait" or "waitaof", Reply: { Kind: ':' or '*' } reply })
             return;
 
-        long index = wait.Client.Operations.TakeWhile(earlier => earlier != wait)
-            .Where(earlier => LogReplay.Writes(earlier) && IsResult(earlier))
-            .Where(earlier => earlier is { SharesEntries: false, Outcomes.Count: > 0 })
-            .Select(earlier => earlier.Outcomes[0].Index).Append(wait.Sent.Applied).Max();
+        Operation[] earlier = [.. wait.Client.Operations.TakeWhile(one => one != wait)];
+        IEnumerable<long> inDoubt = earlier
+            .Skip(Array.FindLastIndex(earlier, IsAcknowledged) + 1)
+            .Where(one => LogReplay.Writes(one) && Replies.IsUnknown(one.Reply!.Raw) && !one.SharesEntries)
+            .Select(one => one.Outcomes is [var first, ..] ? first.Index : long.MaxValue);
+        long index = earlier.Where(one => LogReplay.Writes(one) && IsResult(one))
+            .Where(one => one is { SharesEntries: false, Outcomes.Count: > 0 })
+            .Select(one => one.Outcomes[0].Index).Concat(inDoubt).Append(wait.Sent.Applied).Max();
         SimulatedNode[] copies = [.. _history.SyncTimes
             .Where(node => node.Value.Count(syncedAt => syncedAt <= wait.Answered.Time) >= index)
             .Select(node => node.Key)];
@@ -166,6 +174,9 @@ internal sealed class HistoryChecker
             throw new SimulationException("false copies",
                 $"{wait}, but entry {index} was only on {string.Join(", ", copies.Select(node => $"n{node.Id}"))}");
         }
+
+        static bool IsAcknowledged(Operation one) =>
+            one.Reply!.Kind != '-' && (one.Outcomes.Count > 0 || one.SharesEntries);
 
         static int Number(Reply count) => int.Parse(count.AsString, CultureInfo.InvariantCulture);
     }

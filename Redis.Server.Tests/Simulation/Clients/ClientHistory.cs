@@ -79,6 +79,9 @@ internal sealed class ClientHistory
     /// <summary>The messages of its subscription.</summary>
     public List<string> Messages { get; } = [];
 
+    /// <summary>The messages of other channels.</summary>
+    public HashSet<string> OtherMessages { get; } = [];
+
     /// <summary>The GET of each key that it has cached and for which no invalidation has arrived.</summary>
     public Dictionary<string, Operation> Cached { get; } = [];
 
@@ -117,6 +120,8 @@ internal sealed class ClientHistory
         {
             if (topic.AsString == "news")
                 Messages.Add(message.AsString);
+            else
+                OtherMessages.Add(message.AsString);
         }
         else if (Exemptions.ClientTakenForNode(this, reply))
         {

@@ -202,6 +202,7 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
             add($"run {random.Next(2 * RoundTrip)}");
         }
 
+        Send(Client, "WAIT 1 10", "WAITAOF 1 1 10"); // the pushes may be in doubt
         add($"run {random.Next(15, 35) * Election}");
     }
 
@@ -250,6 +251,7 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
             Send(Client, $"PUBLISH news m{++_counter}", $"SPUBLISH news m{_counter}");
         }
 
+        CallsOverSharedSubscriber();
         add($"run {2 * Election}");
     }
 
@@ -349,6 +351,22 @@ internal sealed class Races(Random random, ClusterSettings settings, Action<stri
         2 => ["PING", "MGET w1 w1"],
         _ => ["GET w1"],
     };
+
+    /// <summary>One connection changes a few subscriptions without waiting, while another publishes to them.</summary>
+    private void CallsOverSharedSubscriber()
+    {
+        Random calls = new(settings.Seed + _counter);
+        for (int step = 0; step < 30; step++)
+        {
+            string channel = $"{SubscriptionOrderChecker.ChannelPrefix}{calls.Next(3)}";
+            if (calls.Next(2) == 0)
+                Send(Client, $"PUBLISH {channel} m{++_counter}");
+            else
+                Send($"{Workload.Subscriber}01", $"{(calls.Next(2) == 0 ? "SUBSCRIBE" : "UNSUBSCRIBE")} {channel}");
+
+            add($"run {calls.Next(RoundTrip / 3)}");
+        }
+    }
 
     private void Connect(string node)
     {

@@ -29,8 +29,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, C
     private const int MaxAwaitedInFlight = 4096;
 
     // A subscription takes effect only after its report, so reports count such intents in advance. For each topic,
-    // these are the clients that wait to subscribe (true) or to unsubscribe (false).
-    private readonly Dictionary<Topic, Dictionary<ISubscriber, bool>> _intents = [];
+    // these are the clients that wait to subscribe or to unsubscribe, each with its latest change of that topic.
+    private readonly Dictionary<Topic, Dictionary<ISubscriber, SubscriptionChange>> _intents = [];
 
     // This node's counts as they will be after the reports in flight, and the topics whose count may differ from that.
     // Both are maintained only while _nextKind is Changes.
@@ -68,30 +68,31 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, C
     /// <summary>
     /// Makes reports count a client as if its waiting requests had already changed its subscriptions.
     /// </summary>
-    public void AddIntents(ISubscriber client, Dictionary<Topic, bool> intents)
+    public void AddIntents(SubscriptionChange change)
     {
         Affinity.Require(ThreadRole.Apply);
-        foreach ((Topic topic, bool subscribes) in intents)
+        foreach (Topic topic in change.Intents.Keys)
         {
-            if (!_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
+            if (!_intents.TryGetValue(topic, out Dictionary<ISubscriber, SubscriptionChange>? clients))
             {
                 clients = [];
                 _intents.Add(topic, clients);
                 _intentBytes += SubscribersPayload.TopicOverhead + topic.Name.Length;
             }
 
-            clients.Add(client, subscribes);
+            clients[change.Client.ApplySide] = change;
             OnChanged(topic);
         }
     }
 
-    public void RemoveIntents(ISubscriber client, Dictionary<Topic, bool> intents)
+    public void RemoveIntents(SubscriptionChange change)
     {
         Affinity.Require(ThreadRole.Apply);
-        foreach (Topic topic in intents.Keys)
+        ISubscriber client = change.Client.ApplySide;
+        foreach (Topic topic in change.Intents.Keys)
         {
-            Dictionary<ISubscriber, bool> clients = _intents[topic];
-            if (clients.Remove(client) && clients.Count == 0)
+            Dictionary<ISubscriber, SubscriptionChange> clients = _intents[topic];
+            if (clients[client] == change && clients.Remove(client) && clients.Count == 0)
             {
                 _intents.Remove(topic);
                 _intentBytes -= SubscribersPayload.TopicOverhead + topic.Name.Length;
@@ -242,14 +243,14 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, C
     private int IntendedCountOf(Topic topic)
     {
         int count = channels.SubscribersOf(topic.Kind, topic.Name);
-        if (_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
+        if (_intents.TryGetValue(topic, out Dictionary<ISubscriber, SubscriptionChange>? clients))
         {
-            foreach ((ISubscriber client, bool subscribes) in clients)
+            foreach ((ISubscriber client, SubscriptionChange change) in clients)
             {
                 // Count the client by its intent instead of its present subscription.
                 if (client.Subscriptions.Contains(topic))
                     count--;
-                if (subscribes)
+                if (change.Intents[topic])
                     count++;
             }
         }

@@ -5,31 +5,6 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;
 
-/// <summary>Consecutive requests of one client that change its subscriptions, and wait together.</summary>
-/// <param name="client">The sender.</param>
-/// <param name="run">Runs the first of the requests, and writes its reply.</param>
-internal sealed class SubscriptionChange(ClientConnection client, Action<RespWriter> run)
-{
-    public ClientConnection Client => client;
-
-    public Action<RespWriter> Run => run;
-
-    /// <summary>Whether the client will be subscribed to each topic after the requests.</summary>
-    public Dictionary<Topic, bool> Intents { get; } = [];
-
-    /// <summary>The sequence number, within its connection, of the last of the requests.</summary>
-    public long LastRequestNumber { get; set; }
-
-    /// <summary>Whether one of the requests subscribes. Unsubscribing succeeds even without a leader.</summary>
-    public bool Subscribes { get; set; }
-
-    /// <summary>The tick count at which the wait began.</summary>
-    public long Since { get; set; }
-
-    /// <summary>Whether the connection ends, so that the requests that subscribe get no reply.</summary>
-    public bool IsAbandoned { get; set; }
-}
-
 /// <summary>
 /// Gives each change of subscriptions a position in the log. The change takes effect, and is confirmed, directly after
 /// the entry that reports the new numbers of subscribers (<see cref="SubscriberReporter"/>). Messages are log entries
@@ -37,6 +12,10 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// Until all members support such reports (Reporter.IsSupported), a change waits for a read barrier instead.
 /// A subscription that cannot be made gets no error: its connection ends. Apply thread only, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// Many callers may share a connection, so a change is reported while the client's earlier ones still wait. Reports
+/// are cumulative, and so a change that finishes also finishes those before it.
+/// </remarks>
 internal sealed class SubscriptionBarrier
 {
     private readonly ClientRegistry _clients;
@@ -50,8 +29,8 @@ internal sealed class SubscriptionBarrier
     // Measures for how long this node has been diverged.
     private readonly StallTimer _divergedTimer = new(Platform.Time);
 
-    // All waiting changes, and those among them for which Submit has yet to begin a report or a read barrier.
-    private readonly HashSet<SubscriptionChange> _unanswered = [];
+    // Each client's waiting changes in order, and those for which Submit has yet to begin a report or a read barrier.
+    private readonly Dictionary<ClientConnection, List<SubscriptionChange>> _unanswered = [];
     private List<SubscriptionChange> _unsubmitted = [];
 
     // The change whose requests Finish is running at this moment; otherwise null.
@@ -104,15 +83,33 @@ internal sealed class SubscriptionBarrier
         _running is { } change && change.Client == client && client.Requests.Head!.Number <= change.LastRequestNumber
             ? change : null;
 
-    /// <summary>Makes a change wait. The reply to its first request must be deferred.</summary>
+    /// <summary>
+    /// Makes the client's running request wait, and later calls run in its place. The names of all this node's
+    /// subscriptions must fit in one report. Returns false if the request would exceed that capacity.
+    /// </summary>
+    public bool TryDefer(ClientConnection client, Action<RespWriter> run)
+    {
+        AddPipelined(client);
+        long number = client.Requests.Head!.Number;
+        SubscriptionChange? change = ChangesOf(client).FirstOrDefault(one => number <= one.LastRequestNumber);
+        change?.Run = run;
+        return change is not null;
+    }
+
+    /// <summary>Begins the wait of the client's latest changes of subscriptions, unless it has begun.</summary>
+    public void AddPipelined(ClientConnection client)
+    {
+        if (SubscriptionChange.Collect(client, ChangesOf(client), Reporter.Capacity) is { } change)
+            Add(change);
+    }
+
+    /// <summary>Makes a change wait. From now on, reports count the client as if its requests had run.</summary>
     public void Add(SubscriptionChange change)
     {
         Affinity.Require(ThreadRole.Apply);
-        change.Since = Platform.TickCount;
-
-        // From now on, reports count the client as if its requests had already run.
-        Reporter.AddIntents(change.Client.ApplySide, change.Intents);
-        _unanswered.Add(change);
+        Reporter.AddIntents(change);
+        _unanswered.TryAdd(change.Client, []);
+        _unanswered[change.Client].Add(change);
         _unsubmitted.Add(change);
         _isAnyUnanswered = true;
         SubmitSoon();
@@ -131,6 +128,13 @@ internal sealed class SubscriptionBarrier
         }
     }
 
+    private IReadOnlyList<SubscriptionChange> ChangesOf(ClientConnection client) =>
+        _unanswered.TryGetValue(client, out List<SubscriptionChange>? changes) ? changes : [];
+
+    /// <summary>Whether a change cannot succeed without its report, because it or an earlier one subscribes.</summary>
+    private bool NeedsReport(SubscriptionChange change) =>
+        change.Subscribes || ChangesOf(change.Client).TakeWhile(one => one != change).Any(one => one.Subscribes);
+
     private void DisconnectSubscribersIfDiverged()
     {
         // The subscribers of a diverged node get no messages. Disconnecting them lets them try another node.
@@ -143,10 +147,10 @@ internal sealed class SubscriptionBarrier
     {
         _isReconcilePosted = false;
         _hasFailedSinceTick = false;
-        foreach (SubscriptionChange change in _unanswered.ToArray())
+        foreach (SubscriptionChange change in _unanswered.Values.SelectMany(static changes => changes).ToArray())
             EnforceDeadline(change);
 
-        _unsubmitted.RemoveAll(change => !_unanswered.Contains(change));
+        _unsubmitted.RemoveAll(static change => change.IsFinished);
         Submit();
         Reporter.DropSilentNodes(); // the leader stops counting the subscribers of unresponsive or removed nodes
     }
@@ -167,7 +171,7 @@ internal sealed class SubscriptionBarrier
             Finish(change, isAbandoned: true);
         else if (change.Subscribes && HasWaitedTooLong(connection, isShortWaitOver, elapsedTimeouts))
             AbandonAndClose(change);
-        else if (!change.Subscribes && isShortWaitOver)
+        else if (isShortWaitOver && !NeedsReport(change))
             Finish(change, isAbandoned: false); // unsubscribing succeeds without its report
     }
 
@@ -239,7 +243,7 @@ internal sealed class SubscriptionBarrier
         if (fate == ProposalFate.Unknown)
             DisconnectWaitingSubscribers(batch);
 
-        batch.RemoveAll(change => !_unanswered.Contains(change));
+        batch.RemoveAll(static change => change.IsFinished);
         FinishOrRetry(batch, hasPassed: fate == ProposalFate.Committed);
     }
 
@@ -247,7 +251,7 @@ internal sealed class SubscriptionBarrier
     {
         foreach (SubscriptionChange change in batch)
         {
-            if (change.Subscribes && _unanswered.Contains(change))
+            if (!change.IsFinished && NeedsReport(change))
                 AbandonAndClose(change);
         }
     }
@@ -257,7 +261,7 @@ internal sealed class SubscriptionBarrier
         _hasFailedSinceTick |= !hasPassed;
         foreach (SubscriptionChange change in batch)
         {
-            if (hasPassed || !change.Subscribes)
+            if (hasPassed || !NeedsReport(change))
                 Finish(change, isAbandoned: false);
             else
                 _unsubmitted.Add(change);
@@ -266,24 +270,38 @@ internal sealed class SubscriptionBarrier
         SubmitSoon();
     }
 
+    /// <summary>The client's later changes end too, or their replies would be taken for those of this one.</summary>
     private void AbandonAndClose(SubscriptionChange change)
     {
-        change.Client.ApplySide.CloseAfterPending();
-        Finish(change, isAbandoned: true);
-    }
-
-    /// <summary>Runs the requests of a change, unless they have been answered already.</summary>
-    private void Finish(SubscriptionChange change, bool isAbandoned)
-    {
-        if (!_unanswered.Remove(change))
+        if (change.IsFinished)
             return;
 
-        _isAnyUnanswered = _unanswered.Count > 0;
-        Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
-        change.IsAbandoned = isAbandoned;
-        _running = change;
-        // This also runs the change's later requests, which learn from PassedFor that they need not wait again.
-        _applyLoop.Responder.Complete(change.Client.Requests, change.Run);
-        _running = null;
+        SubscriptionChange last = _unanswered[change.Client][^1];
+        change.Client.ApplySide.CloseAfterPending();
+        Finish(last, isAbandoned: true);
+    }
+
+    /// <summary>Runs the requests of a client's changes through this one, unless that has happened already.</summary>
+    private void Finish(SubscriptionChange last, bool isAbandoned)
+    {
+        while (!last.IsFinished)
+        {
+            List<SubscriptionChange> changes = _unanswered[last.Client];
+            SubscriptionChange change = changes[0];
+            changes.RemoveAt(0);
+            if (changes.Count == 0)
+                _unanswered.Remove(last.Client);
+
+            _isAnyUnanswered = _unanswered.Count > 0;
+            Reporter.RemoveIntents(change);
+            change.IsFinished = true;
+            change.IsAbandoned = isAbandoned;
+            _running = change;
+            // This also runs the change's later requests, which learn from PassedFor that they need not wait again.
+            if (change.Run is { } run)
+                _applyLoop.Responder.Complete(change.Client.Requests, run);
+
+            _running = null;
+        }
     }
 }

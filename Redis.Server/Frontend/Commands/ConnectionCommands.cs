@@ -293,8 +293,9 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             return LocalResult.Replied;
         }
 
-        SubscriptionChange change = new(client, writer => ResetNow(client, writer))
+        SubscriptionChange change = new(client)
         {
+            Run = writer => ResetNow(client, writer),
             LastRequestNumber = client.Requests.Head!.Number, // this RESET
         };
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())

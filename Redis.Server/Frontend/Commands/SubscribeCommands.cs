@@ -96,7 +96,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
     private LocalResult DeferSubscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
-        if (TryDefer(client, writer => OnSubscribe(client, names, writer, kind)))
+        if (barrier.TryDefer(client, writer => OnSubscribe(client, names, writer, kind)))
             return LocalResult.Deferred;
 
         return reply.Fail("OOM the names of this node's subscriptions would exceed 128 MB"u8);
@@ -109,63 +109,6 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             reply.Error(error);
         else
             SubscribeAndConfirm(client, names, reply, kind);
-    }
-
-    /// <summary>
-    /// Makes the running request wait at the barrier, together with the changes of subscriptions that are pipelined
-    /// after it. The names of all this node's subscriptions must fit in one log entry, which reports them to the group.
-    /// Returns false if the running request would exceed that capacity.
-    /// </summary>
-    private bool TryDefer(ClientConnection client, Action<RespWriter> run)
-    {
-        SubscriptionChange change = new(client, run);
-        RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        long capacity = barrier.Reporter.Capacity;
-        for (long number = client.Requests.Head!.Number; number <= client.Requests.LastPublished; number++)
-        {
-            ClientRequest request = client.Requests[number];
-            if (request is not { Kind: RequestKind.Local, Command: LocalCommand { Subscription: var (kind, adds) } })
-                break;
-
-            parser.Parse(request.Payload.Span, out _);
-            byte[][] names = NamesIn(parser.Args(request.Payload.Span));
-            if (adds)
-            {
-                capacity -= names.Sum(static name => name.LongLength + SubscribersPayload.TopicOverhead);
-                if (capacity < 0)
-                    break;
-            }
-
-            AddIntents(change, names, kind, adds);
-            change.LastRequestNumber = number;
-        }
-
-        bool hasAnyRequest = change.LastRequestNumber > 0;
-        if (hasAnyRequest)
-            barrier.Add(change);
-
-        return hasAnyRequest;
-    }
-
-    /// <summary>
-    /// Records an intent for each name: true if the client will be subscribed to it after the change, and false if it
-    /// will have unsubscribed. The barrier needs these to report the numbers of subscribers before the requests run.
-    /// </summary>
-    private static void AddIntents(SubscriptionChange change, byte[][] names, SubscriptionKind kind, bool subscribes)
-    {
-        // An unsubscribe command without names covers the current subscriptions and those earlier in this change.
-        Subscriptions current = change.Client.ApplySide.Subscriptions;
-        if (names.Length == 0)
-            names = [.. current.NamesOf(kind), .. change.Intents.Keys.Select(static topic => topic.Name)];
-
-        change.Subscribes |= subscribes;
-        foreach (Topic topic in names.Select(name => new Topic(kind, name)))
-        {
-            if (subscribes || current.Contains(topic))
-                change.Intents[topic] = subscribes;
-            else
-                change.Intents.Remove(topic); // cancels a subscription earlier in this change, if any
-        }
     }
 
     /// <summary>
@@ -197,7 +140,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         // Unsubscribing normally waits at the barrier too, so that PUBLISH stops counting the client first. It does not
         // wait inside MULTI or on its second run (mayWait is false), or if it has passed with an earlier request.
         bool mustWait = mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null;
-        if (mustWait && TryDefer(client, writer => OnUnsubscribe(client, names, writer, kind, mayWait: false)))
+        if (mustWait && barrier.TryDefer(client, writer => OnUnsubscribe(client, names, writer, kind, mayWait: false)))
             return LocalResult.Deferred;
 
         UnsubscribeAndConfirm(client, names, reply, kind);

@@ -151,7 +151,7 @@ internal sealed class NodeFrontend : IDisposable
 
         PipelineContext connections = new(
             new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, group, _logger),
-            readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
+            readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers, subscriptions);
         Listener = new Listener(options, control, nodeStatus, hooks, _logger,
             new ClientAcceptor(connections, tls, tlsMemory, healthCommand.Reply));
     }

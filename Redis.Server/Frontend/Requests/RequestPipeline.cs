@@ -12,7 +12,7 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed record PipelineContext(
     ConnectionContext Connections, IReadBarrier ReadBarrier, IRequestSubmitter Submitter,
     INodeControl Control, NodeStatus Status, NodeCapacity Capacity, UserEntries UserEntries, Authenticator Logins,
-    PeerAcceptor Peers) : ConnectionContext(Connections);
+    PeerAcceptor Peers, SubscriptionBarrier Subscriptions) : ConnectionContext(Connections);
 
 /// <summary>
 /// Turns a connection's input into batches, so that pipelined requests are submitted together. It parses each request,
@@ -46,6 +46,9 @@ internal sealed class RequestPipeline
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
     private long _lastSubscription;
+
+    // An earlier such request, and where it began. Once it is answered, the input before it is no longer in flight.
+    private (long Number, long BytesParsed) _checkpoint;
 
     // Later writes must wait until the request with this number is answered (see HoldBackWrites).
     private long _writesWaitFor;
@@ -100,14 +103,20 @@ internal sealed class RequestPipeline
     public bool MustWait => _client.WaitsFor != WaitReason.None || IsWindowFull;
 
     /// <summary>Whether so much is in flight that the next batch must wait for the replies.</summary>
-    public bool IsWindowFull =>
-        _requests.InFlight > _window.Size || _bytesParsed - _bytesParsedAtLastDrain > MaxInFlightBytes;
+    public bool IsWindowFull => _requests.InFlight > (AwaitsSubscription ? RequestWindow.MaxSize : _window.Size)
+        || _bytesParsed - _bytesParsedAtLastDrain > MaxInFlightBytes;
 
     /// <summary>Where the unread input begins, in bytes from the connection's start.</summary>
     public long BytesParsed => _bytesParsed;
 
     /// <summary>Where the input ends, in bytes from the connection's start.</summary>
     public long BytesReceived => _bytesParsed + _socket.Length;
+
+    /// <summary>
+    /// Whether a change of subscriptions is unanswered. Only more of them can follow it. They get the largest window,
+    /// because a connection that waits for its replies loses its place in the ArrivalOrder.
+    /// </summary>
+    private bool AwaitsSubscription => _lastSubscription > _requests.LastAnswered;
 
     /// <summary>
     /// Stages and submits the next batch. Returns true if it has run out of complete requests, and false if the batch
@@ -230,9 +239,17 @@ internal sealed class RequestPipeline
 
     /// <summary>
     /// Like <see cref="DrainAfterThis"/>, for a request that changes subscriptions. More such requests can still be
-    /// staged, so that they share a log entry.
+    /// staged.
     /// </summary>
-    public void HoldBackAllButSubscriptions() => _lastSubscription = _requests.LastStaged;
+    public void HoldBackAllButSubscriptions()
+    {
+        _lastSubscription = _requests.LastStaged;
+        if (_checkpoint.Number <= _requests.LastAnswered)
+        {
+            _bytesParsedAtLastDrain = Math.Max(_bytesParsedAtLastDrain, _checkpoint.BytesParsed);
+            _checkpoint = (_lastSubscription, _bytesParsed);
+        }
+    }
 
     /// <summary>Called when all requests are answered, after a wait for them.</summary>
     public void OnDrained()
@@ -278,10 +295,15 @@ internal sealed class RequestPipeline
 
         // Reads and writes get this error if the leader would not accept the client's credentials; normally null.
         _requests.LoginRefusal = _node.Logins.CheckLeaderPassword(_client.Session);
+        bool pipelinesSubscription = _lastSubscription > _requests.LastPublished && _requests.InFlight > 0;
         if (_route is { IsRemote: true })
             _route.Submit();
         else
             _node.Submitter.Submit(_requests);
+
+        // Later writes wait for its report, so that must not wait for the replies before it.
+        if (pipelinesSubscription && _client.Session.ModulePort is null)
+            _node.ApplyLoop.Post(() => _node.Subscriptions.AddPipelined(_client));
 
         IGroupView group = _node.Group;
         if (_client.Place.BlocksWrites && group.Is(NodeCondition.NoLeader) && !group.Is(NodeCondition.NotUp))
@@ -305,7 +327,7 @@ internal sealed class RequestPipeline
     {
         RefreshUserAndRoute();
         bool mayHaveToWait = MayHaveToWait();
-        while (_requests.StagedCount < _window.BatchSize)
+        while (_requests.StagedCount < (AwaitsSubscription ? RequestWindow.MaxBatch : _window.BatchSize))
         {
             CloseIfUserIsDeleted();
             if (!_client.Lifecycle.MayBeginRequest)
@@ -438,7 +460,7 @@ internal sealed class RequestPipeline
     private WaitReason Admit(Command? command, CommandArgs args, long endInInput)
     {
         // While a change of subscriptions is unanswered, only more such changes may follow it.
-        if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
+        if (AwaitsSubscription && command is not LocalCommand { Subscription: not null })
             return WaitReason.Replies;
 
         // TryEnter chooses the shard group. It fails if the earlier requests must be answered first.
@@ -457,18 +479,13 @@ internal sealed class RequestPipeline
     /// <summary>Takes a request through the ArrivalOrder. Returns why it must wait, or None.</summary>
     private WaitReason TakeTurn(Command? command, CommandArgs args, Ordering ordering, long endInInput)
     {
-        // A subscription shares the turn of the change that is staged before it. Otherwise it would await that reply at
-        // the end of the queue, and miss the messages that have arrived after it.
-        bool joinsStagedSubscription = _lastSubscription > _requests.LastPublished;
-        if (joinsStagedSubscription && command is LocalCommand { Subscription: (_, Subscribes: true) })
-            return WaitReason.None;
-
         // After its turn, a request such as SUBSCRIBE blocks all writes until it has run. If others are queued, it
         // therefore ends its own round trips first. In an outage, that would delay the errors of those others.
+        // A change of subscriptions need not await earlier ones, because it is reported while they wait.
         bool delaysOthers = (ordering & Ordering.Observer) != 0 && _node.Clients.Order.HasQueue;
         if (delaysOthers && !_node.Group.Is(NodeCondition.CannotCommit))
         {
-            if (_arrival.AwaitsRemoteReply && !joinsStagedSubscription)
+            if (_arrival.AwaitsRemoteReply && !AwaitsSubscription)
                 return WaitReason.Replies;
             if (command is LocalCommand { Role: LocalRole.Observe } && _gate.NeedsBarrier(command, args))
                 return WaitReason.Barrier;

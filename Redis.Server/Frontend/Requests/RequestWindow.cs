@@ -11,8 +11,8 @@ internal struct RequestWindow()
     public const int InitialSize = 128;
 
     // MaxSize + MaxBatch must fit into the connection's ring buffer of 8192 requests.
-    private const int MaxSize = 7 * 1024;
-    private const int MaxBatch = 1024;
+    public const int MaxSize = 7 * 1024;
+    public const int MaxBatch = 1024;
     private const int MinSize = 4;
 
     public const int MaxGrowthFactor = 4;
