@@ -157,6 +157,15 @@ long_tests() { # folder-of-results argument-of-selection.py
         run_tests "$1" 2 "$selection" NUnit.NumberOfTestWorkers=4
 }
 
+# The servers see 32 processors, and size their event loops, thread pools and heaps accordingly.
+large_machine_tests() {
+    local fixtures='Server[.]Tests[.](ClientLibraries|Frontend[.](Clients|Connections|Requests))[.]'
+    runs+=(large)
+    check "Tests with real processes, as on a large machine" run_tests large 1 \
+        "cat == Smoke or (cat == Long and cat != Gate and cat != Nightly and class =~ /$fixtures/)" \
+        NUnit.NumberOfTestWorkers=2 RunConfiguration.EnvironmentVariables.DOTNET_PROCESSOR_COUNT=32
+}
+
 short_benchmarks() {
     check "A short benchmark of the cluster" timed "$benchmarks" cluster --quick --only="SET c=50"
     check "A short benchmark of round trips" timed "$benchmarks" round-trips --quick --only=write --etcd=no

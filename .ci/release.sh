@@ -2,7 +2,7 @@
 # The parts of .ci/run --release. On two cores, each may take 25 minutes, and all together 150.
 records=$PWD/artifacts/parts
 mapfile -t subjects < <(awk '/^[a-z]/ { print $1 }' .ci/subjects.txt)
-parts=(gate "${subjects[@]}" soaks planted-libraries planted-server load newcomer)
+parts=(gate "${subjects[@]}" soaks planted-libraries planted-server load large-machine newcomer)
 
 # The soaks begin far above the seeds that tests use. Those of the server run for SECONDS,SEEDS: until both the
 # time and the number of seeds are reached.
@@ -29,6 +29,9 @@ checks_of_part() {
             check "Build the library's benchmark" build_library_benchmark
             short_benchmarks
             check "The default tests with threads, repeated on a busy machine" .ci/repeat.sh 2 ;;
+        large-machine)
+            prepare_long_tests
+            large_machine_tests ;;
         newcomer) check "README's commands on a newcomer's machine" .ci/newcomer.sh ;;
         *) checks_of_subject ;;
     esac

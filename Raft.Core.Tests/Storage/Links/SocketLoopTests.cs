@@ -34,6 +34,21 @@ internal sealed class SocketLoopTests
         _transport.Close();
     }
 
+    [TestCase("127.0.0.2", 0)]
+    [TestCase("::1", 0)]
+    [TestCase("::ffff:127.0.0.2", 0)]
+    [TestCase("10.0.0.9", 0)] // the listener's own address
+    [TestCase(null, 0)] // a Unix socket
+    [TestCase("10.0.0.3", 1)]
+    [TestCase("::ffff:10.0.0.3", 1)]
+    [TestCase("10.0.0.4", 2)]
+    [TestCase("10.0.0.5", 3)]
+    public void TheConnectionsOfOneMachine_ShareALoop(string? address, int loop) => Assert.That(
+        Enumerable.Range(50_000, 4).Select(port => SocketLoop.IndexFor(
+            address is null ? null : new IPEndPoint(IPAddress.Parse(address), port),
+            IPEndPoint.Parse("10.0.0.9:6379"), loops: 4)),
+        Is.All.EqualTo(loop));
+
     [Test]
     public async Task Bytes_ArriveWithOrWithoutAPendingReceive()
     {

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Net;
 using System.Net.Sockets;
 using Raft.Storage.Links;
 
@@ -66,9 +67,9 @@ public sealed class SocketLoop
 
     /// <summary>
     /// The default number of loops: one per eight processors. Consensus runs one step at a time, so further threads
-    /// mostly wait for each other.
+    /// mostly wait for each other. Without epoll it is one, because the runtime's threads would reorder the reads.
     /// </summary>
-    public static int DefaultCount => Math.Max(1, Environment.ProcessorCount / 8);
+    public static int DefaultCount => UsesEpoll ? Math.Max(1, Environment.ProcessorCount / 8) : 1;
 
     /// <summary>The iterations of all loops so far, and the time spent in them. Thread-safe.</summary>
     public static (long Iterations, TimeSpan Busy) Statistics =>
@@ -82,7 +83,7 @@ public sealed class SocketLoop
     /// <summary>The source of events elsewhere.</summary>
     internal CompletionQueue Completions { get; } = UsesEpoll ? null! : new();
 
-    /// <summary>The loop for the next socket. The loops are used in rotation.</summary>
+    /// <summary>The loop for the next socket that is dialed. The loops are used in rotation.</summary>
     internal static SocketLoop Next => All.Value[(uint)Interlocked.Increment(ref _registered) % All.Value.Length];
 
     internal static bool UsesEpoll { get; } =
@@ -123,20 +124,35 @@ public sealed class SocketLoop
         }
     }
 
-    internal static SocketTransport Register(Socket socket) =>
-        UsesEpoll ? Next.Add(socket, onAccepted: null) : new SocketTransport(socket, Next);
+    /// <summary>Takes ownership of a socket that this process has dialed.</summary>
+    internal static SocketTransport Register(Socket socket) => Next.Attach(socket);
+
+    /// <summary>Takes ownership of a socket that was just accepted.</summary>
+    internal static SocketTransport RegisterAccepted(Socket socket) => ForPeerOf(socket).Attach(socket);
 
     /// <summary>
     /// Takes ownership of a socket that was just accepted, and runs the callback on the loop's thread. If the callback
     /// ran on another thread, the new connection's first request could overtake a request that arrived earlier on a
     /// different connection.
     /// </summary>
-    internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Accept(socket, onAccepted);
+    internal static void Register(Socket socket, Action<Transport> onAccepted) =>
+        ForPeerOf(socket).Accept(socket, onAccepted);
 
     /// <summary>
-    /// Like Register for an accepted socket, but uses this loop instead of the next one. Only the connections of one
-    /// loop are served in order.
+    /// Selects one of several loops for an accepted connection. Only the connections of one loop are served in
+    /// order, so those of one machine share a loop. This machine has the first, at any of its addresses.
     /// </summary>
+    internal static int IndexFor(EndPoint? remote, EndPoint? local, int loops)
+    {
+        if (remote is not IPEndPoint { Address: var address } || address.Equals((local as IPEndPoint)?.Address))
+            return 0;
+
+        // With a sum, consecutive addresses get different loops.
+        address = address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
+        return IPAddress.IsLoopback(address) ? 0 : address.GetAddressBytes().Sum(static part => part) % loops;
+    }
+
+    /// <summary>Like Register for an accepted socket, but uses this loop.</summary>
     internal void Accept(Socket socket, Action<Transport> onAccepted)
     {
         if (UsesEpoll)
@@ -189,6 +205,15 @@ public sealed class SocketLoop
 
         return loops;
     }
+
+    private static SocketLoop ForPeerOf(Socket socket)
+    {
+        (EndPoint? remote, EndPoint? local) = SocketTransport.EndPointsOf(socket);
+        return All.Value[IndexFor(remote, local, All.Value.Length)];
+    }
+
+    private SocketTransport Attach(Socket socket) =>
+        UsesEpoll ? Add(socket, onAccepted: null) : new SocketTransport(socket, this);
 
     private EpollTransport Add(Socket socket, Action<Transport>? onAccepted)
     {
