@@ -47,6 +47,9 @@ internal enum Condition
 
     /// <summary>Its outage has lasted for the timeout, and it still loads its data or has to replay its log.</summary>
     OverdueAtStart = 1 << 19,
+
+    /// <summary>It has just resumed after a pause, or a jump of its clock, of half the retention of tokens.</summary>
+    Waking = 1 << 20,
 }
 
 /// <summary>When a node was in which condition.</summary>

@@ -98,6 +98,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Replica = new RaftReplica<RaftWaiter>(
             settings, this, ApplyLoop, snapshots, Mesh, new ForwardingRules(_capacity, Backpressure));
         Replica.StateChanged += OnStateChanged;
+        Replica.Driver.Forwarding.IsOutdated = PrecedesFreeze;
         _tracing = settings.Tracing;
         _submitter = new RequestSubmitter(Group, Replica, ApplyLoop, ElectionPause, Backpressure, _counters,
             _nodeStatus, _capacity, _hooks, _context.Table, _options, _tracing);
@@ -306,7 +307,12 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         waiter.SurvivesLeaderChange || (waiter.Queue is not null && Group.ForwardsRequests);
 
     /// <summary>Whether a waiting proposal is to be dropped.</summary>
-    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => ClientMustResend(waiter) || IsUnwanted(waiter);
+    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) =>
+        ClientMustResend(waiter) || IsUnwanted(waiter) || PrecedesFreeze(waiter);
+
+    private bool PrecedesFreeze(RaftWaiter waiter) =>
+        waiter.Queue is { } queue && queue.MayBeRetried(waiter.Number, waiter.Count)
+        && (waiter.Number <= queue.LastBeforeFreeze || Group.Is(NodeCondition.Waking));
 
     private static bool IsUnwanted(in RaftWaiter waiter) =>
         waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // nobody would get what it pops

@@ -128,7 +128,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         || (any.HasFlag(NodeCondition.Paused) && consensus.ElectionPause.IsActive)
         || (any.HasFlag(NodeCondition.Overdue) && TimeoutsInOutage >= 1)
         || (any.HasFlag(NodeCondition.Expired) && TimeoutsInOutage >= OutageRules.TimeoutsUntilExpiry)
-        || (any.HasFlag(NodeCondition.NotForwarding) && !ForwardsRequests);
+        || (any.HasFlag(NodeCondition.NotForwarding) && !ForwardsRequests)
+        || (any.HasFlag(NodeCondition.Waking) && nodeStatus.Freezes.IsWaking);
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
 

@@ -155,7 +155,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         bool isExecAbortedByWatch = run.First.Watches is { AbortsExec: true };
         if (isExecAbortedByWatch)
             Resolve(run, queue.NullReply, refusal: null);
-        else if (RefusalOfAnyWrite(queue) is { } refusal)
+        else if (RefusalOfAnyWrite(run) is { } refusal)
             Resolve(run, refusal.Reply, refusal);
         else if (mustQueue)
             QueueForForwarding(run); // the leader checks its capacity when it appends the entry
@@ -202,10 +202,11 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             run[i].Resolve(reply, refusal);
     }
 
-    private Refusal? RefusalOfAnyWrite(RequestQueue queue)
+    private Refusal? RefusalOfAnyWrite(in WriteRun run)
     {
-        // The writes of a client that this node has abandoned must not take effect late.
-        if (!queue.Lifecycle.MayPropose)
+        // A write must not take effect late if this node has abandoned its client, or has just been frozen.
+        bool mayBeOutdated = run.Queue.MayBeRetried(run.First.Number, run.Count) && group.Is(NodeCondition.Waking);
+        if (!run.Queue.Lifecycle.MayPropose || mayBeOutdated)
             return Refusal.NoLeader;
 
         // The backlog of uncommitted writes is overdue if it has failed to shrink for raft.proxy-response-timeout.

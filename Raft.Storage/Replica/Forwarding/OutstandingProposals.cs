@@ -293,6 +293,15 @@ internal sealed class OutstandingProposals<T>
         }
     }
 
+    /// <summary>Removes the proposals of some waiters, whatever their outcome. No other becomes overdue.</summary>
+    public List<(T Waiter, bool MayCommit)> AbandonWhere(Predicate<T> matches)
+    {
+        int overdue = _inFlight.Concat(_toSend).Take(Overdue).Count(proposal => !matches(proposal.Waiter));
+        List<(T Waiter, bool MayCommit)> abandoned = Abandon(Count, (proposal, _) => !matches(proposal.Waiter));
+        Overdue = Math.Min(overdue, Count);
+        return abandoned;
+    }
+
     private bool MayLeaderHaveAny => _sentInTerm != 0;
 
     private OutstandingProposal<T> Oldest => _inFlight.Count > 0 ? _inFlight.Peek() : _toSend.Peek();

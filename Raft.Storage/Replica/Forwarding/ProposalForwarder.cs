@@ -91,6 +91,9 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     public Action<IEnumerable<TWaiter>, bool>? OnCovered { get; set; }
 
+    /// <summary>Selects the proposals that fail instead of being resent, even if their outcome is unknown.</summary>
+    public Predicate<TWaiter>? IsOutdated { get; set; }
+
     public void Begin(int nodeId) => Session = ProposalHeader.NewSession(nodeId);
 
     /// <summary>Queues a proposal whose payload begins with a <see cref="ProposalHeader"/>.</summary>
@@ -343,6 +346,8 @@ internal sealed class ProposalForwarder<TWaiter>(
 
         _lane.MarkIdle();
         _resends.ResetWindow();
+        if (IsOutdated is not null && _proposals.AbandonWhere(IsOutdated) is { Count: > 0 } outdated)
+            Fail(outdated);
     }
 
     private void OnNothingInFlight()

@@ -83,6 +83,12 @@ internal static class Exemptions
             .Select(arg => Encoding.Latin1.GetString(arg))
             .Any(key => key is "Ls" or "Ll" or "Lh" or "Le" or "Lz" || WastefulCommands.IsKey(key)));
 
+    /// <summary>A node that wakes runs no token, nor the writes that its connection has in flight beside it.</summary>
+    public static bool TokenAtWakingNode(ClientHistory client, RunHistory history) =>
+        Use(history.Features.HasFlag(Features.TokenExpiry)
+            && client.Operations.Exists(one => (one.Name == "raft.once" || one.Token is not null)
+                && one.Met(Condition.Waking)));
+
     /// <summary>WAIT takes no element, and a node that cannot forward it says so.</summary>
     public static bool ErrorOfWait(Operation request) => Use(request.Name is "wait" or "waitaof");
 

@@ -20,7 +20,8 @@ internal static class ServiceChecker
     {
         if (!(Exemptions.OutsideHealthyMajority(operation) || Exemptions.QuestionToSilentMember(operation, history)
             || Exemptions.NeedsSilentGroup(operation) || Exemptions.SnapshotAtHealthyFollower(operation, history)
-            || Exemptions.SlowLeader(operation)))
+            || Exemptions.SlowLeader(operation)
+            || (operation.Met(Condition.Waking) && Exemptions.TokenAtWakingNode(operation.Client, history))))
         {
             history.ReportLateness(operation.Client.Node, from, to,
                 "not served", $"{operation} in a healthy majority ({operation.Conditions})");
@@ -76,7 +77,7 @@ internal static class ServiceChecker
     {
         if (!(Exemptions.ClosedWithNode(client) || Exemptions.ClosedByOperator(client)
             || Exemptions.ClosedAfterTwoTimeouts(client) || Exemptions.ClosedAfterOneTimeoutAtStart(client)
-            || Exemptions.ClosedBehindScript(client)
+            || Exemptions.ClosedBehindScript(client) || Exemptions.TokenAtWakingNode(client, history)
             || Exemptions.ClosedInsteadOfError(client) || Exemptions.ClosedAfterRefusedSubscription(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)))

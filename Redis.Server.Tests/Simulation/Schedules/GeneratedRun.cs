@@ -281,6 +281,7 @@ internal sealed class GeneratedRun : IDisposable
             _cluster.Nodes.ToList().ForEach(member => member.Past.Note(Condition.FullDisk));
 
         GroupView group = node.Server.Host.Consensus.Group;
+        node.Past.Note(Condition.Waking, node.Process!.Inspect(() => group.Is(NodeCondition.Waking)));
         bool isStarting = !node.IsLoaded || !group.SupportsProposalIds;
         TimeSpan timeoutAgo = _cluster.Now - ResponseTimeout + TimeSpan.FromMilliseconds(1); // the node's clock rounds
         node.Past.Note(Condition.OverdueAtStart, isStarting && node.Process!.StartedAt <= timeoutAgo

@@ -7,12 +7,12 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// Disconnects clients when something happens to their node: a change of users or leader, or an outage. It also
-/// switches keyspace notifications on and off with their option.
+/// Disconnects clients when something happens to their node: a change of users or leader, an outage or a freeze.
+/// It also switches keyspace notifications on and off with their option.
 /// </summary>
 internal sealed class ClientEvents(ServerOptions options, Databases databases, Channels channels,
     Invalidations invalidations, IGroupView group, ServerApplyLoop applyLoop, UserDirectory users,
-    ClientRegistry clients, ReportedRole role)
+    ClientRegistry clients, ReportedRole role, FreezeDetector freezes)
 {
     // As of the previous Raft state change: whether this node was the leader, and whether it knew of any leader.
     private bool _wasLeader;
@@ -35,6 +35,12 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             foreach (ClientConnection client in clients.All)
                 client.ApplySide.OnScriptOverdue(what);
         };
+        freezes.Resumed += OnResumed;
+        freezes.Awake += () =>
+        {
+            foreach (ClientConnection client in clients.InAnyOrder)
+                client.OutdatedInputEnd = client.Socket.BytesReceived;
+        };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
         FollowNotificationOption();
         group.StateChanged += change => OnRaftStateChanged(change);
@@ -46,6 +52,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// </summary>
     public void OnTick()
     {
+        freezes.OnTick(options.Data.OnceRetention);
         if (!group.Is(NodeCondition.Expired) || Interlocked.Exchange(ref _isSweepPosted, true))
             return;
 
@@ -57,6 +64,19 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
             foreach (ClientConnection client in clients.All)
                 client.ApplySide.OnOutageExpired();
+        });
+    }
+
+    /// <summary>No request with a token that is in flight may go to a leader again (FreezeDetector).</summary>
+    private void OnResumed()
+    {
+        foreach (RequestQueue queue in clients.All.Select(client => client.Requests).Concat(clients.Relayed))
+            queue.LastBeforeFreeze = queue.LastPublished;
+
+        applyLoop.Post(() =>
+        {
+            foreach (ClientConnection client in clients.All)
+                client.ApplySide.OnResumed();
         });
     }
 

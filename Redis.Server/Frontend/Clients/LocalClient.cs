@@ -193,6 +193,16 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         }
     }
 
+    /// <summary>After a freeze, disconnects the client if a request with a token is still in flight.</summary>
+    public void OnResumed()
+    {
+        if (!Requests.MayBeRetried(Requests.LastAnswered + 1, (int)(Requests.LastBeforeFreeze - Requests.LastAnswered)))
+            return;
+
+        Requests.Lifecycle.GiveUp();
+        CloseAfterPending();
+    }
+
     // A request has the policy Plain if its client expects errors. The client of a BLPOP or SUBSCRIBE would exit at an
     // error or ignore it, so it is disconnected instead.
     private bool WaitsAndCannotTakeError() =>

@@ -32,6 +32,9 @@ internal enum NodeCondition
     /// <summary>As a follower, it forwards no writes to the leader.</summary>
     NotForwarding = 256,
 
+    /// <summary>It has just resumed after a long freeze, and runs no request with a token (FreezeDetector).</summary>
+    Waking = 512,
+
     NotUp = Detached | Loading,
     CannotCommit = NoLeader | Overdue,
 }

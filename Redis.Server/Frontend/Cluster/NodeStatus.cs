@@ -90,6 +90,8 @@ internal sealed class NodeStatus
     /// </summary>
     public bool HasStarted => (NodeState)_state == NodeState.Up;
 
+    public FreezeDetector Freezes { get; } = new();
+
     /// <summary>When the process started, in Unix milliseconds.</summary>
     public long StartedAt { get; } = Platform.UnixMilliseconds;
 

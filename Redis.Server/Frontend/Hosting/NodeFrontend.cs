@@ -35,6 +35,7 @@ internal sealed class NodeFrontend : IDisposable
     private readonly Evictor _keyEvictor;
     private readonly UsageExchange _keyUsage;
     private readonly TimeAboveLimit _aboveLimit;
+    private readonly FreezeDetector _freezes;
     private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
 
@@ -86,7 +87,9 @@ internal sealed class NodeFrontend : IDisposable
         _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
         Drain = new ClientDrain(applyLoop, clients, hooks);
-        ClientEvents events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role);
+        _freezes = nodeStatus.Freezes;
+        ClientEvents events =
+            new(options, databases, channels, invalidations, group, applyLoop, users, clients, role, _freezes);
         _maintenance = new ClientMaintenance(clients, subscriptions, role,
             () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory),
             clientEviction, () => tlsMemory?.Check(capacity.UsedMemory, _keyEvictor.EnforcedMaxMemory), events,
@@ -190,6 +193,7 @@ internal sealed class NodeFrontend : IDisposable
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
+        _freezes.OnTick(_options.Data.OnceRetention);
         _slotIndexer.Tick();
         _loginVerifier.OnTick();
         _accessWarnings.OnTick();

@@ -90,6 +90,9 @@ internal sealed class ClientConnection
     /// <summary>Set on the network thread; any thread may read it.</summary>
     public WaitReason WaitsFor { get => _waitsFor; set => _waitsFor = value; }
 
+    /// <summary>The input up to this offset may have been sent before a freeze (FreezeDetector). Thread-safe.</summary>
+    public long OutdatedInputEnd { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Set by SYNC or PSYNC: serves the connection from then on. Thread-safe.</summary>
     public ReplicaHandler? Replica { get; set; }
 

@@ -13,6 +13,16 @@ internal static class OnceRules
     private static readonly byte[] WatchError =
         "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
 
+    /// <summary>Whether a request has a token, or is the EXEC of a transaction with one.</summary>
+    public static bool HasToken(ClientConnection client, Command? command, CommandArgs args)
+    {
+        if (command?.Name == Gate.RaftPrefix)
+            command = client.Commands.Lookup(args.From(Gate.SkipRaftPrefixes(client, args, first: 0)));
+
+        return command == OnceCommand.Row
+            || (command is not null && TransactionControl.IsExec(command) && client.Transaction.HasIdempotencyToken);
+    }
+
     /// <summary>The error reply if the request cannot have a token; otherwise null.</summary>
     public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? innerCommand)
     {

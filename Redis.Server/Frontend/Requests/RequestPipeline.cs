@@ -118,6 +118,9 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool AwaitsSubscription => _lastSubscription > _requests.LastAnswered;
 
+    /// <summary>Whether the next request may have been sent before a freeze (<see cref="FreezeDetector"/>).</summary>
+    private bool MayPrecedeFreeze => _node.Group.Is(NodeCondition.Waking) || _bytesParsed < _client.OutdatedInputEnd;
+
     /// <summary>
     /// Stages and submits the next batch. Returns true if it has run out of complete requests, and false if the batch
     /// has ended for another reason, so that the input may have more.
@@ -413,6 +416,12 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool TryStageWithAllChecks(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
+        if (OnceRules.HasToken(_client, command, args) && MayPrecedeFreeze)
+        {
+            _client.End(ConnectionState.Closing);
+            return true;
+        }
+
         CommandArgs innerArgs = args;
         Command? inner = Gate.Unwrap(_client, command, ref innerArgs); // without the prefixes RAFT and RAFT.ONCE
         Ordering ordering = _gate.Waits.OrderingOf(inner);

@@ -54,6 +54,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// </summary>
     public bool IsBackedUp { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
+    /// <summary>The last request that was in flight when the node resumed from a freeze.</summary>
+    public long LastBeforeFreeze { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Whether a network thread is building a batch, which <see cref="InFlight"/> may not count yet.</summary>
     public bool IsSubmitting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
@@ -266,6 +269,19 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         }
 
         return false;
+    }
+
+    /// <summary>
+    /// Whether one of these requests may have been sent again by another way: it has a token, or was relayed, in which
+    /// case its token may be unknown.
+    /// </summary>
+    public bool MayBeRetried(long first, int count)
+    {
+        bool hasToken = false;
+        for (int i = 0; i < count; i++)
+            hasToken |= this[first + i].HasToken;
+
+        return hasToken || Client.IsProxied;
     }
 
     public bool HasReadOrWrite(long first, long last)
