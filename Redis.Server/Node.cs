@@ -66,7 +66,7 @@ internal sealed class Node : INode
     /// <summary>All commands that clients can call: replicated, node-local, and those of the modules.</summary>
     public static IEnumerable<Command> Commands =>
     [
-        .. ReplicatedCommands.Rows, .. NodeFrontend.LocalRows, .. ModuleList.All.SelectMany(module => module.Commands),
+        .. ReplicatedCommands.Rows, .. LocalFamilies.Rows, .. ModuleList.All.SelectMany(module => module.Commands),
     ];
 
     public RaftHost Host => _host;

@@ -118,7 +118,7 @@ internal sealed class EncryptedClientTests : FreshSimulation
             Assert.That(cluster[1].Call(request), Is.EqualTo("OK"));
             cluster.RunFor(300);
             return [.. cluster.Nodes.Select(node =>
-                PartOf<Evictor>(PartOf<NodeFrontend>(node.Server)).EnforcedMaxMemory ?? 0)];
+                PartOf<ClientServices>(PartOf<NodeFrontend>(node.Server)).KeyEvictor.EnforcedMaxMemory ?? 0)];
         }
     }
 
