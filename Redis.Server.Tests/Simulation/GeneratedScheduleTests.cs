@@ -89,6 +89,18 @@ public sealed class GeneratedScheduleTests
         Assert.That(GeneratedRun.Run(new ServerSchedule(seed, steps)).Failure, Is.Null);
     }
 
+    [Test]
+    public void AWaitAfterALostWrite_CountsNoCopy([Values("leader", "f1")] string node)
+    {
+        string[] steps =
+        [
+            $"connect g0 {node}", "run 100000", $"isolate {node}", "send g0\tINCR n1\tWAIT 1 10\tWAITAOF 1 1 10",
+            "run 1500000", "heal", "run 1000000", "send g0\tWAIT 2 10\tINCR n2\tWAIT 2 100", "run 200000",
+        ];
+
+        Assert.That(GeneratedRun.Run(new ServerSchedule(1, [.. steps.Select(ServerStep.Parse)])).Failure, Is.Null);
+    }
+
     [TestCaseSource(nameof(Seeds), new object[] { 10 })]
     [Category("Long")]
     public void OutagesAndSlowLinks_LoseNoJobOrMessage(int seed)

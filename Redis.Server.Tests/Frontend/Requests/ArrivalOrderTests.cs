@@ -246,6 +246,24 @@ internal sealed class ArrivalOrderTests
     }
 
     [Test]
+    public void AnUnsubscriptionBehindAQueuedChange_GetsAnEarlierMessage(
+        [Values("pause", "election", "slow link")] string circumstance,
+        [Values("SUBSCRIBE second", "UNSUBSCRIBE first")] string earlier)
+    {
+        Start();
+        SimulatedClient subscriber = Connect(2), publisher = Connect(2), other = Connect(2);
+        subscriber.Pipeline("SUBSCRIBE first", "SUBSCRIBE news");
+        Arrange(circumstance, 2);
+        other.Send("HELLO 3 AUTH app secret", "SUBSCRIBE other");
+        _cluster.RunFor(1);
+        SendInOrder((subscriber, earlier), (publisher, "PUBLISH news m"), (subscriber, "UNSUBSCRIBE news"));
+        Recover(circumstance);
+
+        subscriber.Read();
+        Assert.That((publisher.Read(), subscriber.Read()), Is.EqualTo(("1", "[message, news, m]")));
+    }
+
+    [Test]
     public void AmongBusyNeighbours_NoSubscriptionAtTheFrontIsOvertaken([Values(1, 2)] int node)
     {
         const int pairs = 20;
