@@ -18,7 +18,8 @@ public static class TlsHandshake
     /// <exception cref="IOException">The handshake failed for another reason, or was cancelled.</exception>
     public static Task<Transport> AcceptAsync(
         Socket socket, SslServerAuthenticationOptions options, CancellationToken cancellation) =>
-        RunAsync(SocketLoop.RegisterAccepted(socket), stream => stream.AuthenticateAsServerAsync(options, cancellation));
+        RunAsync(SocketLoop.RegisterAccepted(socket),
+            stream => stream.AuthenticateAsServerAsync(options, cancellation));
 
     /// <summary>
     /// Records why a certificate validation callback rejects a certificate, because <see cref="SslStream"/> does not

@@ -23,6 +23,13 @@ internal sealed class PipelinedSubscriptionTests : FreshSimulation
         _publisher.Call("SET warm up");
     }
 
+    [TearDown]
+    public void Disconnect()
+    {
+        _subscriber.Dispose();
+        _publisher.Dispose();
+    }
+
     [Test]
     public void EachCall_KeepsItsPlace_AndWaitsForNoOther([Values(20, 3 * RequestWindow.InitialSize)] int calls)
     {

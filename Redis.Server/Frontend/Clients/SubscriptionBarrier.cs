@@ -91,7 +91,7 @@ internal sealed class SubscriptionBarrier
     {
         AddPipelined(client);
         long number = client.Requests.Head!.Number;
-        SubscriptionChange? change = ChangesOf(client).FirstOrDefault(one => number <= one.LastRequestNumber);
+        SubscriptionChange? change = ChangesOf(client).Find(one => number <= one.LastRequestNumber);
         change?.Run = run;
         return change is not null;
     }
@@ -128,8 +128,7 @@ internal sealed class SubscriptionBarrier
         }
     }
 
-    private IReadOnlyList<SubscriptionChange> ChangesOf(ClientConnection client) =>
-        _unanswered.TryGetValue(client, out List<SubscriptionChange>? changes) ? changes : [];
+    private List<SubscriptionChange> ChangesOf(ClientConnection client) => _unanswered.GetValueOrDefault(client) ?? [];
 
     /// <summary>Whether a change cannot succeed without its report, because it or an earlier one subscribes.</summary>
     private bool NeedsReport(SubscriptionChange change) =>
