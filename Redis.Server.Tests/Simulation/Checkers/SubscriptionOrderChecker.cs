@@ -15,7 +15,8 @@ internal static class SubscriptionOrderChecker
     public static void Check(RunHistory history)
     {
         ILookup<string, Operation> published = history.Operations
-            .Where(one => one is { Name: "publish", Reply.Kind: ':', SharesEntries: false } && KeepsPlace(one))
+            .Where(one => one is { Name: "publish", Reply.Kind: ':', SharesEntries: false })
+            .Where(one => ChannelOf(one).StartsWith(ChannelPrefix, StringComparison.Ordinal) && KeepsPlace(one))
             .ToLookup(ChannelOf);
         foreach (ClientHistory client in history.Clients.Where(client => client.Name[0] == Workload.Subscriber))
         {
@@ -58,8 +59,8 @@ internal static class SubscriptionOrderChecker
         && !Exemptions.EarlierVersion(history, change.Sent.Applied, GroupVersion.SubscriberCounts);
 
     /// <summary>Whether the requests that were unanswered when it arrived are all of its own kind.</summary>
-    private static bool KeepsPlace(Operation request) => request.Client.Operations
-        .TakeWhile(earlier => earlier != request).Where(earlier => earlier.Answered.Time > request.ArrivedAt)
+    private static bool KeepsPlace(Operation request) => request.ArrivedAt is { } arrivedAt && request.Client.Operations
+        .TakeWhile(earlier => earlier != request).Where(earlier => earlier.Answered.Time > arrivedAt)
         .All(earlier => IsChange(request) ? IsChange(earlier) : earlier.Name is "publish" or "spublish");
 
     private static bool IsChange(Operation request) => request.Name.EndsWith("subscribe", StringComparison.Ordinal);

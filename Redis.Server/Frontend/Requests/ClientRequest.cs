@@ -209,7 +209,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     {
         // A read is Proposed if it is a function call that has turned out to write.
         bool writes = Kind == RequestKind.Write || State == RequestState.Proposed;
-        OutagePolicy policy = writes || Command is LocalCommand ? ofCommands : OutagePolicy.Plain;
+        OutagePolicy policy = writes || Command?.Has(CommandFlags.Local) == true ? ofCommands : OutagePolicy.Plain;
         OutagePolicy least = getsNoError || MayBlock ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
         bool clientCanRetry = HasToken && !MayBlock;
         Policy = clientCanRetry ? OutagePolicy.Plain : OutageRules.Max(policy, least);

@@ -107,6 +107,8 @@ internal abstract class LocalCommand(
     /// <summary>For SUBSCRIBE, UNSUBSCRIBE and their variants: what the command changes. Otherwise null.</summary>
     public (SubscriptionKind Kind, bool Subscribes)? Subscription { get; init; }
 
+    public override bool ChangesSubscriptions => Subscription is not null;
+
     /// <summary>
     /// Whether it changes what its client is told about others' writes. Later writes must not overtake it.
     /// </summary>

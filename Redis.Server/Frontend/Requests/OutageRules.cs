@@ -175,7 +175,7 @@ internal static class OutageRules
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) => command switch
     {
         _ when command.Pops(args) => command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop,
-        LocalCommand { Subscription: not null } => OutagePolicy.CloseInsteadOfError,
+        { ChangesSubscriptions: true } => OutagePolicy.CloseInsteadOfError,
         _ when command.MayWait(args) || IsLock(command, args) => OutagePolicy.CloseInsteadOfError,
         _ => OutagePolicy.Plain,
     };

@@ -135,8 +135,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         staged.Classify(OutageRules.PolicyOf(command, args));
     }
 
-    private static bool ChangesSubscriptions(Command command) => command is LocalCommand { Subscription: not null };
-
     /// <summary>Stages a request as node-local, blocking, read or write.</summary>
     private void StageByKind(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
@@ -144,7 +142,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         {
             node.Handlers.Find(command)?.OnArrival?.Invoke(client, args);
             pipeline.Stage(RequestKind.Local, command, frame);
-            if (ChangesSubscriptions(command))
+            if (command.ChangesSubscriptions)
                 pipeline.HoldBackAllButSubscriptions();
             else if (command is not LocalCommand || !pipeline.Rules.AllowsPipelining(command, args))
                 pipeline.DrainAfterThis();
@@ -226,7 +224,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
         // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that
         // have arrived before it.
-        bool mayUnsubscribe = ChangesSubscriptions(command) && client.ApplySide.Subscriptions.Total > 0;
+        bool mayUnsubscribe = command.ChangesSubscriptions && client.ApplySide.Subscriptions.Total > 0;
         queue.HasWrite |= mayUnsubscribe;
 
         // Only an entry caches a script, so the first EVAL_RO of one needs an entry, as it does outside a transaction.

@@ -272,6 +272,9 @@ internal class Command
     /// <summary>Whether the command takes effect on receipt, before earlier pipelined commands have run.</summary>
     public virtual bool RunsOnReceipt => false;
 
+    /// <summary>Whether it is SUBSCRIBE, UNSUBSCRIBE or one of their variants.</summary>
+    public virtual bool ChangesSubscriptions => false;
+
     /// <summary>Whether all of <paramref name="flags"/> are set.</summary>
     public bool Has(CommandFlags flags) => (Flags & flags) == flags;
 
