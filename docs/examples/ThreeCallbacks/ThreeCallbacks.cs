@@ -124,8 +124,11 @@ void Handle(string line, Action<string> reply)
     else if (words is ["recover"])
         raft.RecoverAlone(Report, minTerm: DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1000);
     else
-        reply($"leader={raft.Leader} leading-term={raft.LeadingTerm} last-entry={raft.Status().LastEntry} "
-            + string.Join(' ', raft.Status().Warnings));
+        reply(Describe(raft.Status()));
+
+    string Describe(RaftStatus status) =>
+        $"leader={raft.Leader} leading-term={raft.LeadingTerm} last-entry={status.LastEntry} "
+        + string.Join(' ', status.Warnings);
 
     void Dial(string address)
     {
