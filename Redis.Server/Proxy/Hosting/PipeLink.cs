@@ -38,6 +38,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
     private Socket? _socket = socket;
     private Stream? _stream;
     private TaskCompletionSource? _resumed;
+    private volatile Exception? _connectFailure; // the first send can report it, and the input then merely ends
     private long _written;
     private long _flushed;
     private long _sent;
@@ -195,7 +196,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 
         await input.CompleteAsync().ConfigureAwait(false);
         await Task.CompletedTask.ConfigureAwait(host.IsInCore ? ConfigureAwaitOptions.ForceYielding : default);
-        OnInputEnded(failure);
+        OnInputEnded(failure ?? _connectFailure);
     }
 
     /// <summary>Gives bytes to the handler, and returns the end of the pause if it has begun one.</summary>
@@ -247,6 +248,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         catch (Exception exception)
         {
             failure = exception;
+            _connectFailure = _sent == 0 ? exception : null;
         }
 
         await Task.CompletedTask.ConfigureAwait(host.IsInCore ? ConfigureAwaitOptions.ForceYielding : default);

@@ -16,6 +16,9 @@ internal sealed record ProxyOptions(IReadOnlyList<NodeName> Nodes)
 /// <param name="tls">Gives the TLS options for each connection to a host; null for plain TCP.</param>
 internal class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
 {
+    // TCP_USER_TIMEOUT, tcp(7). Without it, a link that the network has dropped is retransmitted for many minutes.
+    private const int UserTimeout = 18;
+
     /// <summary>Connects a new socket, and returns a stream that owns it.</summary>
     public async Task<Stream> OpenAsync(Socket socket, string host, IPEndPoint address, CancellationToken cancellation)
     {
@@ -24,6 +27,9 @@ internal class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 15);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 3);
+        if (OperatingSystem.IsLinux())
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(60_000));
+
         Stream plain = await ConnectAsync(socket, address, cancellation).ConfigureAwait(false);
         if (tls is null)
             return plain;

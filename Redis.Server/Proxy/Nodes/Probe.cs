@@ -57,6 +57,7 @@ internal sealed class Probe(ProxyCore core, NodeAddress address, NodeStatus stat
     {
         "electing" or "disconnected" => 400,
         "behind" or "loading" => 1500,
+        NodeStatus.Slow => 4000, // one slow command makes a node slow, until it has ended or the node is stalled
         NodeStatus.Stalled => 30_000, // the slow command would stall the next node too
         _ => 0,
     };

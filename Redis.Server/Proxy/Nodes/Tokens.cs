@@ -149,7 +149,7 @@ internal sealed class Tokens : INodeLinkOwner
 
         _hasWarned = true;
         _nextAt = _core.Now + PauseAfterError;
-        if (_core.IsStopping)
+        if (_core.IsStopping || error.StartsWith("-ERR unknown command"u8))
             _answered.Clear();
     }
 

@@ -39,9 +39,6 @@ internal sealed class ProxyListener(ProxyListener.Settings settings, ProxyHost h
         }
     }
 
-    private static bool IsLocal(IPAddress address) =>
-        IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);
-
     private bool TryListenAgain(bool hasWarned)
     {
         try
@@ -85,17 +82,20 @@ internal sealed class ProxyListener(ProxyListener.Settings settings, ProxyHost h
 
     private void OnAccepted(Socket socket)
     {
-        byte[]? rejection = null;
-        if (socket.RemoteEndPoint is IPEndPoint remote)
+        EndPoint? remote = socket.RemoteEndPoint;
+        if (remote is IPEndPoint)
         {
             socket.NoDelay = true;
             socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-            rejection = settings.IsProtected && !IsLocal(remote.Address) ? Denied : null;
         }
 
-        host.Accept(LoopDialer.StreamOf(socket), socket, rejection);
+        host.Accept(LoopDialer.StreamOf(socket), socket, settings.Admits(remote) ? null : Denied);
     }
 
     internal sealed record Settings(
-        int Port, IReadOnlyList<string> Addresses, string UnixSocket, UnixFileMode Permissions, bool IsProtected);
+        int Port, IReadOnlyList<string> Addresses, string UnixSocket, UnixFileMode Permissions, bool IsProtected)
+    {
+        public bool Admits(EndPoint? client) => !IsProtected || client is not IPEndPoint { Address: var address }
+            || IPAddress.IsLoopback(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address);
+    }
 }
