@@ -171,6 +171,7 @@ short_benchmarks() {
     check "A short benchmark of round trips" timed "$benchmarks" round-trips --quick --only=write --etcd=no
     check "A short benchmark of a workload" timed "$benchmarks" workloads --quick --only=lock
     check "A short benchmark of client libraries" timed "$benchmarks" client-libraries --quick
+    check "A short benchmark of the proxy" timed "$benchmarks" proxy --quick
     check "A short benchmark of the library" "$work/library/bin/LibraryBenchmark/release/LibraryBenchmark" \
         --rounds=1 --milliseconds=500 --only="64 B, 64 callers"
 }

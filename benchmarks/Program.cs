@@ -9,6 +9,7 @@ using Benchmarks.Endurance;
 using Benchmarks.LargeData;
 using Benchmarks.Limping;
 using Benchmarks.MemoryBenchmark;
+using Benchmarks.Proxy;
 using Benchmarks.RoundTrips;
 using Benchmarks.Workloads;
 
@@ -40,6 +41,8 @@ try
         return LimpingBenchmark.Run(faults);
     if (args is ["memory", .. string[] kinds])
         return MemoryBenchmark.Run(kinds);
+    if (args is ["proxy", .. string[] forwarders])
+        return ProxyBenchmark.Run(forwarders);
     if (args is ["round-trips", .. string[] links])
         return RoundTripBenchmark.Run(links);
     if (args is ["sockets", .. string[] paths])

@@ -26,7 +26,9 @@ internal static class ClusterBenchmark
             List<ReplicatedFigures> replicated =
                 plan.HasReplicated ? ReplicatedBenchmark.Run(plan, targets) : [];
             List<OpenLoopFigures> openLoop = plan.HasOpenLoop ? LatencyBenchmark.Run(plan, targets) : [];
-            Report.Write(plan, measurements, replicated, openLoop);
+            Dictionary<string, double> atFollower = targets.RedisRaftNodes is { } peer && plan.Nodes > 1
+                ? FollowerComparison.Run(plan, targets, peer) : [];
+            Report.Write(plan, measurements, replicated, openLoop, atFollower);
             Console.WriteLine($"\nWritten to {plan.Output}");
             return plan.Recorded is { } recorded
                 && IsCollapse(RecordedRatios.Read(recorded), plan, targets, measurements) ? 2 : 0;

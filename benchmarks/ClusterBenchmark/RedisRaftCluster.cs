@@ -43,6 +43,17 @@ internal sealed class RedisRaftCluster : IDisposable
         }
     }
 
+    /// <summary>Lets a follower forward requests, which is not the default, and returns its port.</summary>
+    /// <exception cref="IOException">The follower has refused that.</exception>
+    public int EnableFollower()
+    {
+        int leader = LeaderPort;
+        int port = _servers.First(server => server.Port != leader).Port;
+        using RespClient follower = RespDialer.Open(LocalClusterPlan.Host, port, MaxWait);
+        RespReply reply = follower.Call("CONFIG", "SET", "raft.follower-proxy", "yes");
+        return reply.IsError ? throw new IOException($"RedisRaft refuses raft.follower-proxy: {reply.Text}") : port;
+    }
+
     public void Dispose() => _servers.ForEach(static server => server.Dispose());
 
     private static RaftInfo? InfoOf(Yardstick server) => RaftInfo.Query(LocalClusterPlan.Host, server.Port, MaxWait);

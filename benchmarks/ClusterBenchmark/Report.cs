@@ -30,11 +30,12 @@ internal static class Report
     }
 
     public static void Write(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements,
-        IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop)
+        IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop,
+        Dictionary<string, double> atFollower)
     {
         string path = Path.GetFullPath(plan.Output);
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        File.WriteAllText(path, Text(plan, measurements, replicated, openLoop) + "\n");
+        File.WriteAllText(path, Text(plan, measurements, replicated, openLoop, atFollower) + "\n");
         Draw(path);
     }
 
@@ -43,7 +44,8 @@ internal static class Report
         File.WriteAllText(Path.ChangeExtension(path, ".svg"), RecordedRatios.Read(path).Chart());
 
     private static string Text(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements,
-        IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop) =>
+        IReadOnlyList<ReplicatedFigures> replicated, IReadOnlyList<OpenLoopFigures> openLoop,
+        Dictionary<string, double> atFollower) =>
         JsonSerializer.Serialize(new
         {
             circumstances = BenchmarkEnvironment.Now(),
@@ -68,19 +70,21 @@ internal static class Report
                 ratio = row.Ratio,
                 goal = row.Goal,
             }),
-            redisRaft = RedisRaftFigures(plan, measurements),
+            redisRaft = RedisRaftFigures(plan, measurements, atFollower),
             openLoop,
         },
         Indented);
 
     /// <summary>Few machines have the module, so a run without it keeps the output file's earlier comparison.</summary>
-    private static JsonNode? RedisRaftFigures(BenchmarkPlan plan, IReadOnlyList<Measurement> measurements) =>
+    private static JsonNode? RedisRaftFigures(
+        BenchmarkPlan plan, IReadOnlyList<Measurement> measurements, Dictionary<string, double> atFollower) =>
         plan.RedisRaft is not null
             ? JsonSerializer.SerializeToNode(new
             {
                 release = ServerVersion.Text,
                 loads = measurements.Select(
                     m => new { name = m.Load.Name, ratio = Math.Round(m.RedisRaftRatio!.Value, 3) }),
+                atFollower = atFollower.Select(load => new { name = load.Key, ratio = load.Value }),
             })
             : File.Exists(plan.Output) ? JsonNode.Parse(File.ReadAllText(plan.Output))?["redisRaft"] : null;
 }

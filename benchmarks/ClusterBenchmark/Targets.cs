@@ -32,6 +32,9 @@ internal sealed class Targets : IDisposable
     /// <summary>What our own client needs to speak TLS; null without.</summary>
     public SslClientAuthenticationOptions? ClientTls { get; private set; }
 
+    /// <summary>Null unless the plan names the module.</summary>
+    public RedisRaftCluster? RedisRaftNodes { get; private set; }
+
     /// <summary>The indexes of the started targets.</summary>
     public IEnumerable<int> Started => _addresses.Keys;
 
@@ -75,6 +78,7 @@ internal sealed class Targets : IDisposable
             {
                 RedisRaftCluster peer = targets.Keep(RedisRaftCluster.Start(
                     plan.RedisRaftServer, module, plan.Nodes, Path.Combine(directory, "redisraft")));
+                targets.RedisRaftNodes = peer;
                 targets._addresses.Add(RedisRaft, () => (LocalClusterPlan.Host, peer.LeaderPort));
             }
 

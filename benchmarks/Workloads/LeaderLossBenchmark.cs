@@ -12,8 +12,9 @@ namespace Benchmarks.Workloads;
 /// </summary>
 internal static class LeaderLossBenchmark
 {
+    public static readonly TimeSpan Settling = TimeSpan.FromSeconds(3);
+
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan Settling = TimeSpan.FromSeconds(3);
 
     /// <summary>Returns the exit code: 1 if no write succeeded in time.</summary>
     public static int Run(IReadOnlyList<string> arguments)
@@ -69,7 +70,7 @@ internal static class LeaderLossBenchmark
         }
     }
 
-    private static void Suspend(Process process)
+    public static void Suspend(Process process)
     {
         using Process shell = Process.Start("sh", ["-c", $"kill -STOP {process.Id}"]);
         if (!shell.WaitForExit(Limit) || shell.ExitCode != 0)
