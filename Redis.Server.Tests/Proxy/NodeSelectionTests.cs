@@ -1,0 +1,241 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Proxy;
+
+/// <summary>When the proxy moves, how long that takes, and what it does while no node serves.</summary>
+internal sealed class NodeSelectionTests : ProxySimulation
+{
+    [TestCase("crash", 1)]
+    [TestCase("freeze", 3)]
+    [TestCase("partition", 3)]
+    [TestCase("cut", 3)]
+    public void TheFailureOfANode_IsAShortPause(string fault, int seconds)
+    {
+        foreach ((int first, bool isBalanced) in new[] { (1, false), (2, false), (1, true), (2, true) })
+        {
+            Restart("");
+            Proxy = isBalanced
+                ? new SimulatedProxy(Cluster, null, SimulatedProxy.Balancer)
+                : new SimulatedProxy(Cluster, null, first, 3, 3 - first);
+            SimulatedClient[] clients = [.. Enumerable.Range(0, 6).Select(_ => Connect())];
+            Fail(fault, Cluster[first]);
+            TimeSpan pause = TimeOf(() =>
+            {
+                Array.ForEach(clients, client => client.Send("INCR n"));
+                Assert.That(clients.Select(client => client.Read()), Is.EquivalentTo("1 2 3 4 5 6".Split(' ')));
+            });
+            Assert.That(pause.TotalSeconds, Is.LessThan(seconds), $"node {first}, balanced: {isBalanced}");
+            Assert.That(Proxy.Log, Has.Some.StartWith("Moving"));
+        }
+    }
+
+    [Test]
+    public void ABlockedClient_LeavesAFrozenNode()
+    {
+        SimulatedClient worker = Connect();
+        worker.Send("BLPOP jobs 0");
+        Cluster.RunFor(5000);
+        Node.Pause();
+        Cluster.Leader.Call("RPUSH jobs a");
+        Assert.That(worker.Read(TimeSpan.FromSeconds(4)), Is.EqualTo("[jobs, a]"));
+    }
+
+    [TestCase("crash")]
+    [TestCase("freeze")]
+    [TestCase("transfer")]
+    [TestCase("slow command")]
+    [TestCase("own stall")]
+    [TestCase("all freeze")]
+    public void WhatIsNotItsNodesFault_CausesNoMove(string trouble)
+    {
+        SimulatedClient subscriber = Connect("SUBSCRIBE news");
+        SimulatedClient client = Connect();
+        client.Send("INCR n");
+        Cause(trouble, isOn: true);
+        Cluster.RunFor(trouble == "own stall" ? 30_000 : 12_000);
+        Cause(trouble, isOn: false);
+        Assert.That(client.Read(), Is.EqualTo("1"));
+        Cluster.RunFor(3000);
+        Assert.That(Proxy.Log, Has.None.StartWith("Moving"));
+        Assert.That(subscriber.IsClosed, Is.False);
+    }
+
+    [Test]
+    public void ANodeThatLimps_IsLeft()
+    {
+        SimulatedClient client = Connect();
+        Cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(700));
+        Cluster.Network.Delay(2, 1, TimeSpan.FromMilliseconds(700));
+        for (int i = 1; i <= 15 && Node.Id == 2; i++)
+            Assert.That(client.Call("INCR n"), Is.EqualTo($"{i}"));
+
+        Assert.That(Node.Id, Is.Not.EqualTo(2));
+    }
+
+    [Test]
+    public void TheProxy_DoesNotMoveBack()
+    {
+        SimulatedClient client = Connect();
+        Cluster[2].Crash();
+        Assert.That(client.Call("INCR n"), Is.EqualTo("1"));
+        Cluster[2].Start();
+        Cluster.RunFor(10_000);
+        Assert.That(Node.Id, Is.EqualTo(3));
+    }
+
+    [Test]
+    public void AName_IsResolvedAfresh()
+    {
+        SimulatedProxy proxy = new(Cluster, null, "redis") { Names = { ["redis"] = [] } };
+        Proxy = proxy;
+        SimulatedClient client = proxy.Connect();
+        client.Send("INCR n");
+        Cluster.RunFor(2000);
+        proxy.Names["redis"] = ["10.0.0.99", Cluster[2].Host];
+        Assert.That(client.Read(), Is.EqualTo("1"));
+
+        proxy.Names["redis"] = [Cluster[3].Host];
+        Cluster[2].Crash();
+        Assert.That(client.Call("INCR n"), Is.EqualTo("2"));
+        Assert.That(proxy.Log, Has.Some.StartWith("Cannot resolve redis"));
+    }
+
+    [Test]
+    public void AnIdleProxy_SendsANodeAtMostOneRequestASecond([Values] bool isNodeDown)
+    {
+        Connect().Send("BLPOP jobs 0");
+        Connect("SUBSCRIBE news");
+        if (isNodeDown)
+            Cluster[3].Crash();
+
+        Cluster.RunFor(15_000);
+        long[] before = [.. Cluster.Nodes.Select(node => Cluster.Network.BytesSent(Proxy.Machine.Id, node.Id))];
+        Cluster.RunFor(30_000);
+        int request = TestClient.Encode(new Request("RAFT.PROXY")).Length;
+        foreach (SimulatedNode node in Cluster.Nodes.Where(node => node.IsUp))
+        {
+            long bytes = Cluster.Network.BytesSent(Proxy.Machine.Id, node.Id) - before[node.Id - 1];
+            Assert.That(bytes / request, Is.InRange(20, 30));
+        }
+    }
+
+    [Test]
+    public void AShortOutage_IsAPause()
+    {
+        SimulatedClient client = Connect();
+        Cluster[1].Pause();
+        Cluster[3].Pause();
+        client.Send("INCR n", "GET other", "MULTI", "INCR n", "EXEC");
+        Cluster.RunFor(15_000);
+        Cluster[1].Pause(false);
+        Cluster[3].Pause(false);
+        Assert.That(Read(client, 5), Is.EqualTo(new[] { "1", "nil", "OK", "QUEUED", "[2]" }));
+    }
+
+    [Test]
+    public void InALongOutage_TheProxyIsDown_ButAPopInDoubtWaits()
+    {
+        SimulatedClient idle = Connect("RPUSH jobs a b");
+        SimulatedClient writer = Connect();
+        SimulatedClient worker = Connect();
+        SendUnanswered(worker, "LPOP jobs");
+        writer.Send("GET other", "INCR n", "GET other");
+        Cluster.RunFor(50);
+        Array.ForEach([.. Cluster.Nodes], node => node.Crash());
+        Proxy.Heal();
+
+        Assert.That(TimeOf(() => Assert.That(writer.Read(), Does.StartWith("-TRYAGAIN"))).TotalSeconds,
+            Is.InRange(19, 21));
+        Assert.That(writer.Read(), Does.StartWith(Unknown));
+        Cluster.RunFor(200);
+        Array.ForEach([idle, writer, Proxy.Connect()], AssertClosed);
+
+        Cluster.RunFor(60_000);
+        Array.ForEach([.. Cluster.Nodes], node => node.Start());
+        Assert.That(worker.Read(), Is.EqualTo("a"));
+        Assert.That(Connect().Call("LLEN jobs"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void APopInDoubt_WaitsForFiveMinutes()
+    {
+        SimulatedClient worker = Connect("RPUSH jobs a");
+        SendUnanswered(worker, "LPOP jobs");
+        Array.ForEach([.. Cluster.Nodes], node => node.Crash());
+        TimeSpan time = TimeOf(() => Assert.That(worker.Read(TimeSpan.FromMinutes(6)), Does.StartWith(Unknown)));
+        Assert.That(time.TotalSeconds, Is.InRange(299, 301));
+    }
+
+    [Test]
+    public void NodesThatRunALongCommand_CountAsServing()
+    {
+        SimulatedClient client = Connect();
+        Array.ForEach([.. Cluster.Nodes], node => node.StallApply());
+        client.Send("INCR n");
+        Cluster.RunFor(40_000);
+        Array.ForEach([.. Cluster.Nodes], node => node.StallApply(false));
+        Assert.That(client.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AtAStop_CallsInFlightAreSettled_AndBlockedPopsEnd()
+    {
+        SimulatedClient idle = Connect();
+        SimulatedClient worker = Connect();
+        SimulatedClient writer = Connect();
+        worker.Send("BLPOP jobs 0");
+        SendUnanswered(writer, "INCR n");
+        Proxy.Stop();
+        Node.Crash();
+        Assert.That(writer.Read(), Is.EqualTo("1"));
+        Array.ForEach([idle, worker, writer], AssertClosed);
+        Cluster.RunUntil(() => Proxy.Core.IsClosed, TimeSpan.FromSeconds(2));
+        Cluster.Leader.Call("RPUSH jobs a");
+        Poll("the job to stay", () => Cluster.Leader.Call("LLEN jobs") == "1");
+    }
+
+    [Test]
+    public void ANewClient_LearnsThatTheNodeIsFull()
+    {
+        Connect("CONFIG SET maxclients 2");
+        SimulatedClient refused = Proxy.Connect();
+        Assert.That(refused.Call("PING"), Does.StartWith("-ERR max number of clients"));
+        AssertClosed(refused);
+    }
+
+    private void Fail(string fault, SimulatedNode node)
+    {
+        if (fault == "crash")
+            node.Crash();
+        else if (fault == "freeze")
+            node.Pause();
+        else if (fault == "cut")
+            Proxy.Cut(node);
+        else
+            CutFromPeers(node);
+    }
+
+    private void CutFromPeers(SimulatedNode node)
+    {
+        foreach (SimulatedNode peer in Cluster.Nodes.Except([node]))
+        {
+            Cluster.Network.Cut(node.Id, peer.Id);
+            Cluster.Network.Cut(peer.Id, node.Id);
+        }
+    }
+
+    private void Cause(string trouble, bool isOn)
+    {
+        if (trouble == "slow command")
+            Node.StallApply(isOn);
+        else if (trouble == "own stall")
+            Proxy.Stall(isOn);
+        else if (trouble == "all freeze")
+            Array.ForEach([.. Cluster.Nodes], node => node.Pause(isOn));
+        else if (trouble == "transfer")
+            Cluster.Leader.Call("RAFT.TRANSFER_LEADER");
+        else if (isOn)
+            Fail(trouble, Cluster[1]);
+    }
+}

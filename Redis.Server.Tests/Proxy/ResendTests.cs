@@ -1,0 +1,386 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Proxy;
+
+/// <summary>What becomes of the calls in flight when the proxy's node fails.</summary>
+[TestFixture(true)]
+[TestFixture(false)]
+internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
+{
+    private const string Counts = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 n";
+    private const string Reads = "EVAL \"return redis.call('GET', KEYS[1])\" 1 n";
+
+    [Test]
+    public void APipeline_RunsOnce_AndInOrder([Values(2, 3)] int protocol)
+    {
+        SimulatedClient client = Connect($"HELLO {protocol}", "SELECT 2", "RPUSH jobs a b", "SET other x");
+        SendAndCrash(client, "RAFT INCR n", "GET other", "MULTI", "INCR n", "SELECT 3", "INCR m", "EXEC",
+            "SELECT 2", Counts, "LPOP jobs", "BLPOP jobs 0", "LLEN jobs");
+        Assert.That(Read(client, 12), Is.EqualTo(new[]
+            { "1", "x", "OK", "QUEUED", "QUEUED", "QUEUED", "[2, OK, 1]", "OK", "3", "a", "[jobs, b]", "0" }));
+        Assert.That(client.Call("GET n"), Is.EqualTo("3"));
+    }
+
+    [Test]
+    public void ATransactionThatIsTypedSlowly_Continues()
+    {
+        SimulatedClient client = Connect("MULTI", "INCR n");
+        Node.Crash();
+        Assert.That(client.Pipeline("INCR n", "EXEC"), Is.EqualTo(new[] { "QUEUED", "[1, 2]" }));
+    }
+
+    [Test]
+    public void ATransactionWithARefusedCommand_StaysAborted()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on nopass ~* +@all -incr");
+        SimulatedClient client = Connect("AUTH app x", "MULTI", "SET k v");
+        Assert.That(client.Call("INCR n"), Does.StartWith("-NOPERM"));
+        Cluster.Leader.Call("ACL SETUSER app +incr");
+        Node.Crash();
+        Cluster.RunFor(10);
+        Assert.That(client.Call("EXEC"), Does.StartWith("-EXECABORT"));
+        Assert.That(client.Call("EXISTS k n"), Is.EqualTo("0"));
+    }
+
+    [Test]
+    public void ATransactionWhoseWatchWasLost_DoesNotRun([Values(2, 3)] int protocol)
+    {
+        SimulatedClient client = Connect($"HELLO {protocol}", "WATCH n");
+        Node.Crash();
+        Cluster.RunFor(10);
+        Assert.That(client.Pipeline("MULTI", "INCR n", "EXEC", "GET n"),
+            Is.EqualTo(new[] { "OK", "QUEUED", "nil", "nil" }));
+        Assert.That(client.Pipeline("WATCH n", "MULTI", "INCR n", "EXEC")[^1], Is.EqualTo("[1]"));
+    }
+
+    [TestCase("WATCH k", "MULTI")]
+    [TestCase("MULTI", "TIME")]
+    public void ATransactionWithoutAToken_IsNotResent(string first, string second)
+    {
+        SimulatedClient client = Connect(first, second, "INCR n");
+        SendAndCrash(client, "EXEC", "INCR m");
+        Assert.That(client.Read(), Does.StartWith(Unknown));
+        Assert.That(client.Read(), Is.EqualTo("1"));
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+    }
+
+    [TestCase("LRANGE k 0 -1", "DEL other k")]
+    [TestCase("EXISTS other k", "LPOP k")]
+    [TestCase("DBSIZE", "SET other x")]
+    [TestCase("LLEN k", "FLUSHALL")]
+    [TestCase("LLEN k", "EVAL \"redis.call('DEL', 'k')\" 0")]
+    [TestCase("LLEN k", "RAFT.ONCE mine DEL k")]
+    public void AResentRead_DoesNotSeeALaterWrite(string read, string write)
+    {
+        SimulatedClient client = Connect("RPUSH k a");
+        SendAndCrash(client, read, write, "PING");
+        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN"));
+        Assert.That(client.Read(), Does.Not.StartWith("-"));
+        Assert.That(client.Read(), Is.EqualTo("PONG"));
+    }
+
+    [Test]
+    public void ATransactionOfReads_IsResent_UnlessALaterWriteChangesItsKey()
+    {
+        SimulatedClient client = Connect("MSET a 1 b 2");
+        SendAndCrash(client, "MULTI", "GET a", "PING", "EXEC", "MULTI", "GET b", "EXEC", "MULTI", "DEL b", "EXEC");
+        string[] replies = Read(client, 10);
+        Assert.That(replies[3], Is.EqualTo("[1, PONG]"));
+        Assert.That(replies[6], Does.StartWith("-TRYAGAIN"));
+        Assert.That(replies[9], Is.EqualTo("[1]"));
+    }
+
+    [Test]
+    public void AScriptThatOnlyReads_DoesNotSeeALaterWrite_ButOneThatWritesGetsItsReply()
+    {
+        SimulatedClient client = Connect("SET n 0", Reads, Reads);
+        SendAndCrash(client, Reads, Counts, Counts, Reads);
+        Assert.That(client.Read(), Does.StartWith(Unknown));
+        Assert.That(Read(client, 3), Is.EqualTo(new[] { "1", "2", "2" }));
+    }
+
+    [Test]
+    public void AScriptThatWasMissing_DoesNotRunWhenItsFrozenNodeResumes()
+    {
+        const string source = "return redis.call('INCR', 'n')";
+        string sha = Cluster.Leader.Call($"SCRIPT LOAD \"{source}\"");
+        SimulatedClient client = Connect("SCRIPT FLUSH");
+        SimulatedNode frozen = Node;
+        frozen.Pause();
+        Assert.That(client.Call($"EVALSHA {sha} 0"), Does.StartWith("-NOSCRIPT"));
+        Assert.That(client.Call($"EVAL \"{source}\" 0"), Is.EqualTo("1"));
+        frozen.Pause(false);
+        Cluster.RunFor(3000);
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AWriteAtAFrozenNode_DoesNotRunAgainWhenItResumes()
+    {
+        SimulatedClient client = Connect();
+        SimulatedNode frozen = Node;
+        frozen.Pause();
+        Assert.That(client.Call("INCR n"), Is.EqualTo("1"));
+        Cluster.RunFor(2000);
+        frozen.Pause(false);
+        Cluster.RunFor(3000);
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AnErrorThatSaysNothingOfTheFirstCopy_BecomesUnknown()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on nopass ~* +@all");
+        SimulatedClient client = Connect("AUTH app x");
+        SendUnanswered(client, "INCR n");
+        Cluster.Leader.Call("ACL SETUSER app -incr");
+        Node.Crash();
+        Assert.That(client.Read(), Does.StartWith(Unknown));
+    }
+
+    [Test]
+    public void ACommandThatChangesOneNode_IsNotResent()
+    {
+        SimulatedClient client = Connect();
+        SendAndCrash(client, "CONFIG SET slowlog-max-len 7", "PING");
+        Assert.That(client.Read(), Does.StartWith(Unknown));
+        Assert.That(client.Read(), Is.EqualTo("PONG"));
+        Assert.That(client.Call("CONFIG GET slowlog-max-len"), Does.Not.Contain("7"));
+    }
+
+    [Test]
+    public void TheSettingsOfAConnection_FollowIt()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on >secret ~* +@all");
+        SimulatedClient client = Connect("HELLO 3 AUTH app secret SETNAME first", "CLIENT SETINFO lib-name mine",
+            "CLIENT NO-EVICT on", "MULTI", "SELECT 5", "CLIENT SETNAME second", "EXEC");
+        Assert.That(client.Call("SELECT 99"), Does.StartWith("-"));
+        Node.Crash();
+        Assert.That(client.Call("CLIENT INFO"), Does.Contain(" name=second ").And.Contain(" db=5 ")
+            .And.Contain(" user=app ").And.Contain(" resp=3 ").And.Contain(" lib-name=mine ").And.Contain(" flags=e "));
+
+        Assert.That(client.Call("RESET"), Is.EqualTo("RESET"));
+        Cluster[2].Start();
+        Cluster.Converge();
+        Node.Crash();
+        Assert.That(client.Call("CLIENT INFO"), Does.Contain(" db=0 ").And.Contain(" user=default "));
+    }
+
+    [Test]
+    public void AClientWhoseLoginFails_ResendsNothing_AndIsClosed()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on >old ~* +@all");
+        SimulatedClient client = Connect("AUTH app old");
+        Cluster.Leader.Call("ACL SETUSER app resetpass >new");
+        Node.Pause();
+        Assert.That(client.Call("INCR n"), Does.StartWith(Unknown));
+        AssertClosed(client);
+        Assert.That(Cluster.Leader.Call("GET n"), Is.EqualTo("nil"));
+        Assert.That(Proxy.Log, Has.Some.Contain("WRONGPASS").And.None.Contain("old"));
+    }
+
+    [Test]
+    public void MutedWrites_RunOnce_AndStayMuted()
+    {
+        SimulatedClient client = Connect();
+        SendAndCrash(client, "CLIENT REPLY SKIP", "INCR n", "INCR n", "CLIENT REPLY OFF", "INCR n", "CLIENT REPLY ON");
+        Assert.That(Read(client, 2), Is.EqualTo(new[] { "2", "OK" }));
+        Assert.That(client.Call("GET n"), Is.EqualTo("3"));
+    }
+
+    [Test]
+    public void APopThatHasWaitedForHours_GetsTheElementThatWasLostWithItsNode()
+    {
+        SimulatedClient client = Connect();
+        client.Send("BLPOP jobs 0");
+        Cluster.RunFor(3000);
+        Proxy.ShiftWallClock(TimeSpan.FromHours(3));
+        Cluster.RunFor(3000);
+        Proxy.LoseReplies(Node);
+        Cluster.Leader.Call("RPUSH jobs a b");
+        Cluster.RunFor(100);
+        Node.Crash();
+        Assert.That(client.Read(), Is.EqualTo("[jobs, a]"));
+        Assert.That(client.Call("LLEN jobs"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AToken_IsNotResent_AfterTheMachineWasSuspended()
+    {
+        SimulatedClient client = Connect();
+        SendUnanswered(client, "INCR n");
+        Proxy.ShiftWallClock(TimeSpan.FromMinutes(6));
+        Node.Crash();
+        Assert.That(client.Read(), Does.StartWith(Unknown));
+    }
+
+    [Test]
+    public void AReadOfAStreamsEnd_MissesNoEntryOfThePause([Values(2, 3)] int protocol, [Values] bool exists)
+    {
+        SimulatedClient client = Connect($"HELLO {protocol}", exists ? "XADD s 1-1 f old" : "PING");
+        client.Send("XREAD BLOCK 0 STREAMS other s $ $");
+        Cluster.RunFor(100);
+        Node.Pause();
+        Cluster.Leader.Call("XADD s 2-1 f new");
+        Assert.That(client.Read(), Does.Contain("2-1").And.Not.Contain("1-1"));
+    }
+
+    [Test]
+    public void ALargeValue_IsSentAgain_IfItsNodeFailsInTheMiddle()
+    {
+        SimulatedClient client = Connect();
+        byte[] request = TestClient.Encode(new Request("APPEND", "k", new string('x', 300_000)));
+        client.SendBytes(request.AsMemory(0, 200_000));
+        Cluster.RunFor(50);
+        Node.Crash();
+        Cluster.RunFor(1000);
+        client.SendBytes(request.AsMemory(200_000));
+        Assert.That(client.Read(), Is.EqualTo("300000"));
+    }
+
+    [Test]
+    public void ASubscriber_IsClosed_AfterItsOtherCallsAreSettled()
+    {
+        SimulatedClient idle = Connect("SUBSCRIBE news");
+        SimulatedClient monitor = Connect("MONITOR");
+        monitor.Received = _ => { };
+        SimulatedClient busy = Connect("HELLO 3", "PSUBSCRIBE n*");
+        SimulatedClient former = Connect("SUBSCRIBE news", "UNSUBSCRIBE");
+        SendAndCrash(busy, "INCR n");
+        Assert.That(busy.Read(), Is.EqualTo("1"));
+        Array.ForEach([idle, monitor, busy], AssertClosed);
+        Assert.That(former.Call("GET n"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AClientThatCaches_GetsAFlush_OrIsClosed()
+    {
+        SimulatedClient plain = Connect("HELLO 3", "CLIENT TRACKING on", "GET k");
+        SimulatedClient optIn = Connect("HELLO 3", "CLIENT TRACKING on OPTIN");
+        SimulatedClient redirecting = Connect($"CLIENT TRACKING on REDIRECT {Connect().Call("CLIENT ID")}");
+        Node.Crash();
+        Assert.That(plain.Read(), Is.EqualTo("[invalidate, nil]"));
+        Array.ForEach([optIn, redirecting], AssertClosed);
+        Assert.That(plain.Call("GET k"), Is.EqualTo("nil"));
+        Cluster.Leader.Call("SET k v");
+        Assert.That(plain.Read(), Is.EqualTo("[invalidate, [k]]"));
+    }
+
+    [Test]
+    public void AKilledClient_IsClosed_ButNotOneWhoseLinkIsReset()
+    {
+        SimulatedClient reset = Connect();
+        Proxy.ResetLinks(Node);
+        Assert.That(reset.Call("INCR n"), Is.EqualTo("1"));
+
+        SimulatedClient killed = Connect();
+        string id = killed.Call("CLIENT ID");
+        killed.Send("BLPOP jobs 0");
+        Cluster.RunFor(1000);
+        Assert.That(reset.Call($"CLIENT KILL ID {id}"), Is.EqualTo("1"));
+        AssertClosed(killed);
+        Assert.That(reset.Pipeline("RPUSH jobs a", "LLEN jobs"), Is.EqualTo(new[] { "1", "1" }));
+
+        Assert.That(reset.Call($"CLIENT KILL ID {reset.Call("CLIENT ID")} SKIPME no"), Is.EqualTo("1"));
+        AssertClosed(reset);
+    }
+
+    [Test]
+    public void AClientOfADeletedUser_IsClosed()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on nopass ~* +@all");
+        SimulatedClient client = Connect("AUTH app x");
+        Cluster.Leader.Call("ACL DELUSER app");
+        AssertClosed(client);
+    }
+
+    [Test]
+    public void AnIdleClient_IsClosed_AtTheNodesTimeout()
+    {
+        Restart("--timeout 2");
+        SimulatedClient client = Connect();
+        Cluster.RunFor(2000);
+        AssertClosed(client);
+    }
+
+    [Test]
+    public void ACleanStop_IsOnlyAPause([Values] bool ofLeader)
+    {
+        Proxy = new SimulatedProxy(Cluster, null, ofLeader ? 1 : 2, 3);
+        SimulatedClient idle = Connect();
+        SimulatedClient worker = Connect();
+        SimulatedClient busy = Connect();
+        worker.Send("BLPOP jobs 0");
+        Cluster.RunFor(100);
+        Node.Stop();
+        for (int i = 1; i <= 300; i++)
+        {
+            TimeSpan pause = TimeOf(() => Assert.That(busy.Call("INCR n"), Is.EqualTo($"{i}")));
+            Assert.That(pause.TotalSeconds, Is.LessThan(1));
+        }
+
+        Cluster.RunFor(2000);
+        Assert.That(idle.Call("RPUSH jobs a"), Is.EqualTo("1"));
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
+    }
+
+    [Test]
+    public void WithoutForwarding_ThePipelinesFollowTheLeader()
+    {
+        Restart("--raft.follower-proxy no");
+        SimulatedClient client = Connect();
+        for (int round = 0; round < 4; round++)
+        {
+            Cluster.Leader.Connect().Send("RAFT.TRANSFER_LEADER");
+            for (int i = 0; i < 20; i++)
+            {
+                client.Send("INCR n", "GET other", "MULTI", "INCR n", "EXEC");
+                Cluster.RunFor(1);
+            }
+
+            for (int n = 40 * round + 1; n < 40 * (round + 1); n += 2)
+                Assert.That(Read(client, 5), Is.EqualTo(new[] { $"{n}", "nil", "OK", "QUEUED", $"[{n + 1}]" }));
+
+            Cluster.RunFor(500);
+        }
+    }
+
+    [TestCase("LOADING something")]
+    [TestCase("TRYAGAIN")]
+    [TestCase("CLUSTERDOWN No raft leader")]
+    [TestCase("MOVED 1 10.0.0.1:6379")]
+    public void AScriptsOwnError_ReachesTheClient(string error)
+    {
+        SimulatedClient client = Connect();
+        TimeSpan time = TimeOf(() => Assert.That(
+            client.Call($"EVAL \"redis.call('INCR', 'n') return {{err = '{error}'}}\" 0"), Is.EqualTo($"-{error}")));
+        Assert.That(time.TotalSeconds, Is.LessThan(KnowsProxy ? 0.1 : 5));
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void TheRepliesToItsTokens_AreReleased_AlsoAfterTheClientHasLeft()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on >secret ~* +@write +@blocking +multi +exec");
+        Cluster.Leader.Call("ACL SETUSER admin on nopass ~* +@all");
+        SimulatedClient admin = Cluster.Leader.Connect();
+        admin.Pipeline("AUTH admin x", "ACL SETUSER default resetpass >unknown");
+        string empty = StoredBytes(admin);
+
+        SimulatedClient leaving = Connect("AUTH app secret");
+        leaving.Send("INCR n", "MULTI", "INCR n", "EXEC");
+        leaving.Dispose();
+        Connect("AUTH app secret").Send("INCR n", "BLPOP jobs 0");
+        Cluster.RunFor(1000);
+        Assert.That(admin.Call("GET n"), Is.EqualTo("3"));
+        Assert.That(StoredBytes(admin), Is.EqualTo(empty));
+
+        SimulatedClient own = Connect("AUTH app secret", "RAFT.ONCE mine INCR n");
+        Cluster.RunFor(1000);
+        Assert.That(own.Call("RAFT.ONCE mine INCR n"), Is.EqualTo("4"));
+    }
+
+    private static string StoredBytes(SimulatedClient client) => client.Call("INFO memory").Split("\r\n")
+        .Single(line => line.StartsWith("used_memory_once_answers:", StringComparison.Ordinal));
+}
