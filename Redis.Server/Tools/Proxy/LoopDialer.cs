@@ -31,7 +31,10 @@ internal sealed class LoopDialer(Func<string, SslClientAuthenticationOptions>? t
         }
         catch (SocketException exception) when (exception.SocketErrorCode == SocketError.WouldBlock)
         {
-            // The first send waits for the connection, or reports its failure.
+            // The first send waits for the connection, or reports its failure. One that has come already would be
+            // lost when the transport asks for the socket's addresses.
+            if (socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error) is int error and not 0)
+                throw new SocketException(error);
         }
 
         return StreamOf(socket);
