@@ -13,7 +13,7 @@
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 version=$(sed -n 's|.*<VersionPrefix>\(.*\)</VersionPrefix>.*|\1|p' "$root/Directory.Build.props")
-packages=(Raft.Core Raft.Storage redis-raft-server)
+packages=(Raft.Core Raft.Storage redis-raft-server RedisOnRaft.StackExchange.Redis)
 targets=(node standalone)
 
 fail() {
@@ -151,6 +151,12 @@ On Kubernetes:
 
 \`\`\`
 helm install redis-raft oci://$registry/charts/redis-raft --version $version
+\`\`\`
+
+To use the cluster from C#, with StackExchange.Redis:
+
+\`\`\`
+dotnet add package RedisOnRaft.StackExchange.Redis --version $version
 \`\`\`
 
 To embed the library:

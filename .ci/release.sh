@@ -51,6 +51,8 @@ checks_of_subject() {
             dotnet tool restore
             check "No shipped package has a high or critical advisory" \
                 dotnet restore Redis.Server --force -warnaserror:NU1903,NU1904
+            check "Nor does the package for StackExchange.Redis" \
+                dotnet restore Redis.Server/InProcess --force -warnaserror:NU1903,NU1904
             check "The API of the previous release" dotnet cake --target=ApiCompatibility --built ;;
     esac
     long_tests subject "$part"

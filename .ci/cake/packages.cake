@@ -1,14 +1,15 @@
 // The NuGet packages, and their public API.
 
 Task("Pack")
-    .Description("Makes the NuGet packages of Raft.Core, Raft.Storage and the server as a tool in artifacts/packages.")
+    .Description("Makes the NuGet packages in artifacts/packages: Raft.Core, Raft.Storage, the server as a tool, and "
+        + "RedisOnRaft.StackExchange.Redis.")
     .IsDependentOn("Build")
     .Does(() =>
 {
     CleanDirectory(artifacts + Directory("packages")); // a stale package is not always rebuilt
-    foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server" })
+    foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server", "Redis.Server/InProcess" })
     {
-        DotNetPack($"{project}/{project}.csproj", new DotNetPackSettings
+        DotNetPack(project, new DotNetPackSettings
         {
             Configuration = configuration,
             NoBuild = true,
@@ -32,10 +33,17 @@ Task("ApiCompatibility")
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");
     Call(directory, "tar", "-xf sources.tar");
-    foreach (var project in new[] { "Raft.Core", "Raft.Storage" })
+    foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server/InProcess" })
     {
+        if (!DirectoryExists($"{directory}/{project}"))
+        {
+            Information($"{project} is new since that release, so only its PublicAPI files check it.");
+            continue;
+        }
+
+        var name = GetFiles($"{project}/*.csproj").Single().GetFilenameWithoutExtension();
         Call(directory, "dotnet", $"pack {project} --output baseline -p:RunAnalyzers=false -p:NuGetAudit=false");
-        var baseline = GetFiles($"{directory}/baseline/{project}.*.nupkg").Single();
+        var baseline = GetFiles($"{directory}/baseline/{name}.*.nupkg").Single();
         Call(".", "dotnet", $"pack {project} --no-build --configuration {configuration}"
             + $" --output \"{directory}/current\""
             + $" -p:EnablePackageValidation=true \"-p:PackageValidationBaselinePath={baseline}\""
@@ -54,12 +62,13 @@ Task("ApiReference")
 });
 
 Task("PackageCheck")
-    .Description("Runs only the tests that use the packages alone: the manual's first example, and the server as a "
-        + "tool.")
+    .Description("Runs only the tests that use the packages alone: the manual's first example, the server as a "
+        + "tool, and the package for StackExchange.Redis.")
     .IsDependentOn("Build")
     .Does(() => DotNetTest(solution, new DotNetTestSettings
     {
         Configuration = configuration,
         NoBuild = true,
-        Filter = "FullyQualifiedName~LibraryPackageTests|FullyQualifiedName~ToolPackageTests",
+        Filter = "FullyQualifiedName~LibraryPackageTests|FullyQualifiedName~ToolPackageTests"
+            + "|FullyQualifiedName~ClientPackageTests",
     }));

@@ -10,7 +10,7 @@ internal sealed partial class LinkTests
         [SourceTree.PathOf("README.md"), SourceTree.PathOf("benchmarks", "README.md"),
             SourceTree.PathOf("docs", "examples", "README.md"),
             SourceTree.PathOf("Redis.Server", "Engine", "Formats", "README.md"),
-            .. ((string[])["Raft.Core", "Raft.Storage", "Redis.Server"])
+            .. ((string[])["Raft.Core", "Raft.Storage", "Redis.Server", "Redis.Server/InProcess"])
                 .Select(package => SourceTree.PathOf(package, "README.md")),
             .. Manual.Pages,
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];

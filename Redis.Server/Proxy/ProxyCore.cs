@@ -61,7 +61,10 @@ internal sealed class ProxyCore
     public bool IsClosed { get; private set; }
 
     /// <summary>Whether a stop has nothing left to wait for.</summary>
-    public bool IsSettled => _openSessions == 0 && !(Tokens.HasWork && Nodes.Current is { Serves: true });
+    public bool IsSettled => _openSessions == 0 && !IsReleasing;
+
+    /// <summary>Whether tokens are about to be released.</summary>
+    public bool IsReleasing => Tokens.HasWork && Nodes.Current is { Serves: true };
 
     public void SetTime(Moment moment)
     {

@@ -8,13 +8,14 @@ namespace Benchmarks.ClientLibraries;
 /// <summary>
 /// Compares three nodes with one redis-server that syncs every write, for libraries that put all callers of a process
 /// on one connection. A request that holds up that connection shows here, and in no load of redis-benchmark. Also
-/// compares the three nodes' rates with and without the hooks in docs/examples/clients.
+/// compares the three nodes' rates with and without the package for StackExchange.Redis, and the hooks in
+/// docs/examples/clients.
 /// </summary>
 internal static class ClientLibraryBenchmark
 {
     private const int Callers = 100;
     private const double Goal = 0.5;
-    private const double HookGoal = 0.8;
+    private const double ProtectedGoal = 0.8;
     private const int WarmUpRounds = 3;
 
     private static readonly string[] NodeJsRows =
@@ -44,7 +45,9 @@ internal static class ClientLibraryBenchmark
             .Where(row => row.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
         (string Row, Script Script)[] hookRows =
             [.. HookRows.Where(one => $"hook of {one.Row}".Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
-        if (rows.Length + hookRows.Length == 0)
+        string[] packageRows = [.. StackExchangeCallers.Rows.Keys
+            .Where(row => $"package for {row}".Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
+        if (rows.Length + hookRows.Length + packageRows.Length == 0)
             throw new ArgumentException($"--only: no row's name contains '{plan.Only}'");
 
         return Scratch.Use("client-libraries", directory =>
@@ -62,17 +65,26 @@ internal static class ClientLibraryBenchmark
                     RatioLabel.OfRate(ratio), baseline);
             }
 
+            (string host, int port) = targets.AddressOf(Targets.Cluster);
+            GoalTable package = new("each caller repeats", "with the package, calls/s", "without, calls/s", "ratio");
+            foreach (string row in packageRows)
+            {
+                Compare(plan, targets, package, row, (hasPackage, duration) =>
+                    StackExchangeCallers.Run(row, host, port, Callers, duration, hasPackage));
+            }
+
             GoalTable hooks = new("each caller repeats", "with the hook, calls/s", "without, calls/s", "ratio");
             foreach ((string row, Script script) in hookRows)
             {
-                (double hooked, double plain) = MeasureHook(plan, targets, row, script);
-                double ratio = hooked / plain;
-                hooks.Add(ratio >= HookGoal, HookGoal, row, (long)hooked, (long)plain, RatioLabel.OfRate(ratio));
+                Compare(plan, targets, hooks, row,
+                    (hasHook, duration) => RunScript(script, row, host, port, duration, hasHook));
             }
 
             Console.WriteLine($"\n{Callers} callers in one process, against Redis {Yardstick.Version()}; "
                 + $"rounds: {plan.Rounds}");
-            return Math.Max(rows.Length > 0 ? table.Print() : 0, hookRows.Length > 0 ? hooks.Print() : 0);
+            (int Rows, GoalTable Table)[] tables =
+                [(rows.Length, table), (packageRows.Length, package), (hookRows.Length, hooks)];
+            return tables.Where(one => one.Rows > 0).Max(one => one.Table.Print());
         });
     }
 
@@ -99,33 +111,34 @@ internal static class ClientLibraryBenchmark
         return rates.ToDictionary(pair => pair.Key, pair => Medians.Of(pair.Value));
     }
 
-    /// <summary>Returns the median rates of interleaved rounds.</summary>
-    private static (double Hooked, double Plain) MeasureHook(BenchmarkPlan plan, Targets targets, string row,
-        Script script)
+    /// <summary>Adds the median rates of interleaved rounds with and without a hook or the package.</summary>
+    private static void Compare(
+        BenchmarkPlan plan, Targets targets, GoalTable table, string row, Func<bool, TimeSpan, double> run)
     {
-        (string host, int port) = targets.AddressOf(Targets.Cluster);
-        double RunOnce(bool hasHook, TimeSpan duration)
+        double RunOnce(bool isProtected, TimeSpan duration)
         {
             targets.Call(Targets.Cluster, "FLUSHALL");
-            return RunScript(script, row, host, port, duration, hasHook);
+            return run(isProtected, duration);
         }
 
         if (!plan.IsQuick)
         {
-            _ = RunOnce(hasHook: true, WarmUpRounds * DurationOf(plan));
-            _ = RunOnce(hasHook: false, WarmUpRounds * DurationOf(plan));
+            _ = RunOnce(isProtected: true, WarmUpRounds * DurationOf(plan));
+            _ = RunOnce(isProtected: false, WarmUpRounds * DurationOf(plan));
         }
 
-        List<double> hooked = [];
-        List<double> plain = [];
+        List<double> with = [];
+        List<double> without = [];
         for (int round = 1; round <= plan.Rounds; round++)
         {
-            hooked.Add(RunOnce(hasHook: true, DurationOf(plan)));
-            plain.Add(RunOnce(hasHook: false, DurationOf(plan)));
-            Console.WriteLine($"  hook of {row}, round {round}: with {hooked[^1]:F0} without {plain[^1]:F0}");
+            with.Add(RunOnce(isProtected: true, DurationOf(plan)));
+            without.Add(RunOnce(isProtected: false, DurationOf(plan)));
+            Console.WriteLine($"  {row}, round {round}: with {with[^1]:F0} without {without[^1]:F0}");
         }
 
-        return (Medians.Of(hooked), Medians.Of(plain));
+        double ratio = Medians.Of(with) / Medians.Of(without);
+        table.Add(ratio >= ProtectedGoal, ProtectedGoal, row, (long)Medians.Of(with), (long)Medians.Of(without),
+            RatioLabel.OfRate(ratio));
     }
 
     private static TimeSpan DurationOf(BenchmarkPlan plan) => TimeSpan.FromSeconds(plan.IsQuick ? 0.5 : 2);
@@ -136,7 +149,7 @@ internal static class ClientLibraryBenchmark
         (string host, int port) = targets.AddressOf(target);
         return NodeJsRows.Contains(row)
             ? RunScript(NodeJs, row, host, port, duration, hasHook: false)
-            : StackExchangeCallers.Run(row, host, port, Callers, duration);
+            : StackExchangeCallers.Run(row, host, port, Callers, duration, hasPackage: false);
     }
 
     private static double RunScript(Script script, string row, string host, int port, TimeSpan duration, bool hasHook)

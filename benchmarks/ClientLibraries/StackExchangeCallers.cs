@@ -25,11 +25,15 @@ internal static class StackExchangeCallers
 
     /// <summary>Returns the calls a second.</summary>
     /// <exception cref="IOException">A call has failed.</exception>
-    public static double Run(string row, string host, int port, int callers, TimeSpan duration)
+    public static double Run(string row, string host, int port, int callers, TimeSpan duration, bool hasPackage)
     {
         try
         {
-            using ConnectionMultiplexer connection = ConnectionMultiplexer.Connect($"{host}:{port}");
+            ConfigurationOptions options = ConfigurationOptions.Parse($"{host}:{port}");
+            if (hasPackage)
+                options.UseRedisOnRaft();
+
+            using ConnectionMultiplexer connection = ConnectionMultiplexer.Connect(options);
             IDatabase redis = connection.GetDatabase();
             Stopwatch clock = Stopwatch.StartNew();
             int[] calls = Task.WhenAll(Enumerable.Range(0, callers).Select(RepeatAsync)).GetAwaiter().GetResult();

@@ -21,7 +21,8 @@ internal sealed class PublishingTests
     private static readonly string Version = ServerVersion.Text;
     private static readonly string Script = SourceTree.PathOf(".ci", "publish.sh");
     private static readonly string Publish = $"'{Script}' release . v{Version}";
-    private static readonly string[] Packages = ["Raft.Core", "Raft.Storage", "redis-raft-server"];
+    private static readonly string[] Packages =
+        ["Raft.Core", "Raft.Storage", "redis-raft-server", "RedisOnRaft.StackExchange.Redis"];
 
     private PublishingHosts _hosts = null!;
     private string _firstChecksum = "";
@@ -130,7 +131,7 @@ internal sealed class PublishingTests
             cd counter
             dotnet new console --no-restore
             cp '{SourceTree.PathOf("docs", "examples", "NetworkCounter", "NetworkCounter.cs")}' Program.cs
-            {CommandsWith("dotnet add package")}
+            {CommandsWith("dotnet add package Raft.Storage")}
             dotnet build --no-restore --disable-build-servers --output built
             """);
 
@@ -148,8 +149,13 @@ internal sealed class PublishingTests
             Does.Contain($"<projectUrl>{_hosts.ProjectUrl}</projectUrl>"));
         string page = await File.ReadAllTextAsync(_hosts[name, "README.md"]);
         AssertLinksResolve(page);
-        string project = name == "redis-raft-server" ? "Redis.Server" : name;
-        Assert.That(page.Replace($"{_hosts.ProjectUrl}/blob/v{Version}", "..", StringComparison.Ordinal).Trim(),
+        (string project, string root) = name switch
+        {
+            "redis-raft-server" => ("Redis.Server", ".."),
+            "RedisOnRaft.StackExchange.Redis" => ("Redis.Server/InProcess", "../.."),
+            _ => (name, ".."),
+        };
+        Assert.That(page.Replace($"{_hosts.ProjectUrl}/blob/v{Version}", root, StringComparison.Ordinal).Trim(),
             Is.EqualTo((await File.ReadAllTextAsync(SourceTree.PathOf(project, "README.md"))).Trim()));
     }
 
@@ -239,7 +245,7 @@ internal sealed class PublishingTests
 
     private async Task BuildAsync(string unpacked)
     {
-        foreach (string project in (string[])["Raft.Core", "Raft.Storage", "Redis.Server"])
+        foreach (string project in (string[])["Raft.Core", "Raft.Storage", "Redis.Server", "Redis.Server/InProcess"])
         {
             await DotNetCli.RunInSourcesAsync(SourceTree.Root, "dotnet", "pack", project, "--no-build",
                 "-c", DotNetCli.Configuration, "-o", _hosts["release"], "-p:IsRelease=true",

@@ -34,6 +34,13 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
     /// <summary>Whether this thread is within a call into the core.</summary>
     public bool IsInCore => _lock.IsHeldByCurrentThread;
 
+    /// <summary>Reads the core's state under the lock.</summary>
+    public T Read<T>(Func<ProxyCore, T> query)
+    {
+        using (Enter())
+            return query(_core);
+    }
+
     /// <summary>Serves a client, and takes ownership of its stream.</summary>
     /// <param name="stream">The connection.</param>
     /// <param name="socket">The socket that the stream owns; null if it has none.</param>

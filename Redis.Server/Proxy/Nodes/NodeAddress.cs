@@ -32,6 +32,9 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     /// <summary>Whether a connection has succeeded or failed.</summary>
     public bool WasTried => Probes.Count > 0 || _loggedFailure is not null;
 
+    /// <summary>Why the last connection has failed; null if it has not.</summary>
+    public string? Failure => _loggedFailure;
+
     public bool Serves => Probes.Exists(static probe => probe.Serves);
 
     public bool IsSuspect => Probes.Count == 0 || Probes.Exists(static probe => probe.IsSuspect);

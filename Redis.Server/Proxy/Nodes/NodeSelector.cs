@@ -25,6 +25,15 @@ internal sealed class NodeSelector(ProxyCore core, IReadOnlyList<NodeName> names
     /// <summary>When a node last served, or the proxy started.</summary>
     public long ServedAt { get; private set; }
 
+    /// <summary>Whether a node has ever answered, even if it does not serve.</summary>
+    public bool HasReachedNode => Array.Exists(_addresses, static address => address.Probes.Count > 0);
+
+    /// <summary>Says why each address has failed; null unless all names and addresses have failed.</summary>
+    public string? DescribeFailures() =>
+        Array.TrueForAll(_lookups, static lookup => lookup.HasFailed || lookup.Addresses.Count > 0)
+        && Array.TrueForAll(_addresses, static address => address.Failure is not null)
+            ? string.Join("; ", _addresses.Select(static address => $"{address}: {address.Failure}")) : null;
+
     public void Tick(bool isUrgent)
     {
         foreach (Lookup lookup in _lookups)

@@ -1,0 +1,113 @@
+using System.Collections.Concurrent;
+using static User.Given;
+
+namespace User;
+
+/// <summary>Each public method is a test, with nodes that need TLS, a client certificate and a login.</summary>
+public static class TlsCases
+{
+    private const string Mismatch = "RemoteCertificateNameMismatch";
+
+    public static async Task Settings_Apply_BeforeAndAfterTheLine()
+    {
+        ConfigurationOptions before = ConfigurationOptions.Parse(Nodes).Apply(Secure).UseRedisOnRaft();
+        ConfigurationOptions after = ConfigurationOptions.Parse(Nodes).UseRedisOnRaft().Apply(Secure);
+        foreach (ConfigurationOptions options in new[] { before.Clone(), before, after, after })
+            await AssertServesAsync(options);
+
+        await AssertServesAsync(after.Clone());
+        await AssertServesAsync(after.Clone().UseRedisOnRaft());
+        await AssertServesAsync(before.UseRedisOnRaft());
+    }
+
+    public static void AWrongPassword_IsRefused() =>
+        AssertRefused(Secured(Nodes).Apply(options => options.Password = "wrong"), "authentication failure");
+
+    public static async Task EachNode_IsVerifiedByItsOwnName()
+    {
+        ConcurrentDictionary<string, bool> names = new();
+        ConfigurationOptions options = Secured($"localhost:{Ports[0]},127.0.0.1:{Ports[1]}");
+        options.SslClientAuthenticationOptions = host =>
+        {
+            names[host] = true;
+            return Tls(host);
+        };
+        using ConnectionMultiplexer redis = ConnectionMultiplexer.Connect(options);
+
+        await UntilAsync("both handshakes", () => names.Count >= 2);
+        Assert.That(names.Keys, Is.EquivalentTo(new[] { "localhost", "127.0.0.1" }));
+    }
+
+    public static void AWrongName_IsRefused_EvenIfTheOptionsHaveNoTargetHost()
+    {
+        ConfigurationOptions options = Secured(Nodes);
+        options.SslHost = "elsewhere.example";
+        AssertRefused(options, Mismatch);
+
+        options.SslClientAuthenticationOptions = _ => Tls(host: "");
+        AssertRefused(options, Mismatch);
+    }
+
+    public static void AnUnknownIssuer_IsRefused() =>
+        AssertRefused(ConfigurationOptions.Parse($"{Nodes},ssl=true").UseRedisOnRaft(), "certificate chain");
+
+    public static async Task SslOnAClone_NeedsTheLine_AndNothingIsSentInPlainText()
+    {
+        using Relay relay = new();
+        ConfigurationOptions clone = ConfigurationOptions.Parse(relay.Address).UseRedisOnRaft().Clone().Apply(Secure);
+
+        AssertRefused(clone, "Call it on the clone");
+        Assert.That(relay.Requests, Is.Empty);
+
+        await AssertServesAsync(clone.UseRedisOnRaft());
+        Assert.That(relay.Requests, Is.Not.Empty.And.Not.Contains("RAFT.").And.Not.Contains(clone.Password));
+    }
+
+#if VERSION_3
+    public static async Task TheLibrarysCallbacks_Apply()
+    {
+        ConfigurationOptions options = ConfigurationOptions.Parse(Nodes).UseRedisOnRaft().Apply(LogIn);
+        options.TrustIssuer(CaFile!);
+        options.SetUserPemCertificate(CertFile, KeyFile);
+        await AssertServesAsync(options);
+
+        options.SslHost = "elsewhere.example";
+        AssertRefused(options, "RemoteCertificateValidationCallback");
+
+        ConfigurationOptions events = ConfigurationOptions.Parse($"{Nodes},ssl=true").Apply(LogIn);
+        events.CertificateValidation += (_, _, _, _) => true;
+        events.CertificateSelection += (_, _, _, _, _) => Certificate();
+        await AssertServesAsync(events.UseRedisOnRaft());
+
+        ConfigurationOptions pinned = Secured(Nodes);
+        pinned.CertificateValidation += (_, _, _, _) => false;
+        AssertRefused(pinned, "RemoteCertificateValidationCallback");
+    }
+#else
+    public static void TheLibrarysCallbacks_AreRefused_BeforeAndAfterTheLine()
+    {
+        Action<ConfigurationOptions>[] settings =
+        [
+            options => options.TrustIssuer(CaFile!),
+            options => options.CertificateValidation += (_, _, _, _) => false,
+            options => options.CertificateSelection += (_, _, _, _, _) => Certificate(),
+        ];
+        foreach (Action<ConfigurationOptions> setting in settings)
+        {
+            Assert.That(() => ConfigurationOptions.Parse($"{Nodes},ssl=true").Apply(setting).UseRedisOnRaft(),
+                Throws.TypeOf<NotSupportedException>().With.Message.Contains("SslClientAuthenticationOptions"));
+            AssertRefused(Secured(Nodes).Apply(setting), "SslClientAuthenticationOptions");
+        }
+    }
+#endif
+
+    internal static void Secure(ConfigurationOptions options)
+    {
+        LogIn(options);
+        options.Ssl = true;
+        options.SslClientAuthenticationOptions = Tls;
+    }
+
+    private static ConfigurationOptions Secured(string nodes) =>
+        ConfigurationOptions.Parse(nodes).UseRedisOnRaft().Apply(Secure);
+}

@@ -1,0 +1,108 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Microsoft.Extensions.Logging;
+using Redis.Server.Proxy;
+using StackExchange.Redis;
+using StackExchange.Redis.Configuration;
+
+namespace Redis.Server.InProcess;
+
+/// <summary>Leads each connection of the library to a proxy in this process.</summary>
+internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
+{
+    private const byte TlsHandshake = 0x16;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
+
+    private readonly SharedHosts _hosts = new(settings);
+
+    public NodeSettings Settings => settings;
+
+    public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
+        EndPoint endpoint, CancellationToken cancellationToken)
+    {
+        // The library reads Ssl and BeforeSocketConnect only after this call.
+        settings.TakeSocketSettings();
+        return new(Lifeline.Listen());
+    }
+
+    public override ValueTask<Stream?> BeforeAuthenticateAsync(
+        EndPoint endpoint, ConnectionType connectionType, Socket? socket, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(socket);
+        MemoryConnection connection = new();
+        _ = CloseWithAsync(socket, connection);
+        _ = ServeAsync(endpoint, connection);
+        return new(connection.OpenLibraryEnd());
+    }
+
+    private static async Task CloseWithAsync(Socket socket, MemoryConnection connection)
+    {
+        await Lifeline.WaitForCloseAsync(socket).ConfigureAwait(false);
+        connection.Close();
+    }
+
+    /// <summary>WRONGPASS is the only reply whose text the library puts into the exception of Connect.</summary>
+    private static async Task RefuseAsync(MemoryConnection connection, string reason)
+    {
+        byte[] reply = Encoding.UTF8.GetBytes($"-WRONGPASS or wrong settings: {reason.ReplaceLineEndings(" ")}\r\n");
+        await connection.OpenProxyEnd().WriteAsync(reply).ConfigureAwait(false);
+    }
+
+    /// <summary>A connection fails if no node can be reached, as it would without the proxy.</summary>
+    private static async Task AcceptAsync(ProxyHost host, MemoryConnection connection)
+    {
+        while (!connection.Closed.IsCompleted && !host.IsDown)
+        {
+            if (host.Read(static core => core.Nodes.HasReachedNode))
+            {
+                host.Accept(connection.OpenProxyEnd(), socket: null);
+                await connection.Closed.ConfigureAwait(false);
+            }
+            else if (host.Read(static core => core.Nodes.DescribeFailures()) is { } failures)
+            {
+                if (failures.Contains("TLS", StringComparison.Ordinal))
+                    await RefuseAsync(connection, failures).ConfigureAwait(false);
+
+                return;
+            }
+            else
+            {
+                await Task.Delay(PollInterval).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private async Task ServeAsync(EndPoint endpoint, MemoryConnection connection)
+    {
+        ProxyHost? host = null;
+        try
+        {
+            // A tunnel cannot see a clone of its options. Only the first byte shows whether that clone wants TLS, so no
+            // node is contacted before it.
+            byte? first = await connection.PeekAsync().ConfigureAwait(false);
+            if (first == TlsHandshake)
+            {
+                connection.Close(NodeSettings.CloneDiffers("Ssl"));
+            }
+            else if (first is not null)
+            {
+                (NodeName[] nodes, bool usesTls) = settings.RouteTo(endpoint);
+                host = _hosts.Acquire(nodes, usesTls);
+                await AcceptAsync(host, connection).ConfigureAwait(false);
+            }
+        }
+        catch (Exception exception)
+        {
+            await RefuseAsync(connection, exception.Message).ConfigureAwait(false);
+            settings.CreateLogger().LogError(exception, "Cannot connect to the cluster");
+        }
+        finally
+        {
+            connection.Close();
+            if (host is not null)
+                await _hosts.ReleaseAsync(host).ConfigureAwait(false);
+        }
+    }
+}
