@@ -65,8 +65,8 @@ internal sealed class PackageUser : IDisposable
 
         // The exact version keeps out a published one.
         const string Name = "RedisOnRaft.StackExchange.Redis";
-        string file = Directory.GetFiles(_cli["feed"]).Single();
-        string packed = Path.GetFileNameWithoutExtension(file)[(Name.Length + 1)..];
+        string package = Directory.GetFiles(_cli["feed"]).Single();
+        string packed = Path.GetFileNameWithoutExtension(package)[(Name.Length + 1)..];
         await _cli.RunAsync(version, "dotnet", "add", "package", Name, "--version", packed);
         await _cli.RunAsync(version, "dotnet", "build", "--no-restore", "--disable-build-servers", "-o", "built");
     }
