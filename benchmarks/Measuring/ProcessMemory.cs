@@ -7,6 +7,9 @@ internal static class ProcessMemory
 {
     public static long Resident(int process) => Field(process, "VmRSS:");
 
+    /// <summary>The resident memory without the pages of files, which the kernel can drop.</summary>
+    public static long Private(int process) => Field(process, "RssAnon:") + Field(process, "RssShmem:");
+
     /// <summary>The peak since <see cref="ResetPeak"/>.</summary>
     public static long Peak(int process) => Field(process, "VmHWM:");
 

@@ -37,12 +37,13 @@ internal static class ProxyBenchmark
         int[] nodes = PortsOf(cluster, isLeaderFirst: false);
         using Forwarder proxy = Forwarder.StartProxy(plan.Server, nodes[0]);
         using Forwarder haproxy = Forwarder.StartHaproxy(directory, nodes);
-        GoalTable memory = new("the proxy's memory", "MB");
+        GoalTable memory = new("the proxy's memory", "without the program's file, MB", "resident, MB");
         using (PipelinedLoad crowd = new(proxy.Port, Connections, pipeline: 1))
         {
             crowd.Run(10 * Connections, lines: 1, number => ["SET", $"key:{number}", "value"]);
             double megabytes = ProcessMemory.Resident(proxy.ProcessId) / 1e6;
-            memory.Add(megabytes, MemoryGoal, $"{Connections} connections", megabytes);
+            memory.Add(megabytes, MemoryGoal, $"{Connections} connections",
+                ProcessMemory.Private(proxy.ProcessId) / 1e6, megabytes);
         }
 
         GoalTable rates = new("load", "HAProxy, requests/s", "proxy, requests/s", "ratio");

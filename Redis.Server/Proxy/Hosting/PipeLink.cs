@@ -15,7 +15,9 @@ namespace Redis.Server.Proxy;
 [SuppressMessage("Design", "CA1001", Justification = "Cancelling frees the timer of its token source.")]
 internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 {
-    private const int SegmentSize = 32 * 1024;
+    private const int InputSegmentSize = 32 * 1024;
+    private const int MinSegmentSize = 4 * 1024;
+    private const int MaxSegmentSize = 64 * 1024;
 
     // A peer that sends without end gives up the thread after this many reads, because other links share it.
     private const int MaxReadsInARow = 16;
@@ -25,12 +27,11 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
     private static readonly TimeSpan SendTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Linger = TimeSpan.FromSeconds(5);
 
-    private static readonly StreamPipeReaderOptions InputOptions =
-        new(bufferSize: SegmentSize, leaveOpen: true, useZeroByteReads: true);
+    private static readonly StreamPipeReaderOptions InputOptions = new(bufferSize: InputSegmentSize, leaveOpen: true);
 
     // The session bounds the output. With the inline scheduler, a flush sends on the calling thread.
     private static readonly PipeOptions OutputOptions = new(readerScheduler: PipeScheduler.Inline,
-        pauseWriterThreshold: 0, resumeWriterThreshold: 0, minimumSegmentSize: SegmentSize,
+        pauseWriterThreshold: 0, resumeWriterThreshold: 0, minimumSegmentSize: MinSegmentSize,
         useSynchronizationContext: false);
 
     private readonly Pipe _output = new(OutputOptions);
@@ -39,6 +40,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
     private Stream? _stream;
     private TaskCompletionSource? _resumed;
     private volatile Exception? _connectFailure; // the first send can report it, and the input then merely ends
+    private int _free; // in the segment that is being written
     private long _written;
     private long _flushed;
     private long _sent;
@@ -100,8 +102,18 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         if (_hasOutputEnded)
             return;
 
-        _output.Writer.Write(bytes);
-        _written += bytes.Length;
+        while (!bytes.IsEmpty)
+        {
+            // Each segment is one send, so segments grow with the output that waits.
+            long waiting = _written - _flushed + bytes.Length;
+            Span<byte> space = _output.Writer.GetSpan(_free > 0 ? 0 : (int)Math.Min(4 * waiting, MaxSegmentSize));
+            int count = Math.Min(space.Length, bytes.Length);
+            bytes[..count].CopyTo(space);
+            _output.Writer.Advance(count);
+            _free = space.Length - count;
+            _written += count;
+            bytes = bytes[count..];
+        }
     }
 
     public void Flush()
@@ -110,6 +122,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
             return;
 
         _flushed = _written;
+        _free = 0;
         ValueTask<FlushResult> flush = _output.Writer.FlushAsync();
         _ = flush.IsCompleted ? flush.Result : throw new InvalidOperationException("The output has no backpressure.");
     }
@@ -175,9 +188,11 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         {
             for (int readsInARow = 0; ; readsInARow++)
             {
-                ValueTask<ReadResult> read = input.ReadAsync();
-                readsInARow = read.IsCompleted ? readsInARow : 0;
-                ReadResult result = await read.ConfigureAwait(false);
+                // Waiting here takes no buffer. The pipe's own wait would also allocate for each read.
+                ValueTask<int> wait = stream.ReadAsync(Memory<byte>.Empty);
+                readsInARow = wait.IsCompleted ? readsInARow : 0;
+                _ = await wait.ConfigureAwait(false);
+                ReadResult result = await input.ReadAsync().ConfigureAwait(false);
                 Task? resumed = Report(result.Buffer);
                 input.AdvanceTo(result.Buffer.End);
                 if (result.IsCompleted)

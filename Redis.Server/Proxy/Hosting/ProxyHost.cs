@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Proxy;
@@ -21,8 +20,7 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
     {
         _options = options;
         Logger = logger;
-        _core = new ProxyCore(
-            options.Nodes, options.OutageTimeout, RandomNumberGenerator.GetBytes(Tokens.SeedLength), this, logger);
+        _core = new ProxyCore(options.Nodes, options.OutageTimeout, RandomSeed(), this, logger);
         _timer = new Timer(_ => Run(Tick), null, TimeSpan.Zero, ProxyCore.TickInterval);
     }
 
@@ -107,6 +105,16 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
         }
 
         Run(() => onResolved(ips, failure));
+    }
+
+    /// <summary>
+    /// A GUID is as random as RandomNumberGenerator's bytes, apart from its version and variant, and saves the 6 MB
+    /// that OpenSSL takes.
+    /// </summary>
+    private static byte[] RandomSeed()
+    {
+        byte[] guid = Guid.NewGuid().ToByteArray(bigEndian: true);
+        return [.. guid[..6], .. guid[9..]];
     }
 
     private void Tick()

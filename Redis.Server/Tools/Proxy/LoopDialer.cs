@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using System.Threading.Tasks.Sources;
 using Raft.Storage.Links;
 using Redis.Server.Proxy;
 
@@ -41,8 +42,34 @@ internal sealed class LoopDialer(Func<string, SslClientAuthenticationOptions>? t
     }
 
     private sealed class TransportStream(SocketTransport transport)
-        : DelegateStream(transport.ReceiveAsync, transport.SendAsync)
+        : DelegateStream(transport.ReceiveAsync, transport.SendAsync), IValueTaskSource<int>
     {
+        private ManualResetValueTaskSourceCore<int> _wait;
+        private Action? _endWait;
+
+        /// <summary>An empty buffer waits for input. The transport would allocate for that with many sockets.</summary>
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            if (!buffer.IsEmpty || cancellationToken.CanBeCanceled || transport is not EpollTransport epoll)
+                return base.ReadAsync(buffer, cancellationToken);
+
+            ValueTask readable = epoll.WaitUntilReadableAsync();
+            if (readable.IsCompleted)
+                return new ValueTask<int>(0);
+
+            _wait.Reset();
+            readable.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(_endWait ??= () => _wait.SetResult(0));
+            return new ValueTask<int>(this, _wait.Version);
+        }
+
+        int IValueTaskSource<int>.GetResult(short token) => _wait.GetResult(token);
+
+        ValueTaskSourceStatus IValueTaskSource<int>.GetStatus(short token) => _wait.GetStatus(token);
+
+        void IValueTaskSource<int>.OnCompleted(
+            Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+            _wait.OnCompleted(continuation, state, token, flags);
+
         protected override void Dispose(bool disposing)
         {
             transport.Close();

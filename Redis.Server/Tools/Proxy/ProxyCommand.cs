@@ -44,10 +44,8 @@ internal static class ProxyCommand
 
             // Only the connections of one loop keep their order.
             Environment.SetEnvironmentVariable(SocketLoop.CountVariable, "1");
-            ServerOptions logOptions = new(modules: []);
-            using LogSink sink = new(logOptions) { Role = 'P' };
-            using ILoggerFactory loggers = RedisLogProvider.CreateFactory(logOptions, sink);
-            ILogger logger = loggers.CreateLogger("Proxy");
+            using LogSink sink = new(path: null, TimeProvider.System) { Role = 'P' };
+            SinkLogger logger = new(sink);
             Func<string, SslClientAuthenticationOptions>? tlsOptions =
                 tls.Value.IsOn ? new RenewedTls(tls.Value, logger).OptionsFor : null;
             ProxyOptions options = new([.. nodes.Value.SelectMany(names => names)])
@@ -105,4 +103,22 @@ internal static class ProxyCommand
         text.Length is 3 or 4 && text.All(digit => digit is >= '0' and <= '7')
             ? (UnixFileMode)Convert.ToInt32(text, 8)
             : throw new FormatException("expected an octal number, such as 770");
+
+    /// <summary>Writes lines as a node does. A node's logger would need its table of options.</summary>
+    private sealed class SinkLogger(LogSink sink) : ILogger
+    {
+        public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
+
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
+        {
+            if (!IsEnabled(logLevel))
+                return;
+
+            LogVerbosity verbosity = logLevel == LogLevel.Information ? LogVerbosity.Notice : LogVerbosity.Warning;
+            sink.Write(verbosity, $"{formatter(state, exception)}\n{exception}".TrimEnd());
+        }
+    }
 }
