@@ -122,6 +122,17 @@ internal sealed class OnceExecutor(CommandContext context)
         return false;
     }
 
+    /// <summary>Sends the reply that is stored for this very request, if there is one. It changes nothing.</summary>
+    public bool TryRepeatInRead(ReadOnlySpan<byte> token, Command command, CommandArgs args)
+    {
+        bool isStored = Replies.TryFind(token, SipHash.Hash(token), context.Now, out StoredReply stored)
+            && !stored.Reply.IsEmpty && OnceCommand.FingerprintOf(context, command, args).Matches(stored.Fingerprint);
+        if (isStored)
+            Send(stored.Reply, stored.Version, context.Reply);
+
+        return isStored;
+    }
+
     public void Begin(int respVersion)
     {
         long limit = context.Budget.MeasureBufferLimit();

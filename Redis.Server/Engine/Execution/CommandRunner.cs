@@ -390,6 +390,11 @@ internal sealed class CommandRunner
             return;
         }
 
+        bool mayBeResentScript = request is { HasToken: true, Command: ScriptCommand }
+            && client is { RepeatsScriptReplies: true };
+        if (mayBeResentScript && _once.TryRepeatInRead(request.Token.Span, request.Command!, request.Args))
+            return;
+
         if (!AdmitOrRedirect(request))
             return;
 

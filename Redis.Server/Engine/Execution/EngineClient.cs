@@ -18,6 +18,11 @@ internal abstract class EngineClient
     /// <summary>CLIENT NO-TOUCH: the client's commands do not update the access times of keys.</summary>
     public bool IsNoTouch { get; set; }
 
+    /// <summary>
+    /// Whether a script that runs as a read gets the reply that is stored for its token. Its first call is logged.
+    /// </summary>
+    public bool RepeatsScriptReplies { get; set; }
+
     /// <summary>CLIENT TRACKING; null while it is off.</summary>
     public TrackingSession? Tracking { get; set; }
 

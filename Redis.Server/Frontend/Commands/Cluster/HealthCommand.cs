@@ -55,6 +55,7 @@ internal sealed class HealthCommand(ClusterMembership membership, RaftSection op
     private byte[] ReplyToProxy(ClientConnection client)
     {
         client.Lifecycle.IsBehindProxy = client.Session.SeesStandalone = true;
+        client.Requests.RepeatsScriptReplies = true;
         NodeReadiness readiness = membership.Readiness;
         if (clients.IsStopping)
             readiness = readiness with { NotReadyReason = ProxyProtocol.Stopping };
