@@ -31,6 +31,20 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
+    public void BehindABalancerThatPrefersFewConnections_AFrozenNodeIsAShortPause([Values(1, 2)] int frozen)
+    {
+        Proxy = new SimulatedProxy(Cluster, null, SimulatedProxy.Balancer) { BalancesByConnections = true };
+        SimulatedClient[] clients = [.. Enumerable.Range(0, 30).Select(_ => Connect())];
+        Cluster[frozen].Pause();
+        Array.ForEach(clients, client => client.Send("INCR n"));
+        Cluster.RunUntil(() => clients.All(client => client.Available > 0), TimeSpan.FromSeconds(3));
+        Cluster.RunFor(12_000);
+        Assert.That(TimeOf(() => Connect("INCR n")).TotalSeconds, Is.LessThan(1));
+        Assert.That(clients[0].Read(), Does.Not.StartWith("-"));
+        Assert.That(clients[0].Call("GET n"), Is.EqualTo("31"));
+    }
+
+    [Test]
     public void ABlockedClient_LeavesAFrozenNode()
     {
         SimulatedClient worker = Connect();

@@ -279,8 +279,12 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
         killed.Send("BLPOP jobs 0");
         Cluster.RunFor(1000);
         Assert.That(reset.Call($"CLIENT KILL ID {id}"), Is.EqualTo("1"));
+        if (!KnowsProxy)
+            AssertClosed(killed);
+
+        Assert.That(reset.Call("RPUSH jobs a"), Is.EqualTo("1"));
         AssertClosed(killed);
-        Assert.That(reset.Pipeline("RPUSH jobs a", "LLEN jobs"), Is.EqualTo(new[] { "1", "1" }));
+        Assert.That(reset.Call("LLEN jobs"), Is.EqualTo("1"));
 
         Assert.That(reset.Call($"CLIENT KILL ID {reset.Call("CLIENT ID")} SKIPME no"), Is.EqualTo("1"));
         AssertClosed(reset);

@@ -28,6 +28,9 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
     /// <summary>Null until it is connected.</summary>
     public SimulatedSocket? Socket { get; private set; }
 
+    /// <summary>The address that was dialed.</summary>
+    public string? Target { get; init; }
+
     public int? PeerId => Socket?.Peer.NodeId;
 
     public bool IsClosed { get; private set; }

@@ -65,6 +65,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     /// <summary>The node that it uses; null before the first has served, and behind the balancer.</summary>
     public SimulatedNode? CurrentNode => _cluster.Nodes.LastOrDefault(node => node.Host == Core.Nodes.Current?.Ip);
 
+    /// <summary>Whether <see cref="Balancer"/> chooses the node with the fewest connections instead.</summary>
+    public bool BalancesByConnections { get; set; }
+
     public bool IsStalled => _process.IsPaused;
 
     /// <summary>Opens a client connection.</summary>
@@ -167,11 +170,11 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     ILink IProxyNetwork.Connect(string host, string ip, int port, ILinkHandler handler)
     {
-        SimulatedLink link = new(_cluster, this) { Handler = handler };
+        string target = ip == Balancer ? NextBalanced() : ip;
+        SimulatedLink link = new(_cluster, this) { Handler = handler, Target = target };
         _links.RemoveAll(static one => one.IsClosed);
         _links.Add(link);
-        _ = link.ConnectAsync(cancellation =>
-            _process.ConnectAsync(ip == Balancer ? NextBalanced() : ip, port, ConnectTimeout, cancellation));
+        _ = link.ConnectAsync(cancellation => _process.ConnectAsync(target, port, ConnectTimeout, cancellation));
         return link;
     }
 
@@ -220,6 +223,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private string NextBalanced()
     {
         SimulatedNode[] running = [.. _cluster.Members.Where(node => node.IsUp)];
+        if (BalancesByConnections && running.Length > 0)
+            return running.MinBy(node => _links.Count(link => link.Target == node.Host && !link.IsClosed))!.Host;
+
         return running.Length == 0 ? Balancer : running[_balanced++ % running.Length].Host;
     }
 

@@ -35,13 +35,14 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     private NodeLink? _link;
     private Probe? _probe; // set once the node has answered on the link
     private int _settingsDue;
-    private long _dialedAt;
+    private long _linkedAt;
     private long _retryAt;
     private long _progressAt = core.Now;
     private long _seenDeliveries;
     private long? _troubleSince = core.Now;
     private int _failedLinks;
     private int _failedDials;
+    private int _timeouts;
     private bool _hadLink;
     private bool _hasInputEnded;
     private bool _hasEndedOutput;
@@ -81,8 +82,8 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
             Unlink(default);
         else if (IsLinked)
             CheckLink();
-        else if (_link is { AwaitsStatus: true } && HasDialTimedOut(_link))
-            Unlink(default);
+        else if (_link is { AwaitsStatus: true, Address: var to } && to.TryTimeOut(_link, _timeouts, to.IsBalancer))
+            OnDialTimedOut();
 
         Connect();
     }
@@ -213,14 +214,14 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     private void Connect()
     {
         if (!IsClosed && _link is null && core.Now >= _retryAt && core.Nodes.Current is { Serves: true } address)
-        {
-            _dialedAt = core.Now;
-            _link = new NodeLink(core.Network, address, this);
-        }
+            _link = new NodeLink(core, address, this);
     }
 
-    private bool HasDialTimedOut(NodeLink link) =>
-        core.Now - _dialedAt > NodeAddress.ConnectTimeout(link.Address.IsBalancer, _failedDials);
+    private void OnDialTimedOut()
+    {
+        _link = null;
+        _timeouts++;
+    }
 
     private void OnSettingReply(ReadOnlySpan<byte> reply)
     {
@@ -259,8 +260,8 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
             _troubleSince = null;
 
         _hadLink = true;
-        _failedDials = 0;
-        _dialedAt = _progressAt = core.Now;
+        _failedDials = _timeouts = 0;
+        _linkedAt = _progressAt = core.Now;
     }
 
     /// <summary>A node that runs a long script serves, so the client waits for as long as that takes.</summary>
@@ -343,7 +344,7 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
 
     private void CheckLink()
     {
-        long age = core.Now - _dialedAt;
+        long age = core.Now - _linkedAt;
         long quiet = core.Now - _progressAt;
         if (age > StableTime && (_conversation.IsBlocked || !_conversation.AwaitsNode))
         {

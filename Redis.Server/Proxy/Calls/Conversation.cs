@@ -345,6 +345,8 @@ internal sealed class Conversation(ProxyCore core, ILink client)
             node.Send(Frames.Invalid);
         else if (call is { Verb: Verb.Exec, Token: not 0 })
             core.Tokens.SendPrefix(node, call.Token, arguments: 0);
+        else if (call is { Blocks: true, Token: not 0, Copies: > 0 } && IsEnding)
+            core.Tokens.SendCheck(node, call.Token); // fetches an element that was popped, but pops none now
         else
             return 0;
 

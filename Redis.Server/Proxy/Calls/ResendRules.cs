@@ -94,9 +94,9 @@ internal static class ResendRules
         if (call.IsInDoubt && call.Copies > 1 && (refusal is not null || IsAbortedTransaction(error)))
             return error.StartsWith("-UNBLOCKED client"u8) ? null : Frames.OutcomeUnknown;
 
-        // Only the proxy's own check of a resent script uses a token for another request.
+        // Only the proxy's own check uses a token for another request. A blocked call then ends without a reply.
         if (call.Token != 0 && call.Copies > 1 && IsTokenReused(error))
-            return Frames.NotServed;
+            return call.Blocks ? [] : Frames.NotServed;
 
         bool isForKey = call.Kind is CallKind.Read or CallKind.Write || call.Verb is Verb.Exec or Verb.Subscription;
         return isForKey && !call.IsScript && refusal?.Has(RefusalTraits.Redirects) == true ? Frames.OtherGroup : null;

@@ -13,7 +13,9 @@ internal readonly record struct NodeName(string Host, int Port)
 internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : INodeLinkOwner
 {
     private const int MaxProbes = 16;
+    private const int QuickDials = 8;
 
+    private readonly ParkedLinks _parked = new();
     private NodeLink? _dial;
     private long _dialedAt = -Probe.IdleInterval;
     private int _dialTimeouts;
@@ -39,9 +41,26 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
     public bool IsSuspect => Probes.Count == 0 || Probes.Exists(static probe => probe.IsSuspect);
 
-    /// <summary>How long a connection may take. A balancer may have chosen a frozen node, so it gets less.</summary>
-    public static long ConnectTimeout(bool mayBeBalancer, int timeouts) =>
-        (mayBeBalancer ? 400L : 2000L) << Math.Clamp(timeouts - 3, 0, 3);
+    /// <summary>
+    /// Ends the wait for a connection that has taken too long, and returns whether it has. A balancer may have chosen a
+    /// frozen node, so it gets less time at first, and least while such a node is known.
+    /// </summary>
+    public bool TryTimeOut(NodeLink link, int earlierTimeouts, bool mayBeBalancer)
+    {
+        bool hasFrozenNode = _parked.HasAny || Probes.Exists(static probe => probe.IsSilent);
+        long limit = !mayBeBalancer ? 2000L << Math.Min(earlierTimeouts, 2)
+            : hasFrozenNode && earlierTimeouts < QuickDials ? Probe.UrgentInterval
+            : 400L << Math.Clamp(earlierTimeouts - QuickDials, 0, 4);
+        if (core.Now - link.DialedAt < limit)
+            return false;
+
+        if (mayBeBalancer)
+            _parked.Add(link);
+        else
+            link.Abort();
+
+        return true;
+    }
 
     /// <summary>
     /// Returns the probe of the node that has answered on a link. If that node has none that works, the link becomes
@@ -86,9 +105,9 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
         }
 
         long sinceDial = core.Now - _dialedAt;
-        if (_dial is not null && sinceDial > ConnectTimeout(seeksOtherNode, _dialTimeouts))
+        _parked.AbortOlderThan(core.Now - ParkedLinks.Lifetime);
+        if (_dial is not null && TryTimeOut(_dial, _dialTimeouts, seeksOtherNode))
         {
-            _dial.Abort();
             _dialTimeouts++;
             OnLost(new LinkLoss("it does not answer"));
         }
@@ -108,6 +127,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     public void Close()
     {
         _dial?.Abort();
+        _parked.AbortOlderThan(long.MaxValue);
         while (Probes.Count > 0)
             Remove(Probes[0]);
     }
@@ -134,7 +154,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     private void Dial()
     {
         _dialedAt = core.Now;
-        _dial = new NodeLink(core.Network, this, this);
+        _dial = new NodeLink(core, this, this);
     }
 
     private void Remove(Probe probe)

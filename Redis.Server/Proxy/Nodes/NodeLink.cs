@@ -56,17 +56,21 @@ internal sealed class NodeLink : ILinkHandler
     private readonly ByteQueue _partial = new();
     private ReplyScanner _scanner;
     private bool _knowsProxy = true;
-    private bool _isClosed;
 
-    public NodeLink(IProxyNetwork network, NodeAddress address, INodeLinkOwner owner)
+    public NodeLink(ProxyCore core, NodeAddress address, INodeLinkOwner owner)
     {
         Address = address;
         Owner = owner;
-        Wire = network.Connect(address.Name.Host, address.Ip, address.Name.Port, this);
+        DialedAt = core.Now;
+        Wire = core.Network.Connect(address.Name.Host, address.Ip, address.Name.Port, this);
         RequestStatus();
     }
 
     public NodeAddress Address { get; }
+
+    public long DialedAt { get; }
+
+    public bool IsClosed { get; private set; }
 
     public INodeLinkOwner Owner { get; set; }
 
@@ -90,13 +94,13 @@ internal sealed class NodeLink : ILinkHandler
 
     public void Abort()
     {
-        _isClosed = true;
+        IsClosed = true;
         Wire.Abort();
     }
 
     public void Close()
     {
-        _isClosed = true;
+        IsClosed = true;
         Wire.Close();
     }
 
@@ -113,7 +117,7 @@ internal sealed class NodeLink : ILinkHandler
             _partial.ConsumeUpTo(_partial.Start + Report(_partial.From(_partial.Start)));
         }
 
-        if (!_isClosed)
+        if (!IsClosed)
             Owner.OnProgress(hasReceived: true);
     }
 
@@ -129,7 +133,7 @@ internal sealed class NodeLink : ILinkHandler
     private int Report(ReadOnlySpan<byte> bytes)
     {
         int position = 0;
-        while (!_isClosed && position < bytes.Length && Measure(bytes[position..]) is > 0 and int length)
+        while (!IsClosed && position < bytes.Length && Measure(bytes[position..]) is > 0 and int length)
         {
             if (AwaitsStatus)
                 OnStatusReply(bytes.Slice(position, length));
@@ -139,7 +143,7 @@ internal sealed class NodeLink : ILinkHandler
             position += length;
         }
 
-        return _isClosed ? bytes.Length : position;
+        return IsClosed ? bytes.Length : position;
     }
 
     private int Measure(ReadOnlySpan<byte> bytes)

@@ -90,7 +90,7 @@ internal sealed class Tokens : INodeLinkOwner
         if (_link is not null)
             SendBatches(_link.Wire);
         else if (_core.Nodes.Current is { Serves: true } address)
-            _link = new NodeLink(_core.Network, address, this);
+            _link = new NodeLink(_core, address, this);
     }
 
     public void Close()
