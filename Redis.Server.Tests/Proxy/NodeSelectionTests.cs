@@ -31,17 +31,54 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
-    public void BehindABalancerThatPrefersFewConnections_AFrozenNodeIsAShortPause([Values(1, 2)] int frozen)
+    public void BehindABalancerThatPrefersFewConnections_AFailureIsAShortPause(
+        [Values(1, 2)] int node, [Values("freeze", "partition")] string fault)
     {
         Proxy = new SimulatedProxy(Cluster, null, SimulatedProxy.Balancer) { BalancesByConnections = true };
         SimulatedClient[] clients = [.. Enumerable.Range(0, 30).Select(_ => Connect())];
-        Cluster[frozen].Pause();
+        Fail(fault, Cluster[node]);
         Array.ForEach(clients, client => client.Send("INCR n"));
         Cluster.RunUntil(() => clients.All(client => client.Available > 0), TimeSpan.FromSeconds(3));
         Cluster.RunFor(12_000);
         Assert.That(TimeOf(() => Connect("INCR n")).TotalSeconds, Is.LessThan(1));
         Assert.That(clients[0].Read(), Does.Not.StartWith("-"));
         Assert.That(clients[0].Call("GET n"), Is.EqualTo("31"));
+    }
+
+    [Test]
+    public void BehindABalancer_TheProxyFindsTheOnlyNodeThatServes()
+    {
+        Restart("--raft.follower-proxy no");
+        Cluster.Leader.Call("RAFT.TRANSFER_LEADER 3");
+        Proxy = new SimulatedProxy(Cluster, null, SimulatedProxy.Balancer) { BalancesByConnections = true };
+        Cluster.RunFor(25_000);
+        Assert.That(Connect().Call("INCR n"), Is.EqualTo("1"));
+        Assert.That(Proxy.Log, Has.Some.Contain("raft.follower-proxy no"));
+    }
+
+    [Test]
+    public void ManyClients_ConnectAFewAtATime_AndMoveWithinASecond()
+    {
+        SimulatedClient[] clients = [.. Enumerable.Range(0, 300).Select(_ => Connect())];
+        Node.Crash();
+        Array.ForEach(clients, client => client.Send("INCR n"));
+        Cluster.RunUntil(() => clients.All(client => client.Available > 0), TimeSpan.FromSeconds(1));
+
+        Proxy.Cut(Node);
+        int before = Proxy.Dials;
+        Array.ForEach(clients, _ => Proxy.Connect());
+        Cluster.RunFor(200);
+        Assert.That(Proxy.Dials - before, Is.InRange(1, 70));
+    }
+
+    [Test]
+    public void AClientThatWritesAndLeaves_IsServed_AlsoIfItsNodeIsSlowToAnswer()
+    {
+        Node.Pause();
+        SimulatedClient client = Proxy.Connect();
+        client.Send("INCR n");
+        client.Socket!.ShutdownSend();
+        Assert.That(client.Read(), Is.EqualTo("1"));
     }
 
     [Test]
@@ -85,6 +122,36 @@ internal sealed class NodeSelectionTests : ProxySimulation
             Assert.That(client.Call("INCR n"), Is.EqualTo($"{i}"));
 
         Assert.That(Node.Id, Is.Not.EqualTo(2));
+    }
+
+    [Test]
+    public void AStalledNode_IsLeftAfterHalfAMinute_UnlessItMayRunAScriptOfThisProxy([Values] bool isScript)
+    {
+        SimulatedClient client = Connect();
+        Cluster[2].StallApply();
+        client.Send(isScript ? "EVAL_RO \"return 1\" 0" : "INCR n");
+        Cluster.RunFor(45_000);
+        Assert.That(Node.Id, Is.EqualTo(isScript ? 2 : 3));
+        Cluster[2].StallApply(false);
+        Assert.That(client.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void OneConnectionThatFallsSilent_IsReplaced()
+    {
+        SimulatedClient client = Connect();
+        Proxy.LinksTo(Node)[^1].Peer.IsHeld = true;
+        Assert.That(client.Call("INCR n"), Is.EqualTo("1"));
+        Assert.That(Node.Id, Is.EqualTo(2));
+    }
+
+    [Test]
+    public void APauseOfWrites_FailsNoCall()
+    {
+        SimulatedClient client = Connect("SELECT 1", "CLIENT PAUSE 55000 WRITE");
+        Assert.That(client.Call("INCR n"), Is.EqualTo("1"));
+        Cluster.RunFor(1000);
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
     }
 
     [Test]

@@ -140,6 +140,16 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
     }
 
     [Test]
+    public void Wait_CountsNoCopy_OfAWriteWhoseOutcomeIsUnknown()
+    {
+        SimulatedClient client = Connect("WATCH k", "MULTI", "INCR n");
+        Node.Pause();
+        Assert.That(client.Call("EXEC"), Does.StartWith(Unknown));
+        Assert.That(client.Pipeline("WAIT 1 0", "WAITAOF 1 1 0", "INCR m", "WAIT 1 0"),
+            Is.EqualTo(new[] { "0", "[0, 0]", "1", "1" }));
+    }
+
+    [Test]
     public void ACommandThatChangesOneNode_IsNotResent()
     {
         SimulatedClient client = Connect();

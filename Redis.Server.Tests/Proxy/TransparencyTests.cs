@@ -117,6 +117,7 @@ internal sealed class TransparencyTests : ProxySimulation
         Assert.That(client.Call("HELLO"), Does.Contain("mode, standalone, role, master"));
         Assert.That(client.Call("ROLE"), Does.StartWith("[master").And.EndWith("[]]"));
         Assert.That(client.Call("CLUSTER SLOTS"), Does.Contain("cluster support disabled"));
+        Assert.That(client.Pipeline("MULTI", "CLUSTER NODES", "EXEC")[^1], Does.Contain("cluster support disabled"));
         Assert.That(client.Call("SENTINEL MASTERS"), Does.StartWith("-ERR unknown command"));
         Assert.That(client.Call("MGET a b"), Is.EqualTo("[1, nil]"));
     }

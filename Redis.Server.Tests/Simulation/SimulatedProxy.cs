@@ -68,6 +68,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     /// <summary>Whether <see cref="Balancer"/> chooses the node with the fewest connections instead.</summary>
     public bool BalancesByConnections { get; set; }
 
+    /// <summary>The number of connections that it has begun.</summary>
+    public int Dials { get; private set; }
+
     public bool IsStalled => _process.IsPaused;
 
     /// <summary>Opens a client connection.</summary>
@@ -174,6 +177,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         SimulatedLink link = new(_cluster, this) { Handler = handler, Target = target };
         _links.RemoveAll(static one => one.IsClosed);
         _links.Add(link);
+        Dials++;
         _ = link.ConnectAsync(cancellation => _process.ConnectAsync(target, port, ConnectTimeout, cancellation));
         return link;
     }

@@ -29,7 +29,7 @@ internal static class Frames
         Error("TRYAGAIN the node did not answer, and a later write of this connection may have changed the result");
 
     public static readonly byte[] OtherGroup =
-        Error("ERR the key belongs to another shard group: the proxy needs raft.follower-proxy yes on all nodes");
+        Error("ERR the request is for another shard group, and the node does not relay it: see raft.follower-proxy");
 
     public static readonly byte[] NoCluster = Error("ERR This instance has cluster support disabled");
     public static readonly byte[] NoSentinel = Error("ERR unknown command 'SENTINEL', with args beginning with: ");

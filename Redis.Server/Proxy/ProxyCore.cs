@@ -46,6 +46,8 @@ internal sealed class ProxyCore
 
     public Tokens Tokens { get; }
 
+    public DialQueue Dials { get; } = new();
+
     public long OutageTimeout { get; }
 
     public Moment Moment { get; private set; }
@@ -55,6 +57,9 @@ internal sealed class ProxyCore
 
     /// <summary>Whether no node has served for too long. New connections must then be refused.</summary>
     public bool IsDown { get; private set; }
+
+    /// <summary>Whether a script of one of this proxy's clients may be what keeps its node busy.</summary>
+    public bool AwaitsScript => _sessions.Exists(static session => session is { IsClosed: false, AwaitsScript: true });
 
     public bool IsStopping { get; private set; }
 

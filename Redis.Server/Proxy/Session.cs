@@ -25,10 +25,13 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     // A link that has lasted this long without owing a reply has worked.
     private const long StableTime = 1500;
 
+    // A ready node answers or ends every request within this time, unless an operator has paused its clients.
+    private const long MaxSilence = 25_000;
+
     // How long a node without RAFT.PROXY must serve after it has closed a link, to show that it is not stopping.
     private const long ProofOfKill = 500;
 
-    // How long the requests of a client that has closed its side wait for their first node.
+    // How long the requests of a client that has closed its side wait for a node to serve.
     private const long DepartedClientWait = 1000;
 
     private readonly Conversation _conversation = new(core, client);
@@ -55,13 +58,17 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     public bool IsDelayed => IsLinked
         ? _conversation is { AwaitsNode: true, IsBlocked: false } && !_link!.Wire.IsPaused
             && core.Now - _progressAt > Probe.UrgentInterval
-        : _conversation.Calls.Input.Length > 0 && (_hadLink || core.Now - _progressAt > Probe.UrgentInterval);
+        : HasRequests && (_hadLink || core.Now - _progressAt > Probe.UrgentInterval);
 
     /// <summary>Whether the client would not notice that its node has fallen silent.</summary>
     public bool IsListening => _conversation.IsBlocked || _conversation.IsObserver
         || _conversation.Settings.CacheMode != CacheMode.None;
 
+    public bool AwaitsScript => _conversation.AwaitsNode && _conversation.Next.IsScript;
+
     private bool IsLinked => _probe is not null && _settingsDue == 0;
+
+    private bool HasRequests => _conversation.Calls.Input.Length > 0;
 
     private long TroubleTime => core.Now - _troubleSince ?? 0;
 
@@ -86,6 +93,16 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
             OnDialTimedOut();
 
         Connect();
+    }
+
+    /// <summary>Begins a link if the session needs one, and a node serves.</summary>
+    public void Connect()
+    {
+        if (IsClosed || core.IsClosed || _link is not null || core.Now < _retryAt)
+            return;
+
+        if (core.Nodes.Current is { Serves: true } address && core.Dials.TryEnter(this, HasRequests))
+            _link = new NodeLink(core, address, this);
     }
 
     /// <summary>Takes no more requests, and closes once those in flight are answered. A blocked one is ended.</summary>
@@ -140,6 +157,7 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
 
     void INodeLinkOwner.OnStatus(NodeLink link, NodeStatus status)
     {
+        core.Dials.Leave(this);
         _probe = link.Address.FindProbeOrAdopt(link);
         if (_probe is null)
         {
@@ -148,8 +166,9 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         }
         else if (!core.Nodes.Judge(status).Serves)
         {
-            _probe = null;
-            Unlink(default);
+            link.Address.Discard(link, link.Address.IsBalancer);
+            _failedDials++;
+            ScheduleRetry();
         }
         else if (_hadLink && status.NeedsLogin && !_conversation.NeedsLogin && _conversation.Settings.Login is null)
         {
@@ -211,14 +230,9 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         }
     }
 
-    private void Connect()
-    {
-        if (!IsClosed && _link is null && core.Now >= _retryAt && core.Nodes.Current is { Serves: true } address)
-            _link = new NodeLink(core, address, this);
-    }
-
     private void OnDialTimedOut()
     {
+        core.Dials.Leave(this);
         _link = null;
         _timeouts++;
     }
@@ -369,12 +383,19 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
             client.Abort();
             Close();
         }
+        else if (quiet > MaxSilence && IsDelayed && _probe!.IsReady && _conversation.Next.Kind != CallKind.Unrepeatable)
+        {
+            // Something on the way may have dropped only this connection.
+            EndTrouble();
+            Unlink(default);
+        }
     }
 
     private bool HasWaitedTooLong()
     {
         // A client that has left may have repeated its calls on another connection.
-        bool hasLeft = !IsLinked && _hasInputEnded && (_hadLink || TroubleTime > DepartedClientWait);
+        bool isInOutage = Math.Min(TroubleTime, core.Now - core.Nodes.ServedAt) > DepartedClientWait;
+        bool hasLeft = !IsLinked && _hasInputEnded && (_hadLink || isInOutage);
         if (hasLeft || _failedLinks > MaxFailedLinks)
             return true;
 
@@ -393,16 +414,13 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     {
         NodeLink link = _link!;
         link.Abort();
+        core.Dials.Leave(this);
         if (IsLinked)
             OnLinkEnded(link, loss);
         else
             _failedDials++;
 
-        _link = null;
-        _probe = null;
-        _settingsDue = 0;
-        _troubleSince ??= core.Now;
-        _retryAt = core.Now + Math.Min(25 * (_failedLinks + _failedDials - 1), 2 * Probe.UrgentInterval);
+        ScheduleRetry();
 
         // Nothing is lost if a connection that ends anyway is closed before such calls are answered.
         bool hasOnlyHarmless = !_conversation.Any(static call => call.Kind != CallKind.Harmless);
@@ -410,6 +428,15 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
             Close();
         else
             Advance();
+    }
+
+    private void ScheduleRetry()
+    {
+        _link = null;
+        _probe = null;
+        _settingsDue = 0;
+        _troubleSince ??= core.Now;
+        _retryAt = core.Now + Math.Min(25 * (_failedLinks + _failedDials - 1), 2 * Probe.UrgentInterval);
     }
 
     private void OnLinkEnded(NodeLink link, LinkLoss loss)
@@ -458,6 +485,7 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         _link = null;
         _probe = null;
         client.Close();
+        core.Dials.Leave(this);
         core.OnSessionClosed();
     }
 }

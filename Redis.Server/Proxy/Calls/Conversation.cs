@@ -27,6 +27,7 @@ internal sealed class Conversation(ProxyCore core, ILink client)
 
     private bool _awaitsReply; // the last call that was sent must be answered before the next is sent
     private bool _mustCheckMulti;
+    private bool _hasWriteInDoubt; // the client was told so, and no later write was acknowledged
     private int _forwardedBytes; // of the incomplete request
     private long _forwardedToken;
 
@@ -71,6 +72,9 @@ internal sealed class Conversation(ProxyCore core, ILink client)
     public byte[]? HeldRefusal => _delivered < _answered ? Calls[_delivered].HeldReply : null;
 
     public bool AwaitsNode => _answered < _sent;
+
+    /// <summary>The call whose reply is due. There is one if <see cref="AwaitsNode"/>.</summary>
+    public ref readonly Call Next => ref Calls[_answered];
 
     public long UnparsedBytes => Calls.Input.End - Calls.Parsed;
 
@@ -410,6 +414,7 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         if (call is { Verb: Verb.ClientReply or Verb.Reset, IsQueued: false } && !isError)
             isMuted = Settings.ReplyMode != ReplyMode.On;
 
+        NoteOutcome(ref call, reply);
         if (!isMuted || (call.Verb == Verb.Subscription && !isError))
             SendReply(call, reply);
 
@@ -421,6 +426,22 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         call.IsDelivered = true;
         if (!call.IsQueued)
             Calls.RemoveUpTo(number + 1);
+    }
+
+    /// <summary>As at a node, WAIT counts no copies of a write whose outcome is unknown.</summary>
+    private void NoteOutcome(ref Call call, ReadOnlySpan<byte> reply)
+    {
+        bool isError = Frames.IsError(reply);
+        if (call.Kind >= CallKind.Write && !call.IsQueued)
+        {
+            byte[]? answer = call.Answer ?? (isError ? ResendRules.Translate(call, reply) : null);
+            bool isAcknowledged = answer is null && !isError && reply is not ([_, (byte)'-', ..] or [(byte)'_', ..]);
+            _hasWriteInDoubt = answer == Frames.OutcomeUnknown || (_hasWriteInDoubt && !isAcknowledged);
+        }
+        else if (_hasWriteInDoubt && call is { Row.Name: "wait" or "waitaof", IsQueued: false } && !isError)
+        {
+            call.Answer = reply[0] == '*' ? [.. "*2\r\n:0\r\n:0\r\n"u8] : [.. ":0\r\n"u8];
+        }
     }
 
     /// <summary>Applies CLIENT REPLY to the next reply.</summary>

@@ -47,19 +47,24 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     /// </summary>
     public bool TryTimeOut(NodeLink link, int earlierTimeouts, bool mayBeBalancer)
     {
-        bool hasFrozenNode = _parked.HasAny || Probes.Exists(static probe => probe.IsSilent);
+        bool hasFrozenNode = _parked.HasUnanswered || Probes.Exists(static probe => probe.IsSilent);
         long limit = !mayBeBalancer ? 2000L << Math.Min(earlierTimeouts, 2)
             : hasFrozenNode && earlierTimeouts < QuickDials ? Probe.UrgentInterval
             : 400L << Math.Clamp(earlierTimeouts - QuickDials, 0, 4);
         if (core.Now - link.DialedAt < limit)
             return false;
 
+        Discard(link, mayBeBalancer);
+        return true;
+    }
+
+    /// <summary>Takes a connection whose node is of no use.</summary>
+    public void Discard(NodeLink link, bool mayBeBalancer)
+    {
         if (mayBeBalancer)
             _parked.Add(link);
         else
             link.Abort();
-
-        return true;
     }
 
     /// <summary>
@@ -94,9 +99,15 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     /// <param name="seeksOtherNode">Whether a new connection may reach a node that has no probe yet.</param>
     public void Tick(bool isUrgent, bool seeksOtherNode)
     {
+        // A dial asks for the status too, so an idle proxy halves both rates while it does both.
+        long interval = isUrgent ? Probe.UrgentInterval : Probe.IdleInterval;
+        bool hasLink = Probes.Exists(static probe => probe is { Link: not null, IsSilent: false });
+        if (seeksOtherNode && hasLink && !isUrgent)
+            interval *= 2;
+
         for (int i = Probes.Count - 1; i >= 0; i--)
         {
-            Probes[i].Tick(isUrgent);
+            Probes[i].Tick(interval);
             if (Probes[i].IsGone && Probes.Count > 1)
             {
                 core.Nodes.OnAbandoned(this, Probes[i]);
@@ -106,14 +117,13 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
         long sinceDial = core.Now - _dialedAt;
         _parked.AbortOlderThan(core.Now - ParkedLinks.Lifetime);
-        if (_dial is not null && TryTimeOut(_dial, _dialTimeouts, seeksOtherNode))
+        if (_dial is not null && TryTimeOut(_dial, _dialTimeouts, IsBalancer || (seeksOtherNode && isUrgent)))
         {
             _dialTimeouts++;
             OnLost(new LinkLoss("it does not answer"));
         }
 
-        bool needsLink = seeksOtherNode || !Probes.Exists(static probe => probe is { Link: not null, IsSilent: false });
-        if (needsLink && _dial is null && sinceDial >= (isUrgent ? 2 * Probe.UrgentInterval : Probe.IdleInterval))
+        if ((seeksOtherNode || !hasLink) && _dial is null && sinceDial >= Math.Max(interval, 2 * Probe.UrgentInterval))
             Dial();
     }
 
@@ -136,20 +146,30 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     {
         _dial = null;
         _dialTimeouts = 0;
-        if (FindProbeOrAdopt(link) is not null)
+        Probe? known = FindProbeOrAdopt(link);
+        if (known is { Serves: false } && IsBalancer)
+            _parked.Add(link);
+        else if (known is not null)
             link.Close();
+        else if (!Serves && core.Nodes.Current is null)
+            LogFailure(Probes[^1].Trouble);
     }
 
     public void OnLost(LinkLoss loss)
     {
         _dial = null;
-        if (loss.Reason != _loggedFailure)
-            core.Logger.LogWarning("Cannot use {Node}: {Reason}", this, loss.Reason);
-
-        _loggedFailure = loss.Reason;
+        LogFailure(loss.Reason);
     }
 
     public override string ToString() => name.Host == ip ? $"{name}" : $"{name} ({ip})";
+
+    private void LogFailure(string reason)
+    {
+        if (reason != _loggedFailure)
+            core.Logger.LogWarning("Cannot use {Node}: {Reason}", this, reason);
+
+        _loggedFailure = reason;
+    }
 
     private void Dial()
     {

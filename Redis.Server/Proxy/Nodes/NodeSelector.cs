@@ -14,6 +14,9 @@ internal sealed class NodeSelector(ProxyCore core, IReadOnlyList<NodeName> names
     // How long the first choice waits for the nodes that are listed earlier.
     private const long StartupWait = 500;
 
+    // After this long without a node that serves, any address is taken for a balancer's.
+    private const long LongOutage = 5000;
+
     private readonly Lookup[] _lookups = [.. names.Distinct().Select(name => new Lookup(name))];
     private NodeAddress[] _addresses = [];
     private long? _firstServedAt;
@@ -39,10 +42,12 @@ internal sealed class NodeSelector(ProxyCore core, IReadOnlyList<NodeName> names
         foreach (Lookup lookup in _lookups)
             ResolveIfDue(lookup);
 
-        bool seeksOtherNode = isUrgent && Current is not null && MayHideOtherNodes(Current);
+        long outage = core.Now - ServedAt;
         foreach (NodeAddress address in _addresses)
         {
-            address.Tick(isUrgent, seeksOtherNode && address == Current);
+            bool isNeeded = (isUrgent && address == Current) || outage > Probe.UrgentInterval;
+            bool seeksOtherNode = (isNeeded && MayHideOtherNodes(address)) || outage > LongOutage;
+            address.Tick(isUrgent, seeksOtherNode);
             if (address.Serves)
                 ServedAt = core.Now;
         }

@@ -1,8 +1,8 @@
 namespace Redis.Server.Proxy;
 
 /// <summary>
-/// Connections through a balancer that got no answer, and have carried no call. They stay open, because a balancer
-/// that chooses the node with the fewest connections would otherwise send every new one to the same frozen node.
+/// Connections through a balancer that have reached a frozen or unready node, and have carried no call. They stay open,
+/// because a balancer that chooses the node with the fewest connections would otherwise send every new one there too.
 /// </summary>
 internal sealed class ParkedLinks : INodeLinkOwner
 {
@@ -11,7 +11,7 @@ internal sealed class ParkedLinks : INodeLinkOwner
 
     private readonly List<NodeLink> _links = [];
 
-    public bool HasAny => _links.Exists(static link => !link.IsClosed);
+    public bool HasUnanswered => _links.Exists(static link => link is { IsClosed: false, AwaitsStatus: true });
 
     public void Add(NodeLink link)
     {
@@ -33,7 +33,11 @@ internal sealed class ParkedLinks : INodeLinkOwner
         _links.RemoveAll(static link => link.IsClosed);
     }
 
-    public void OnStatus(NodeLink link, NodeStatus status) => link.Close();
+    public void OnStatus(NodeLink link, NodeStatus status)
+    {
+        if (status.Serves)
+            link.Close();
+    }
 
     public void OnLost(LinkLoss loss)
     {

@@ -58,7 +58,8 @@ internal sealed class Probe(ProxyCore core, NodeAddress address, NodeStatus stat
         "electing" or "disconnected" => 400,
         "behind" or "loading" => 1500,
         NodeStatus.Slow => 4000, // one slow command makes a node slow, until it has ended or the node is stalled
-        NodeStatus.Stalled => 30_000, // the slow command would stall the next node too
+        NodeStatus.Stalled when core.AwaitsScript => ResendRules.TokenLifetime, // it would stall the next node too
+        NodeStatus.Stalled => 30_000,
         _ => 0,
     };
 
@@ -73,13 +74,13 @@ internal sealed class Probe(ProxyCore core, NodeAddress address, NodeStatus stat
     /// <summary>A node whose large replies delay the probe's is not silent.</summary>
     public void OnHeard() => _heardAt = core.Now;
 
-    public void Tick(bool isUrgent)
+    public void Tick(long interval)
     {
         if (Silence > DropLimit)
         {
             Drop("it does not answer");
         }
-        else if (Link is { AwaitsStatus: false } && core.Now - _askedAt >= (isUrgent ? UrgentInterval : IdleInterval))
+        else if (Link is { AwaitsStatus: false } && core.Now - _askedAt >= interval)
         {
             _askedAt = core.Now;
             Link.RequestStatus();

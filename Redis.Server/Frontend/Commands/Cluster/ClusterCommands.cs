@@ -204,7 +204,8 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     /// <summary>With raft.standalone, only this server's own tools get replies to cluster commands.</summary>
     private bool RefuseIfStandalone(ClientSession? session, RespWriter reply)
     {
-        if (!role.IsStandalone || session?.Name == ReportedRole.ToolName)
+        bool isStandalone = role.IsStandalone || session is { SeesStandalone: true };
+        if (!isStandalone || session?.Name == ReportedRole.ToolName)
             return false;
 
         reply.Error(ReportedRole.NoClusterSupport);
