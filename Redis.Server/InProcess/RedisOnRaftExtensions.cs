@@ -41,6 +41,10 @@ public static class RedisOnRaftExtensions
         if (settings != installed?.Settings)
             options.Tunnel = new ProxyTunnel(settings);
 
+        // That channel announces a new primary, which one server never has. A move would disconnect its subscriber.
+        if (options.ConfigurationChannel == options.Defaults.ConfigurationChannel)
+            options.ConfigurationChannel = "";
+
         RaiseDefaultTimeout(options);
         return options;
     }

@@ -59,5 +59,11 @@ internal static class Given
             Assert.That(DateTime.UtcNow, Is.LessThan(end), $"Waited in vain for {what}.");
     }
 
+    public static int CountSockets() => new DirectoryInfo("/proc/self/fd").EnumerateFileSystemInfos()
+        .Count(one => one.LinkTarget?.StartsWith("socket:") == true);
+
+    public static Task AssertNothingRunsAsync(int sockets) =>
+        UntilAsync("sockets and timers to end", () => CountSockets() <= sockets && Timer.ActiveCount == 0);
+
     private static string? Variable(string name) => Environment.GetEnvironmentVariable(name);
 }

@@ -46,6 +46,22 @@ public static class PlainCases
         }
     }
 
+    public static async Task TheLossOfAllConnections_IsInvisibleToTheLibrary()
+    {
+        foreach (string protocol in (string[])["resp2", "resp3"])
+        {
+            using Relay relay = new();
+            using ConnectionMultiplexer redis = Connect($"{relay.Address},protocol={protocol}");
+            await redis.GetDatabase().PingAsync();
+            relay.Dispose();
+            relay.Restart();
+
+            Assert.That(await redis.GetDatabase().StringIncrementAsync(NewKey()), Is.EqualTo(1));
+            Assert.That(relay.Requests, Does.Not.Contain("SUBSCRIBE"));
+            Assert.That(redis.GetCounters().Interactive.SocketCount, Is.EqualTo(1));
+        }
+    }
+
     public static async Task LargeValuesAndMessages_Pass()
     {
         using ConnectionMultiplexer redis = Connect(Nodes);
@@ -234,10 +250,4 @@ public static class PlainCases
     private static ConfigurationOptions Parse(string text) => ConfigurationOptions.Parse(text).UseRedisOnRaft();
 
     private static ConnectionMultiplexer Connect(string text) => ConnectionMultiplexer.Connect(Parse(text));
-
-    private static int CountSockets() => new DirectoryInfo("/proc/self/fd").EnumerateFileSystemInfos()
-        .Count(one => one.LinkTarget?.StartsWith("socket:") == true);
-
-    private static Task AssertNothingRunsAsync(int sockets) =>
-        UntilAsync("sockets and timers to end", () => CountSockets() <= sockets && Timer.ActiveCount == 0);
 }

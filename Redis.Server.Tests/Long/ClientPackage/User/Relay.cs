@@ -23,8 +23,6 @@ internal sealed class Relay : IDisposable
 
     public string Address => $"127.0.0.1:{Port}";
 
-    public int Connections => _clients.Count;
-
     public string Requests => string.Concat(_requests);
 
     /// <summary>The connection of the next INCR ends instead of carrying its reply.</summary>

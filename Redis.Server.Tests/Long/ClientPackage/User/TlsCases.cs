@@ -20,6 +20,14 @@ public static class TlsCases
         await AssertServesAsync(before.UseRedisOnRaft());
     }
 
+    public static async Task AfterADispose_NothingRuns()
+    {
+        int sockets = CountSockets();
+        await AssertServesAsync(Secured(Nodes));
+
+        await AssertNothingRunsAsync(sockets);
+    }
+
     public static void AWrongPassword_IsRefused() =>
         AssertRefused(Secured(Nodes).Apply(options => options.Password = "wrong"), "authentication failure");
 
