@@ -67,7 +67,7 @@ case $1 in
         # keys to make the base of the image.
         retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs haproxy buildah mmdebstrap \
             debian-archive-keyring curl python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq \
-            docker-registry skopeo jq &
+            docker-registry skopeo jq golang-go golang-gopkg-redis.v5-dev &
         retry from_npm &
         # Debian 12 lacks these.
         [ -x "${REDIS6_SERVER:-}" ] || retry from_conda redis6 redis-server=6.2.6

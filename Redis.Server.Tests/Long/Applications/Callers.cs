@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Medallion.Threading.Redis;
 using StackExchange.Redis;
 
 namespace Redis.Server.Tests.Applications;
@@ -21,7 +22,8 @@ internal readonly record struct CallCounts(int Calls, int Doubled, int Lost, int
 /// An application with 100 callers, and the record of their calls. It speaks the protocol of
 /// <see cref="ApplicationScript"/>, and makes one call for each number. A queue adds a job with that number. Any other
 /// application chooses by the number modulo 6. For 0 to 3, it appends the number to the list NAME:log with a command, a
-/// pipeline, a transaction or a script. For 4 and 5, it takes a job from NAME:jobs with LPOP or BLPOP.
+/// pipeline, a transaction or a script. For 4 and 5, it takes a job from NAME:jobs with LPOP or BLPOP. On a shared
+/// connection, the pipeline's read is of a key that nobody writes, because the proxy may fail any other at a move.
 /// </summary>
 internal sealed class Callers(string name, bool isQueue) : IDisposable
 {
@@ -32,7 +34,10 @@ internal sealed class Callers(string name, bool isQueue) : IDisposable
     private const int QueueBurst = 10;
     private const int QueueSlowdown = 5;
     private const int MaxQueueBacklog = 25;
+    private const string UnusedKey = "unused";
     private const string Push = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
+
+    private static readonly TimeSpan LockLimit = TimeSpan.FromSeconds(15); // a lock expires after 30 s
 
     private readonly Lock _lock = new();
     private readonly List<int> _acknowledged = [];
@@ -44,12 +49,17 @@ internal sealed class Callers(string name, bool isQueue) : IDisposable
     private int _steps;
     private int _lost;
 
+    /// <summary>Whether the jobs are messages, which reach only a subscriber that is connected.</summary>
+    public bool IsBroadcast { get; init; }
+
     public string LastError { get; private set; } = "none";
 
     /// <summary>Why the program has ended; null while it runs.</summary>
     public string? End { get; private set; }
 
     public int Acknowledged => Read(() => _acknowledged.Count);
+
+    public int Received => Read(() => _received.Count);
 
     public int Unanswered => Read(() => _next - _acknowledged.Count - _failed);
 
@@ -64,10 +74,14 @@ internal sealed class Callers(string name, bool isQueue) : IDisposable
         await node.AskAsync(["RPUSH", JobsKey, .. Enumerable.Range(0, Jobs).Select(job => $"{job}")]);
 
     /// <exception cref="MissingDependencyException">A dependency is not installed.</exception>
-    public async Task StartScriptAsync(string interpreter, string script, string sampleFile, string[] arguments)
+    public Task StartScriptAsync(string interpreter, string script, string sampleFile, string[] arguments) =>
+        StartProgramAsync(interpreter, script, [sampleFile, name, .. arguments], Path.GetDirectoryName(sampleFile)!);
+
+    /// <exception cref="MissingDependencyException">A dependency is not installed.</exception>
+    public async Task StartProgramAsync(string interpreter, string script, string[] arguments, string directory)
     {
-        (Process process, Task<string> errors) = await ApplicationScript.LaunchAsync(
-            interpreter, script, [sampleFile, name, .. arguments], Path.GetDirectoryName(sampleFile)!);
+        (Process process, Task<string> errors) =
+            await ApplicationScript.LaunchAsync(interpreter, script, arguments, directory);
         _client = process;
         _call = id =>
         {
@@ -89,23 +103,18 @@ internal sealed class Callers(string name, bool isQueue) : IDisposable
     }
 
     /// <summary>StackExchange.Redis has no blocking commands, so both kinds of pop are LPOP.</summary>
-    public async Task StartStackExchangeAsync(string configuration)
-    {
-        ConnectionMultiplexer redis = await ConnectionMultiplexer.ConnectAsync(configuration);
-        _client = redis;
-        _call = id => _ = Task.Run(async () =>
+    public Task StartStackExchangeAsync(string configuration) => StartInProcessAsync(configuration, CallAsync);
+
+    /// <summary>Each job runs under a lock of its own, which must be free afterwards.</summary>
+    public Task StartDistributedLockAsync(string configuration) =>
+        StartInProcessAsync(configuration, async (database, id) =>
         {
-            try
-            {
-                await CallAsync(redis.GetDatabase(), id);
-                Record($"+ {id}");
-            }
-            catch (Exception exception)
-            {
-                Record($"- {id} {exception.Message}");
-            }
+            RedisDistributedReaderWriterLock jobLock = new($"{name}:{id}", database);
+            await using (await jobLock.AcquireWriteLockAsync())
+                Record($"! {id}");
+            await using (await jobLock.AcquireReadLockAsync(LockLimit))
+                return;
         });
-    }
 
     /// <summary>One step of the steady load.</summary>
     public void Step()
@@ -141,11 +150,29 @@ internal sealed class Callers(string name, bool isQueue) : IDisposable
 
     private static int Number(string text) => int.Parse(text, CultureInfo.InvariantCulture);
 
+    private async Task StartInProcessAsync(string configuration, Func<IDatabase, int, Task> call)
+    {
+        ConnectionMultiplexer redis = await ConnectionMultiplexer.ConnectAsync(configuration);
+        _client = redis;
+        _call = id => _ = Task.Run(async () =>
+        {
+            try
+            {
+                await call(redis.GetDatabase(), id);
+                Record($"+ {id}");
+            }
+            catch (Exception exception)
+            {
+                Record($"- {id} {exception.Message}");
+            }
+        });
+    }
+
     private void Call(int count)
     {
         lock (_lock)
         {
-            for (int i = 0; i < count && Unanswered < Count && Backlog < MaxQueueBacklog; i++)
+            for (int i = 0; i < count && Unanswered < Count && (IsBroadcast || Backlog < MaxQueueBacklog); i++)
                 _call!(_next++);
         }
     }
@@ -158,7 +185,7 @@ internal sealed class Callers(string name, bool isQueue) : IDisposable
                 await database.ListRightPushAsync(LogKey, id);
                 break;
             case 1:
-                await Task.WhenAll(database.ListRightPushAsync(LogKey, id), database.ListLengthAsync(LogKey));
+                await Task.WhenAll(database.ListRightPushAsync(LogKey, id), database.ListLengthAsync(UnusedKey));
                 break;
             case 2:
                 ITransaction transaction = database.CreateTransaction();

@@ -1,206 +1,63 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// The samples of the manual, with and without their hooks, run side by side through one sequence of faults. After
-/// each kind of fault, the test counts doubled, lost and failed calls. The regular expressions EXACTLY_ONCE_OF and
+/// Applications, one for each row of a table, run side by side through one sequence of faults. After each kind of
+/// fault, the test counts doubled, lost and failed calls. The regular expressions EXACTLY_ONCE_OF and
 /// EXACTLY_ONCE_FAULTS select rows and faults.
 /// </summary>
-/// <remarks>
-/// The balancer prefers the first node, and then the second. So the clients' node is known: they move to the second
-/// node when the first fails, and return when the second fails. Sentinel clients follow the leader.
-/// </remarks>
-[TestFixture]
-[Category("Long")]
-[Category("Nightly")]
 [NonParallelizable]
-internal sealed class ExactlyOnceTests
+internal abstract class ExactlyOnceTests
 {
-    private const string Restart = "restart";
-    private const string Cut = "cut";
-    private const string Balanced = "Apply a hook";
-    private const string Direct = "Libraries";
-    private const string DotNet = "dotnet";
-    private const int WritesBeforeCut = 4;
+    protected const string Restart = "restart";
+    protected const string Cut = "cut";
 
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan Freeze = TimeSpan.FromSeconds(27); // outlasts the balancer's and samples' timeouts
-    private static readonly TimeSpan Outage = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan RecoveryLimit = 2 * Eventually.Limit;
     private static readonly TimeSpan LostJobLimit = TimeSpan.FromSeconds(5);
 
-    private static readonly Row[] Rows =
-    [
-        new("ioredis-5-hook", "node", "callers.js", Balanced, "// ioredis", "ioredis5") { HasHook = true },
-        new("ioredis-6-hook", "node", "callers.js", Balanced, "// ioredis", "ioredis") { HasHook = true },
-        new("ioredis-5-sentinel-hook", "node", "callers.js", Direct, "// ioredis", "ioredis5") { HasHook = true },
-        new("ioredis-6-sentinel-hook", "node", "callers.js", Direct, "// ioredis", "ioredis") { HasHook = true },
-        new("ioredis-5", "node", "callers.js", Balanced, "// ioredis", "ioredis5") { Resends = true },
-        new("ioredis-6", "node", "callers.js", Balanced, "// ioredis", "ioredis") { Resends = true },
-        new("ioredis-6-sentinel", "node", "callers.js", Direct, "// ioredis", "ioredis"),
-        new("BullMQ-hook", "node", "callers.js", Balanced, "// ioredis", "ioredis", "bullmq")
-            { HasHook = true, IsQueue = true },
-        new("BullMQ", "node", "callers.js", Balanced, "// ioredis", "ioredis", "bullmq") { IsQueue = true },
-        new("node-redis", "node", "callers.js", Direct, "// node-redis", "redis"),
-        new("redis-py-4-hook", "python3", "callers.py", Balanced, "# redis-py", "4") { HasHook = true },
-        new("redis-py-7-hook", "python3", "callers.py", Balanced, "# redis-py", "7") { HasHook = true },
-        new("redis-py-4-asyncio-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "asyncio")
-            { HasHook = true },
-        new("redis-py-7-asyncio-hook", "python3", "callers.py", Balanced, "# redis-py", "7", "asyncio")
-            { HasHook = true },
-        new("redis-py-4-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "4") { HasHook = true },
-        new("redis-py-7-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "7") { HasHook = true },
-        new("redis-py-7-asyncio-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "7", "asyncio")
-            { HasHook = true },
-        new("redis-py-4", "python3", "callers.py", Balanced, "# redis-py", "4"),
-        new("redis-py-7", "python3", "callers.py", Balanced, "# redis-py", "7") { Resends = true },
-        new("redis-py-7-sentinel", "python3", "callers.py", Direct, "# redis-py", "7"),
-        new("RQ-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "rq") { HasHook = true, IsQueue = true },
-        new("redis-rb-4-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { HasHook = true },
-        new("redis-rb-5-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { HasHook = true },
-        new("redis-rb-4-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "4") { HasHook = true },
-        new("redis-rb-5-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "5") { HasHook = true },
-        new("redis-rb-4", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { Resends = true },
-        new("redis-rb-5", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { Resends = true },
-        new("redis-rb-4-sentinel", "ruby", "callers.rb", Direct, "# redis-rb", "4"),
-        new("Sidekiq-6-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4", "sidekiq")
-            { HasHook = true, IsQueue = true },
-        new("Sidekiq-7-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5", "sidekiq")
-            { HasHook = true, IsQueue = true },
-        new("Sidekiq-7", "ruby", "callers.rb", Balanced, "# redis-rb", "5", "sidekiq") { IsQueue = true },
-        new("StackExchange.Redis", DotNet, "", Direct, "ConnectionMultiplexer.Connect"),
-    ];
-
     private readonly Dictionary<string, Course> _courses = [];
-    private readonly List<string> _faults = [];
     private volatile bool _isLoaded;
 
-    private static IEnumerable<string> Names => Rows.Select(row => row.Name).Where(name => IsChosen("OF", name));
+    /// <summary>The kinds of fault that have been injected.</summary>
+    protected List<string> Faults { get; } = [];
 
-    private Course[] Running => [.. _courses.Values.Where(course => course.Failure is null)];
-
-    [OneTimeSetUp]
-    public async Task RunAsync()
+    /// <summary>Whether the steady load is on.</summary>
+    protected bool IsLoaded
     {
-        using TestCluster cluster = await TestCluster.FormAsync(3, TestCluster.ProductTiming);
-        using HaProxy balancer = await HaProxy.StartAsync(cluster, "first");
-        using Relay relay = new(long.MaxValue) { Target = balancer.Port, ForwardsHalfClose = true };
-        relay.Begin();
-        foreach (string file in Directory.GetFiles(SourceTree.PathOf("docs", "examples", "clients")))
-            File.Copy(file, Path.Combine(cluster.Root, Path.GetFileName(file)));
-        foreach (Row row in Rows.Where(row => Names.Contains(row.Name)))
-            _courses[row.Name] = new Course(row);
-
-        using PeriodicTimer timer = new(Pace);
-        Task load = LoadAsync(timer);
-        try
-        {
-            foreach (Course course in Running)
-                await course.TryAsync(() => StartAsync(course, cluster, relay.Port));
-
-            await InjectAsync(Restart, cluster, () => FailNodesAsync(cluster, 3, RestartAsync));
-            await InjectAsync(Cut, cluster, () => CutAfterCommitAsync(cluster, relay));
-            await InjectAsync("crash", cluster, () => FailNodesAsync(cluster, 3, CrashAsync));
-            await InjectAsync("freeze", cluster, () => FailNodesAsync(cluster, 2, node => FreezeAsync(Freeze, node)));
-            await InjectAsync("outage", cluster, () => StopMajorityAsync(cluster));
-        }
-        finally
-        {
-            timer.Dispose();
-            await load;
-            foreach (Course course in _courses.Values)
-                course.Callers.Dispose();
-        }
+        get => _isLoaded;
+        set => _isLoaded = value;
     }
 
-    [TestCaseSource(nameof(Names))]
-    public void TheSample_DoesWhatTheManualSays(string name)
-    {
-        Course course = _courses[name];
-        Row row = course.Row;
-        if (course.Failure is MissingDependencyException missing)
-            Assert.Ignore(missing.Message);
-        foreach ((string fault, CallCounts counts) in course.Counts)
-            TestContext.Out.WriteLine($"{name}, {fault}: {counts}");
-        TestContext.Out.WriteLine($"{name}, last error: {course.Callers.LastError} {course.Failure?.Message}");
+    protected Course[] Running => [.. _courses.Values.Where(course => course.Failure is null)];
 
-        // Without a hook, a queue's worker may end at any fault but a clean restart.
-        bool mayEnd = row is { IsQueue: true, HasHook: false };
-        Assert.That(course.Counts.Keys, Is.SupersetOf(_faults.Where(fault => !mayEnd || fault == Restart)), "survived");
-        using (Assert.EnterMultipleScope())
-        {
-            foreach ((string fault, CallCounts counts) in course.Counts)
-            {
-                if (row.IsExactAt(fault))
-                    Assert.That((counts.Doubled, counts.Lost), Is.EqualTo((0, 0)), $"doubled and lost: {fault}");
-                if (row.HasHook)
-                    Assert.That(counts.Failed, Is.Zero, $"failed: {fault}");
-                if (row.Resends && fault == Cut)
-                    Assert.That(counts.Doubled, Is.Positive, "the control finds a doubled write");
-            }
-        }
-    }
+    protected static bool IsChosenRow(string name) => IsChosen("OF", name);
 
-    private static bool IsChosen(string variable, string name) =>
-        Regex.IsMatch(name, Environment.GetEnvironmentVariable($"EXACTLY_ONCE_{variable}") ?? "");
-
-    private static async Task StartAsync(Course course, TestCluster cluster, int balancerPort)
-    {
-        Row row = course.Row;
-        Page page = Page.ReadAll("hooks.md", "more-clients.md");
-        await course.Callers.FillAsync(await cluster.LeaderAsync());
-        if (row.Interpreter == DotNet)
-        {
-            string call = WithAddresses(page.Inline(row.Heading, row.Beginning), cluster, balancerPort);
-            await course.Callers.StartStackExchangeAsync(call.Split('"')[1]);
-            return;
-        }
-
-        string sample = WithAddresses(page.Block(row.Heading, row.Beginning), cluster, balancerPort);
-        string withoutHook = Regex.Replace(sample, "(?im)^.*exactly.?once.*$", "");
-        if (row.HasHook && withoutHook == sample)
-            throw new InvalidOperationException($"The sample applies no hook:\n{sample}");
-        string file = Path.Combine(cluster.Root, $"{row.Name}.sample");
-        await File.WriteAllTextAsync(file, row.HasHook ? sample : withoutHook);
-        await course.Callers.StartScriptAsync(row.Interpreter, row.Script, file, row.Arguments);
-    }
-
-    private static string WithAddresses(string sample, TestCluster cluster, int balancerPort)
-    {
-        int[] ports = sample.Contains("redis.example", StringComparison.Ordinal)
-            ? [balancerPort]
-            : [.. cluster.Nodes.Select(node => node.Port)];
-        int next = 0;
-        string withPorts = Regex.Replace(sample, "6379", _ => $"{ports[next++ % ports.Length]}");
-        return Regex.Replace(withPorts, @"redis\.example|node[123]", "127.0.0.1");
-    }
-
-    private static async Task RestartAsync(TestNode node)
+    protected static async Task RestartAsync(TestNode node)
     {
         await node.TerminateAsync();
         node.Start();
         await node.ReadyAsync();
     }
 
-    private static async Task CrashAsync(TestNode node)
+    protected static async Task CrashAsync(TestNode node)
     {
         node.Process.Kill();
         node.Start();
         await node.ReadyAsync();
     }
 
-    private static async Task FreezeAsync(TimeSpan duration, params TestNode[] nodes)
+    protected static async Task FreezeAsync(TimeSpan duration, params TestNode[] nodes)
     {
         Array.ForEach(nodes, node => node.Process.Stop());
         await Task.Delay(duration);
         Array.ForEach(nodes, node => node.Process.Continue());
     }
 
-    private static async Task MakeLeaderAsync(TestCluster cluster, TestNode node)
+    protected static async Task MakeLeaderAsync(TestCluster cluster, TestNode node)
     {
         string id = $"{(await node.InfoAsync()).NodeId}";
         await Eventually.TrueAsync($"node {id} to lead", async () =>
@@ -212,75 +69,46 @@ internal sealed class ExactlyOnceTests
         });
     }
 
-    private async Task LoadAsync(PeriodicTimer timer)
+    /// <summary>Starts a row's application, which must lose no job at the faults at which it is exact.</summary>
+    protected Task AddAsync(string name, Callers callers, Func<string, bool> isExactAt, Func<Task> start)
     {
-        while (await timer.WaitForNextTickAsync())
+        _courses[name] = new Course(name, callers, isExactAt);
+        return _courses[name].TryAsync(start);
+    }
+
+    /// <summary>Runs the faults, and then ends the applications.</summary>
+    protected async Task UnderLoadAsync(Func<Task> faults)
+    {
+        using PeriodicTimer timer = new(Pace);
+        Task load = LoadAsync(timer);
+        try
         {
-            if (_isLoaded)
-                Array.ForEach(Running, course => course.Callers.Step());
+            await faults();
+        }
+        finally
+        {
+            timer.Dispose();
+            await load;
+            foreach (Course course in _courses.Values)
+                course.Callers.Dispose();
         }
     }
 
-    private async Task InjectAsync(string fault, TestCluster cluster, Func<Task> inject)
+    protected async Task InjectAsync(string fault, TestCluster cluster, Func<Task> inject)
     {
         if (!IsChosen("FAULTS", fault))
             return;
 
-        _faults.Add(fault);
-        _isLoaded = true;
+        Faults.Add(fault);
+        IsLoaded = true;
         await RecoverAsync();
         await inject();
-        _isLoaded = false;
+        IsLoaded = false;
         await Task.WhenAll(Running.Select(course => course.TryAsync(() => course.CountAsync(fault, cluster))));
     }
 
-    /// <summary>Fails the clients' node as a follower, then as the leader, and then a leader without them.</summary>
-    private async Task FailNodesAsync(TestCluster cluster, int count, Func<TestNode, Task> fail)
-    {
-        for (int i = 0; i < count; i++)
-        {
-            await MakeLeaderAsync(cluster, cluster.Nodes[Math.Max(i, 1)]);
-            await BurstAsync();
-            await fail(cluster.Nodes[i]);
-            await cluster.SettledAsync();
-            await RecoverAsync();
-        }
-    }
-
-    private async Task StopMajorityAsync(TestCluster cluster)
-    {
-        await MakeLeaderAsync(cluster, cluster.Nodes[1]);
-        await BurstAsync();
-        await FreezeAsync(Outage, cluster.Nodes[1], cluster.Nodes[2]);
-        await cluster.SettledAsync();
-        await RecoverAsync();
-    }
-
-    /// <summary>Ends the balancer's connections when writes have been committed whose replies were discarded.</summary>
-    private async Task CutAfterCommitAsync(TestCluster cluster, Relay relay)
-    {
-        TestNode leader = await cluster.LeaderAsync();
-        Callers[] watched = [.. Running
-            .Where(course => course.Row is { Heading: Balanced, IsQueue: false })
-            .Where(course => course.Row.HasHook || course.Row.Resends)
-            .Select(course => course.Callers)];
-        Task<int[]> LengthsAsync() => Task.WhenAll(watched.Select(callers => callers.LogLengthAsync(leader)));
-
-        _isLoaded = false;
-        await Eventually.TrueAsync("all calls to be answered",
-            () => Task.FromResult(watched.All(callers => callers.Unanswered == 0)));
-        relay.DropReplies();
-        int[] before = await LengthsAsync();
-        Array.ForEach(Running, course => course.Callers.Burst());
-        await Eventually.TrueAsync("writes to be committed",
-            async () => (await LengthsAsync()).Zip(before).All(pair => pair.First >= pair.Second + WritesBeforeCut));
-        relay.Cut();
-        _isLoaded = true;
-        await RecoverAsync();
-    }
-
     /// <summary>Starts a burst, and returns when its first call is answered.</summary>
-    private Task BurstAsync()
+    protected Task BurstAsync()
     {
         int Answered() => Running.Sum(course => course.Callers.Acknowledged);
         int before = Answered();
@@ -288,31 +116,40 @@ internal sealed class ExactlyOnceTests
         return Eventually.TrueAsync("a reply", () => Task.FromResult(Running.Length == 0 || Answered() > before));
     }
 
-    private Task RecoverAsync() => Task.WhenAll(Running.Select(course => course.TryAsync(course.RecoverAsync)));
+    protected Task RecoverAsync() => Task.WhenAll(Running.Select(course => course.TryAsync(course.RecoverAsync)));
 
-    /// <summary>A program, and the section and first characters of its sample.</summary>
-    private sealed record Row(string Name, string Interpreter, string Script, string Heading, string Beginning,
-        params string[] Arguments)
+    /// <summary>Prints and returns a row's results. Skips the test if its program is not installed.</summary>
+    protected Course Report(string name)
     {
-        /// <summary>If false, the lines that name the hook are removed from the sample.</summary>
-        public bool HasHook { get; init; }
+        Course course = _courses[name];
+        if (course.Failure is MissingDependencyException missing)
+            Assert.Ignore(missing.Message);
+        foreach ((string fault, CallCounts counts) in course.Counts)
+            TestContext.Out.WriteLine($"{name}, {fault}: {counts}");
+        TestContext.Out.WriteLine($"{name}, last error: {course.Callers.LastError} {course.Failure?.Message}");
+        return course;
+    }
 
-        /// <summary>Whether the library resends without a token, so that the cut must double a write.</summary>
-        public bool Resends { get; init; }
+    private static bool IsChosen(string variable, string name) =>
+        Regex.IsMatch(name, Environment.GetEnvironmentVariable($"EXACTLY_ONCE_{variable}") ?? "");
 
-        public bool IsQueue { get; init; }
-
-        public bool IsExactAt(string fault) => HasHook || fault == Restart;
+    private async Task LoadAsync(PeriodicTimer timer)
+    {
+        while (await timer.WaitForNextTickAsync())
+        {
+            if (IsLoaded)
+                Array.ForEach(Running, course => course.Callers.Step());
+        }
     }
 
     /// <summary>The results of one row.</summary>
-    private sealed class Course(Row row)
+    protected sealed class Course(string name, Callers callers, Func<string, bool> isExactAt)
     {
         private CallCounts _total;
 
-        public Row Row => row;
+        public string Name => name;
 
-        public Callers Callers { get; } = new(row.Name, row.IsQueue);
+        public Callers Callers => callers;
 
         public OrderedDictionary<string, CallCounts> Counts { get; } = [];
 
@@ -332,17 +169,20 @@ internal sealed class ExactlyOnceTests
         }
 
         /// <summary>Waits until calls succeed again, and most callers are free for the next burst.</summary>
-        public Task RecoverAsync()
+        public async Task RecoverAsync()
         {
             int before = Callers.Acknowledged;
-            return UntilAsync("calls to succeed", () => Callers.Acknowledged > before && Callers.Unanswered < 10);
+            await UntilAsync("calls to succeed", () => Callers.Acknowledged > before && Callers.Unanswered < 10);
+            int received = Callers.Received;
+            if (Callers.IsBroadcast)
+                await UntilAsync("messages to arrive", () => Callers.Received > received);
         }
 
         public async Task CountAsync(string fault, TestCluster cluster)
         {
             await UntilAsync("all calls to be answered", () => Callers.Unanswered == 0);
             long start = Stopwatch.GetTimestamp();
-            TimeSpan limit = row.IsExactAt(fault) ? RecoveryLimit : LostJobLimit;
+            TimeSpan limit = isExactAt(fault) ? RecoveryLimit : LostJobLimit;
             while (Callers.Backlog > 0 && Stopwatch.GetElapsedTime(start) < limit)
                 await Task.Delay(Pace);
 

@@ -21,7 +21,7 @@ async function nodeRedis() {
   const client = await evaluate('createClient', load(library).createClient, 'client').on('error', ignore).connect();
   return [
     (id) => client.rPush(log, id),
-    (id) => client.multi().rPush(log, id).lLen(log).execAsPipeline().then(expectTwo),
+    (id) => client.multi().rPush(log, id).lLen('unused').execAsPipeline().then(expectTwo),
     (id) => client.multi().rPush(log, id).lLen(log).exec().then(expectTwo),
     (id) => client.eval(PUSH, { keys: [log], arguments: [id] }),
     async () => done(await client.lPop(jobs)),
@@ -41,7 +41,7 @@ async function ioredis() {
   io.defineCommand('push', { lua: PUSH, numberOfKeys: 1 });
   return [
     (id) => io.rpush(log, id),
-    (id) => io.pipeline().rpush(log, id).llen(log).exec().then(expectTwo),
+    (id) => io.pipeline().rpush(log, id).llen('unused').exec().then(expectTwo),
     (id) => io.multi().rpush(log, id).llen(log).exec().then(expectTwo),
     (id) => io.push(log, id),
     async () => done(await io.lpop(jobs)),

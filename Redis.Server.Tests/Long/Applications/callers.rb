@@ -75,9 +75,10 @@ if MODE
   end
 
   address = connect.connection
+  timeout = File.read(SAMPLE_FILE)[/timeout: (\d+)/, 1]&.to_i
   Sidekiq.configure_server do |config|
     config.logger.level = Logger::FATAL
-    config.redis = { url: "redis://#{address[:location]}", network_timeout: 25, size: CALLERS + 10 }
+    config.redis = { url: "redis://#{address[:location]}", network_timeout: timeout, size: CALLERS + 10 }.compact
     config.on(:startup) { Thread.new { serve { |number| Report.perform_async(number) } } }
   end
   File.write("#{NAME}.rb", '') # Sidekiq insists on a file to load

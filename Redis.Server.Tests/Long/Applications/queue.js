@@ -1,10 +1,13 @@
-// Job queues with a worker. Arguments: which queue, the port of a node, and after how many ms to connect again.
+// Job queues with a worker. Arguments: which queue, the port of a node, and after how many ms to connect again. With
+// the argument "defaults", bull, BullMQ and kue look for lost jobs no sooner than they do by themselves.
 const { load, done, serve } = require('./lines');
 
-const [library, port, pause] = process.argv.slice(2);
+const hasDefaults = process.argv.includes('defaults');
+const [library, port, pause] = process.argv.slice(2).filter((argument) => argument !== 'defaults');
 const redis = { host: '127.0.0.1', port: Number(port), ...(pause && { retryStrategy: () => Number(pause) }) };
 const name = `${library}-walk`; // bull and BullMQ share the beginning of their keys
-const soon = { lockDuration: 3000, stalledInterval: 1000 }; // when a job whose worker never heard of it is given again
+// When a job whose worker never heard of it is given again.
+const soon = hasDefaults ? {} : { lockDuration: 3000, stalledInterval: 1000 };
 const ignore = () => {}; // they go on by themselves
 
 const queues = {
@@ -26,7 +29,7 @@ const queues = {
   },
   kue: (kue) => {
     const queue = kue.createQueue({ redis }).on('error', ignore);
-    queue.client.on('ready', () => queue.watchStuckJobs()); // it ends with a connection
+    if (!hasDefaults) queue.client.on('ready', () => queue.watchStuckJobs()); // it ends with a connection
     queue.process('job', (job, finish) => {
       done(job.data.id);
       finish();

@@ -12,11 +12,12 @@ public static class HangfireApplication
 
     private static Action<int>? _done;
 
-    public static Func<int, Task> Start(string connection, Action<int> done)
+    public static Func<int, Task> Start(string connection, Action<int> done, bool hasDefaults = false)
     {
         _done = done;
         ThreadPool.SetMinThreads(64, 64); // Hangfire blocks a thread for each request
-        RedisStorage storage = new(connection, new RedisStorageOptions { FetchTimeout = TimeSpan.FromSeconds(1) });
+        RedisStorageOptions options = hasDefaults ? new() : new() { FetchTimeout = TimeSpan.FromSeconds(1) };
+        RedisStorage storage = new(connection, options);
         _ = new BackgroundJobServer(new BackgroundJobServerOptions { WorkerCount = Workers }, storage);
         BackgroundJobClient client = new(storage);
         return id => Task.Run(() => client.Enqueue(() => Run(id)));

@@ -1,5 +1,5 @@
 // An application of a .NET framework, which speaks the line protocol of ApplicationScript.cs.
-// Arguments: the framework, a connection string, and a free port.
+// Arguments: the framework, a connection string, a free port, and optionally "defaults".
 using Frameworks;
 
 (string connection, int port) = (args[1], int.Parse(args[2], null));
@@ -7,7 +7,7 @@ Action<int> done = id => Console.WriteLine($"! {id}");
 Func<int, Task> submit = args[0] switch
 {
     "Orleans" => await OrleansApplication.StartAsync(connection, port, done),
-    "Hangfire" => HangfireApplication.Start(connection, done),
+    "Hangfire" => HangfireApplication.Start(connection, done, hasDefaults: args.Contains("defaults")),
     "SignalR" => await SignalRApplication.StartAsync(connection, done),
     _ => throw new ArgumentException($"Unknown framework {args[0]}."),
 };
