@@ -129,6 +129,21 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
     }
 
     [Test]
+    public void AClientsOwnToken_IsNotReleased_IfTheProxyHasResentIt()
+    {
+        SimulatedClient client = Connect("RAFT.ONCE once INCR other");
+        SimulatedNode frozen = Node;
+        frozen.Pause();
+        Assert.That(client.Pipeline("RAFT.ONCE a INCR n", "MULTI", "INCR n", "RAFT.ONCE b", "EXEC")[^1],
+            Is.EqualTo("[2, OK]"));
+        Connect("RAFT.RELEASE a b once");
+        frozen.Pause(false);
+        Cluster.RunFor(3000);
+        Assert.That(client.Pipeline("GET n", "RAFT.ONCE a INCR n", "RAFT.ONCE once INCR other"),
+            Is.EqualTo(new[] { "2", "1", "2" }));
+    }
+
+    [Test]
     public void AnErrorThatSaysNothingOfTheFirstCopy_BecomesUnknown()
     {
         Cluster.Leader.Call("ACL SETUSER app on nopass ~* +@all");

@@ -36,6 +36,7 @@ internal sealed class ProxyCore
         Logger = logger;
         Nodes = new NodeSelector(this, nodes);
         Tokens = new Tokens(this, tokenSeed);
+        ResentClientTokens = new ResentClientTokens(this);
     }
 
     public IProxyNetwork Network { get; }
@@ -45,6 +46,8 @@ internal sealed class ProxyCore
     public NodeSelector Nodes { get; }
 
     public Tokens Tokens { get; }
+
+    public ResentClientTokens ResentClientTokens { get; }
 
     public DialQueue Dials { get; } = new();
 

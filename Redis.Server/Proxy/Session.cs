@@ -225,7 +225,7 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         }
         else
         {
-            _failedLinks += IsLinked ? 1 : 0;
+            _failedLinks += IsLinked && _conversation.HasUndelivered ? 1 : 0;
             Unlink(loss);
         }
     }

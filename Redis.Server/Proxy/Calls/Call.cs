@@ -34,6 +34,7 @@ internal struct Call
 
     public bool Blocks;
     public bool Pops;
+    public bool HasOwnToken;
 
     /// <summary>For WATCH and EXEC.</summary>
     public Watch? Watch;

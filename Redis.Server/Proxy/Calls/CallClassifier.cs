@@ -23,6 +23,7 @@ internal sealed class CallClassifier
     {
         call.Row = row;
         call.Kind = row.Kind;
+        call.HasOwnToken = hasOwnToken;
         call.Verb = VerbOf(row, args, hasOwnToken);
         switch (call.Verb)
         {

@@ -53,6 +53,7 @@ internal enum Verb : byte
     Monitor,
     ReadStream,
     Once,
+    Release,
     RaftPrefix,
     Quit,
     Cluster,
@@ -138,7 +139,7 @@ internal static class CommandRows
         .. Rows(CallKind.Write, KeyScope.None, "publish spublish"),
 
         .. Local(Verb.Other, """
-            ping echo time info role lolwut lastsave command pubsub asking raft.health raft.release config|get
+            ping echo time info role lolwut lastsave command pubsub asking raft.health config|get
             client|id client|getname client|info client|list client|caching client|capa client|getredir
             client|trackinginfo acl|whoami acl|cat acl|getuser acl|list acl|users acl|dryrun acl|genpass memory|stats
             memory|doctor slowlog|get slowlog|len latency|latest latency|history function|stats module|list
@@ -152,6 +153,7 @@ internal static class CommandRows
         .. Local(Verb.Multi, "multi"), .. Local(Verb.Exec, "exec"), .. Local(Verb.Discard, "discard"),
         .. Local(Verb.Unwatch, "unwatch"), .. Local(Verb.Monitor, "monitor"), .. Local(Verb.Quit, "quit"),
         .. Local(Verb.Cluster, "cluster"), .. Local(Verb.Sentinel, "sentinel"), .. Local(Verb.RaftPrefix, "raft"),
+        .. Local(Verb.Release, "raft.release"),
         new("select", CallKind.Harmless, KeyScope.None, Verb.Select, CallTraits.None),
         new("raft.once", CallKind.Harmless, KeyScope.None, Verb.Once, CallTraits.None),
     ];

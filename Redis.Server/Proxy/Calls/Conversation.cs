@@ -271,6 +271,9 @@ internal sealed class Conversation(ProxyCore core, ILink client)
             call.Start = Calls.Parsed;
             call.Length = length;
             call.Frame = _parser.WasInline ? frame.ToArray() : null;
+            if (row.Verb == Verb.Release)
+                call.Frame = core.ResentClientTokens.Filter(args) ?? call.Frame;
+
             Calls.Parsed += length;
             if (_classifier.Classify(ref call, row, args, hasOwnToken, NeedsLogin))
                 call.Token = _forwardedBytes > 0 ? _forwardedToken : core.Tokens.Next();
@@ -333,6 +336,9 @@ internal sealed class Conversation(ProxyCore core, ILink client)
             core.Tokens.SendCheck(node, call.Token);
             call.RepliesDue++;
         }
+
+        if (call is { HasOwnToken: true, Copies: > 0 })
+            core.ResentClientTokens.Add(RequestParser.ArgsOf(Calls.FrameOf(call)));
 
         _awaitsReply = DecidesLaterCalls(call);
         if (call.Copies++ == 0)
