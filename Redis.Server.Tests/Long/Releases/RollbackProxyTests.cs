@@ -1,0 +1,92 @@
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Releases;
+
+/// <summary>
+/// A cluster goes from 0.12.0 to this release and back, without any option, while clients that never retry write and
+/// pop through the proxy. No call fails, and each takes effect once.
+/// </summary>
+[Category("Long")]
+internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
+{
+    private const int Clients = 4;
+    private const int RoundsOfProgress = 40;
+    private const int PauseMilliseconds = 10;
+
+    private int _rounds;
+
+    [Test]
+    public async Task NoCallFails_WhileTheClusterIsUpgraded_AndRolledBack()
+    {
+        int port = LoopbackPorts.Next();
+        using ServerProcess proxy = ServerProcess.Start(
+            ["proxy", .. Cluster.Nodes.Select(node => node.Address), "--port", $"{port}"]);
+        await proxy.PrintedAsync($"{port}");
+        using CancellationTokenSource stop = new();
+        Task[] clients = [.. Enumerable.Range(0, Clients).Select(client => CallAsync(port, $"{client}", stop.Token))];
+        try
+        {
+            await ReplaceAllAsync(clients, program: null);
+            await ReplaceAllAsync(clients, Earlier);
+        }
+        finally
+        {
+            await stop.CancelAsync();
+            await TestContext.Out.WriteLineAsync(proxy.Output);
+        }
+
+        await Task.WhenAll(clients);
+        foreach (TestNode node in Cluster.Nodes)
+            Assert.That(await VersionAsync(node), Is.EqualTo(12));
+
+        await Cluster.AssertAlikeAsync();
+    }
+
+    /// <summary>Each reply shows that the client's earlier calls have run exactly once.</summary>
+    private async Task CallAsync(int port, string name, CancellationToken stop)
+    {
+        using TestClient client = await TestClient.ConnectAsync(port);
+        for (int round = 1; !stop.IsCancellationRequested; round++)
+        {
+            Assert.That(await client.AskAsync("INCR", $"count:{name}"), Is.EqualTo($":{round}"));
+            Request[] transaction = [new("MULTI"), new("RPUSH", $"jobs:{name}", $"{round}"), new("EXEC")];
+            Assert.That(ReplyText.Of((await client.PipelineAsync(transaction))[^1]), Is.EqualTo("[:1]"));
+            Assert.That(await client.AskAsync("BLPOP", $"jobs:{name}", "0"), Is.EqualTo($"[$jobs:{name}, ${round}]"));
+            Interlocked.Increment(ref _rounds);
+            await Task.Delay(PauseMilliseconds, CancellationToken.None);
+        }
+    }
+
+    /// <summary>Kills the leader, and stops the others cleanly. Every second node restarts from a snapshot.</summary>
+    private async Task ReplaceAllAsync(Task[] clients, string? program)
+    {
+        foreach ((int index, TestNode node) in Cluster.Nodes.Index())
+        {
+            await ProgressAsync(clients);
+            if (index % 2 == 0)
+                Assert.That(await node.AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
+
+            if (node == await Cluster.LeaderAsync())
+                node.Process.Kill();
+            else
+                await node.TerminateAsync();
+
+            await ProgressAsync(clients);
+            node.Program = program;
+            node.Start();
+            await node.ReadyAsync();
+        }
+
+        await ProgressAsync(clients);
+    }
+
+    private async Task ProgressAsync(Task[] clients)
+    {
+        int wanted = Volatile.Read(ref _rounds) + RoundsOfProgress;
+        await Eventually.TrueAsync("the clients to be served", async () =>
+        {
+            await Task.WhenAll(clients.Where(client => client.IsCompleted)); // reports a failed call at once
+            return Volatile.Read(ref _rounds) >= wanted;
+        });
+    }
+}
