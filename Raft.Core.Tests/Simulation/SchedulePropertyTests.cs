@@ -49,14 +49,14 @@ public sealed class SchedulePropertyTests
     }
 
     [Test]
-    public void TheManual_ShowsTheShortPropertyVerbatim()
+    public void TheReadme_ShowsTheShortPropertyVerbatim()
     {
         string[] lines = File.ReadAllLines(Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Simulation",
             "ShortProperty.cs"));
         IEnumerable<string> method = lines.SkipWhile(line => line != "{").Skip(1).SkipLast(1)
             .Select(line => line.Length == 0 ? line : line[4..]);
 
-        string page = Path.Combine(SourceTree.Root, "docs", "internals", "development.md");
+        string page = Path.Combine(SourceTree.Root, "Raft.Core.Tests", "Harness", "README.md");
         Assert.That(File.ReadAllText(page).ReplaceLineEndings("\n"), Does.Contain(string.Join('\n', method)));
     }
 }

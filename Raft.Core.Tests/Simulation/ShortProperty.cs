@@ -3,7 +3,7 @@ using FsCheck.Fluent;
 
 namespace Raft.Core.Tests.Simulation;
 
-/// <summary>The example of docs/internals/development.md.</summary>
+/// <summary>The example of Harness/README.md.</summary>
 public sealed class ShortProperty
 {
     [FsCheck.NUnit.Property(MaxTest = 30)]

@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Cluster.Limits;
 
 /// <summary>
 /// Nothing grows with age: after ten times its usual amount of some use, a cluster keeps no more than after the usual
-/// amount. A failure names the fields that have grown. docs/internals/architecture.md lists the bounds.
+/// amount. A failure names the fields that have grown. README.md in this folder lists the bounds.
 /// </summary>
 [Category("Long")]
 internal sealed class GrowthTests() : FreshSimulation(
