@@ -18,7 +18,7 @@ internal sealed partial class CommandLineExampleTests
     private static readonly string[] OptionsOfTools = ["nodes", "groups", "watch", "json", "password", "yes", "to", "from", "keep",
         "can-stop", "replace", "until", "before", "command", "limit", "dry-run", "back"];
     private static readonly string[] CliOptionsWithValue = ["-h", "-p", "-a", "-n", "--cert", "--key", "--cacert",
-        "--user", "--pass", "--rdb"];
+        "--user", "--pass", "--rdb", "-r", "-i"];
 
     private static string BuildScript => string.Concat(Directory.GetFiles(SourceTree.PathOf(".ci", "cake"))
         .Append(SourceTree.PathOf("build.cake")).Select(File.ReadAllText));

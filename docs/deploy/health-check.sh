@@ -8,8 +8,8 @@
 #   ready     It is a voter or a learner and has caught up with its leader.
 #   can-stop  Fails if stopping the node now would cost the cluster its majority. A stop hook sets WAITS_TO_STOP=1,
 #             and then also passes once the hooks of all running voters are waiting.
-#   proxy     The proxy listens for clients, whatever the state of the nodes. This is the default in a container whose
-#             command is "proxy", and that command then gives the port or the Unix socket.
+#   proxy     The proxy listens for clients, as it does from its start until an outage has lasted too long. This is the
+#             default in a container whose command is "proxy", and that command then gives the port or the Unix socket.
 # Only can-stop needs a password, as for any subcommand; it passes if it cannot log in. REDISCLI_ARGS is for TLS.
 # If HEALTH_SOCKET names the node's unixsocket, the checks use that instead, and so depend on no certificate.
 

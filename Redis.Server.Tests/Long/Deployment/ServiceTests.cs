@@ -163,8 +163,9 @@ internal sealed class ServiceTests
     /// <summary>
     /// Substitutes the built server for the installed one, the only file that verify would otherwise not find.
     /// </summary>
-    [Test]
-    public async Task TheUnitFile_IsAcceptedBySystemd()
+    [TestCase("redis-raft.service")]
+    [TestCase("redis-raft-proxy.service")]
+    public async Task TheUnitFile_IsAcceptedBySystemd(string name)
     {
         if (InstalledProgram.Find("systemd-analyze") is not { } analyze)
         {
@@ -173,13 +174,12 @@ internal sealed class ServiceTests
         }
 
         string directory = Directory.CreateTempSubdirectory("unit").FullName;
-        string unit = Path.Combine(directory, "redis-raft.service");
-        string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "redis-raft.service"));
+        string unit = Path.Combine(directory, name);
+        string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", name));
         await File.WriteAllTextAsync(unit,
             text.Replace("/usr/local/bin/redis-raft-server", ServerProcess.Program, StringComparison.Ordinal));
         (int exit, string output) = await ExternalProcess.RunAsync(analyze, "verify", "--man=no", unit);
-        Assert.That(output.Split('\n').Where(line => line.Contains("redis-raft.service", StringComparison.Ordinal)),
-            Is.Empty);
+        Assert.That(output.Split('\n').Where(line => line.Contains(name, StringComparison.Ordinal)), Is.Empty);
         Assert.That(exit, Is.Zero, output);
 
         (int _, string help) = await ExternalProcess.RunAsync(analyze, "--help");

@@ -24,13 +24,18 @@ internal sealed class Ledger(ProductionCluster cluster, string path)
     public int Position => Read().Length;
 
     /// <summary>Starts an application whose client is this code's variable "redis", and returns its name.</summary>
-    public async Task<string> StartAsync(string sample)
+    public Task<string> StartAsync(string sample) => StartAsync(sample, command => cluster.RunAsync(command));
+
+    /// <summary>Starts the production page's application beside its proxy, and returns its name.</summary>
+    public Task<string> StartWithProxyAsync() =>
+        StartAsync(cluster.ProxySample, command => cluster.RunOnAsync("app", command));
+
+    private async Task<string> StartAsync(string sample, Func<string, Task> run)
     {
         string name = $"app{++_started}";
         string program = Machines.Quoted(ProductionCluster.PathOf("application.py"));
         _running.Add(name);
-        await cluster.RunAsync(
-            $"({Python} {program} {name} {Machines.Quoted(sample)} {path} >>$ROOT/$MACHINE/output 2>&1 &)");
+        await run($"({Python} {program} {name} {Machines.Quoted(sample)} {path} >>$ROOT/$MACHINE/output 2>&1 &)");
         await ProgressAsync();
         return name;
     }
@@ -87,6 +92,13 @@ internal sealed class Ledger(ProductionCluster cluster, string path)
         _lostInTransit.UnionWith(lost);
         _checked = outcomes.Length;
     }
+
+    /// <summary>The jobs that were popped since a position, and those that are still queued.</summary>
+    public async Task<string[]> JobsSinceAsync(int position, string client) =>
+    [
+        .. Jobs(Read()[position..], "pop"),
+        .. (await cluster.RunAsync($"{client} LRANGE jobs 0 -1", isQuiet: true)).Split('\n')[..^1],
+    ];
 
     private static IEnumerable<string> Jobs(Outcome[] outcomes, string kind) =>
         outcomes.Where(outcome => outcome.Kind == kind).Select(outcome => outcome.Detail);

@@ -14,9 +14,10 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 [UnsupportedOSPlatform("windows")]
 internal sealed partial class ProductionCluster : IDisposable
 {
-    public const int Spare = 4, Balancer = 5, Operator = 6, OldRedis = 7, NewRedis = 8;
+    public const int Spare = 4, Balancer = 5, Operator = 6, OldRedis = 7, NewRedis = 8, Application = 9;
 
     public const string NodeSection = "Set up each node", BalancerSection = "Add the balancer";
+    public const string ProxySection = "Connect the application";
 
     private const string Failure = "exit status ";
 
@@ -35,8 +36,11 @@ internal sealed partial class ProductionCluster : IDisposable
 
     public Ledger Ledger { get; }
 
-    /// <summary>The page's redis-py client, which goes through the balancer and verifies its name.</summary>
-    public string Sample => Page.Block("Connect the application", "import os");
+    /// <summary>The manual's redis-py client that goes through the balancer and verifies its name.</summary>
+    public string Sample { get; } = Page.ReadAll("more-clients.md").Block("TLS and passwords", "import os");
+
+    /// <summary>The page's redis-py client, which goes through the proxy on the application's machine.</summary>
+    public string ProxySample => Page.Block(ProxySection, "import os");
 
     public static string PathOf(string file) =>
         SourceTree.PathOf("Redis.Server.Tests", "Long", "Documents", "Walks", "Production", file);
@@ -56,13 +60,13 @@ internal sealed partial class ProductionCluster : IDisposable
             Assert.Ignore("redis-py is not installed (python3-redis).");
         }
 
-        ProductionCluster cluster = new(await Machines.StartAsync(NewRedis, machine => $"10.0.0.{machine}"));
+        ProductionCluster cluster = new(await Machines.StartAsync(Application, machine => $"10.0.0.{machine}"));
         try
         {
             cluster.PublishNames();
             string runtime = Path.GetFullPath("../../..", RuntimeEnvironment.GetRuntimeDirectory());
             Assert.That(await cluster._machines.AskAsync($". {Machines.Quoted(PathOf("machines.sh"))}; "
-                + $"share {Machines.Quoted(runtime)} dotnet; for n in $(seq {NewRedis}); do erase $n; done; "
+                + $"share {Machines.Quoted(runtime)} dotnet; for n in $(seq {Application}); do erase $n; done; "
                 + $"open_terminal {Operator}"), Is.Empty);
             await cluster.UnpackAsync(server);
             await cluster.FollowAsync(cluster.Page.Steps("Install the tools", "apt-get"));
@@ -110,6 +114,11 @@ internal sealed partial class ProductionCluster : IDisposable
     public async Task<int> LeaderAsync() => int.Parse(await Eventually.GetAsync("a leader", async () =>
         Regex.Match(await TypeAsync("redis-raft-server status node1.example:6379"), @"node(\d)\.example:6379 +leader ")
             is { Success: true } row ? row.Groups[1].Value : null), CultureInfo.InvariantCulture);
+
+    /// <summary>The node that the application's proxy uses.</summary>
+    public async Task<int> NodeOfProxyAsync() => int.Parse(Regex.Match(
+        await RunAsync("ssh root@app.example REDISCLI_AUTH=$ADMIN_PASSWORD redis-cli CONFIG GET raft.addr"),
+        @"node(\d)\.example").Groups[1].Value, CultureInfo.InvariantCulture);
 
     public async Task<RaftInfo> InfoAsync(int node) =>
         new(await RunAsync($"redis-cli -h node{node}.example INFO raft", isQuiet: true));
@@ -201,6 +210,7 @@ internal sealed partial class ProductionCluster : IDisposable
     [
         .. Nodes.Select(node => $"10.0.0.{MachineOf(node)} node{node}.example"),
         $"10.0.0.{Balancer} redis.example", $"10.0.0.{OldRedis} old.example", $"10.0.0.{NewRedis} new.example",
+        $"10.0.0.{Application} app.example",
     ]);
 
     /// <summary>Ids and times, which differ in each run.</summary>

@@ -10,7 +10,8 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 
 /// <summary>
 /// Follows docs/production.md, and then the manual's procedures on that one cluster, while redis-py writes and pops
-/// through the balancer. After each procedure, all writes so far are checked. The tests run alone or in any order.
+/// through the proxy or the balancer. After each procedure, all writes so far are checked. The tests run alone or in
+/// any order.
 /// </summary>
 [Category("Long")]
 [Platform("Linux")]
@@ -35,6 +36,7 @@ internal sealed class ProductionWalkTests
             @"printf 'raft.fail-keys fatal:\nbackup-archive-every 1\n' >> redis-raft-production.conf");
         await Cluster.SetUpNodesAsync(Nodes);
         await Cluster.SettleAsync();
+        await Cluster.FollowAsync(Cluster.Page.Steps(ProxySection, "scp"));
         await Cluster.FollowAsync(Cluster.Page.Steps(BalancerSection, "ssh"));
         await Cluster.FollowAsync(Cluster.Page.Steps("Verify the backups", "redis-raft-server restore"));
         await Cluster.FollowAsync(Cluster.Page.Steps("Verify the backups", "redis-raft-server backup"));
@@ -92,8 +94,10 @@ internal sealed class ProductionWalkTests
     [Test]
     public async Task ThePage_LeavesUnprivilegedNodes_ThatAdmitOnlyClientsWithTlsAndAPassword()
     {
-        Assert.That(Cluster.Page.NotFollowed("Create the secrets", NodeSection, BalancerSection, "Verify the backups"),
-            Is.Empty);
+        Assert.That(Cluster.Page.NotFollowed(
+            "Create the secrets", NodeSection, ProxySection, BalancerSection, "Verify the backups"), Is.Empty);
+        await Cluster.ExpectAsync("ssh root@app.example redis-cli PING", "NOAUTH");
+        await Cluster.ExpectAsync("command redis-cli -h app.example PING", "Connection refused");
         Assert.That(await Cluster.RunOnAsync("node1", "cat /proc/$(cat ../services/redis-raft.pid)/status"),
             Does.Match(@"CapEff:\s0+\n"));
         await Cluster.ExpectAsync("command redis-cli -h redis.example PING", "exit status");
@@ -179,7 +183,7 @@ internal sealed class ProductionWalkTests
     [Category("Nightly")]
     public async Task AnOutageOf15Seconds_EndsNoConnection_AndLosesNoJob()
     {
-        await Ledger.StartAsync(Cluster.Sample);
+        await StartBothApplicationsAsync();
         int[] followers = [.. Nodes.Except([await Cluster.LeaderAsync()])];
         int before = Ledger.Position;
         await Cluster.SignalAsync("STOP", followers);
@@ -225,18 +229,40 @@ internal sealed class ProductionWalkTests
         await FinishAsync(mayLoseJobsInTransit: true);
     }
 
+    /// <summary>The application's node dies as the leader, and the next one is cut off.</summary>
+    [Test]
+    public async Task TheApplicationWithTheProxy_OutlivesItsNode_WithoutAFailedCall()
+    {
+        int before = Ledger.Position;
+        string application = await Ledger.StartWithProxyAsync();
+        int node = await Cluster.NodeOfProxyAsync();
+        await MakeLeaderAsync(node);
+        await Cluster.CrashAsync(node);
+        await ServedWithinAsync(application, TimeSpan.FromSeconds(10));
+        await Cluster.RunOnAsync($"node{node}", "systemctl start redis-raft");
+        await Cluster.SettleAsync();
+
+        node = await Cluster.NodeOfProxyAsync();
+        await Cluster.SetConnectedAsync(node, false);
+        await ServedWithinAsync(application, TimeSpan.FromSeconds(10));
+        await Cluster.SetConnectedAsync(node, true);
+        await FinishAsync();
+        Assert.That(Ledger.FailuresSince(before), Is.Empty);
+        Assert.That(await Ledger.JobsSinceAsync(before, ThroughBalancer), Is.Unique);
+    }
+
     [Test]
     public async Task ThePassword_TheCertificates_AndTheAuthority_AreRenewed()
     {
         const string section = "Renewing", authority = "Replace the CA";
         Page page = Page.ReadAll("security.md", "more-security.md");
-        await Ledger.StartAsync(Cluster.Sample);
+        await StartBothApplicationsAsync();
         int before = Ledger.Position;
         await Cluster.FollowAsync(page.Steps(section, "old="));
         await Cluster.FollowAsync(page.Steps(authority, "authority"));
         await Cluster.FollowAsync(page.Steps(section, "for n in"));
         await Cluster.FollowAsync(page.Steps(authority, "for node in node1 node2 node3; do redis-cli --cacert"));
-        await Cluster.FollowAsync(page.Steps(authority, "authority")[^1]);
+        await Cluster.FollowAsync(page.Steps(authority, "authority").TakeLast(2));
         await Ledger.ProgressAsync();
         Assert.That(Ledger.FailuresSince(before), Is.Empty);
 
@@ -257,7 +283,7 @@ internal sealed class ProductionWalkTests
     {
         const string section = "Replace a node";
         Page page = Page.ReadAll("operations.md");
-        await Ledger.StartAsync(Cluster.Sample);
+        await StartBothApplicationsAsync();
         string id = (await Cluster.InfoAsync(2)).Field("raft_node_id");
         await Cluster.FollowAsync(page.Find(section, "redis-cli").With("REMOVE 2", $"REMOVE {id}"));
         await Eventually.TrueAsync("the removed node to exit",
@@ -277,7 +303,7 @@ internal sealed class ProductionWalkTests
         Page page = Page.ReadAll("rare-faults.md");
         string Request(string beginning) =>
             $"redis-cli -h node1.example {page.Block(section, $"> {beginning}").Split('\n')[0][2..]}";
-        await Ledger.StartAsync(Cluster.Sample);
+        await StartBothApplicationsAsync();
         await Cluster.RunAsync($"({ThroughBalancer} SET fatal:overflow 1 >/dev/null 2>&1 &)");
         foreach (int node in Nodes)
             await Cluster.ExpectAsync($"redis-cli -h node{node}.example RAFT.HEALTH", "held", 3 * Eventually.Limit);
@@ -322,7 +348,7 @@ internal sealed class ProductionWalkTests
     {
         const string section = "Recover from a lost majority";
         Page page = Page.ReadAll("backups.md");
-        await Ledger.StartAsync(Cluster.Sample);
+        await StartBothApplicationsAsync();
         int survivor = await Cluster.LeaderAsync();
         int[] lost = [.. Nodes.Except([survivor])];
         await Cluster.DestroyAsync(lost);
@@ -350,7 +376,7 @@ internal sealed class ProductionWalkTests
     {
         const string section = "All machines are gone";
         Page page = Page.ReadAll("backups.md");
-        await Ledger.StartAsync(Cluster.Sample);
+        await StartBothApplicationsAsync();
         int archived = Ledger.Position;
         await ArchivedAsync();
         await Cluster.DestroyAsync(Nodes);
@@ -431,6 +457,24 @@ internal sealed class ProductionWalkTests
                 > /etc/systemd/system/redis-server.service
             systemctl start redis-server
             """);
+    }
+
+    private async Task StartBothApplicationsAsync()
+    {
+        await Ledger.StartWithProxyAsync();
+        await Ledger.StartAsync(Cluster.Sample);
+    }
+
+    private async Task MakeLeaderAsync(int node)
+    {
+        string id = (await Cluster.InfoAsync(node)).Field("raft_node_id");
+        await Eventually.TrueAsync($"node{node} to lead", async () =>
+        {
+            int leader = await Cluster.LeaderAsync();
+            if (leader != node)
+                await Cluster.RunAsync($"redis-cli -h node{leader}.example RAFT.TRANSFER_LEADER {id}");
+            return leader == node;
+        });
     }
 
     private async Task ServedWithinAsync(string application, TimeSpan limit)
