@@ -1,6 +1,11 @@
 # For a running stack whose names end in .host (release 0.2.0 and earlier). Deploy it once, on top of stack.yml:
 #   docker stack deploy -c docs/deploy/stack.yml -c docs/deploy/stack-upgrade.yml redisraft
-# docs/older-releases.md, "Upgrade a stack from 0.2.0", has all steps. Use an image of 0.3.0 to 0.5.0 for this one.
+# 1. Deploy an image of 0.3.0 to 0.5.0 with -c stack.yml -c stack-upgrade.yml. Each node restarts under its new name, and
+#    redisraft.host still works for clients. Until step 3, nodes resolve no names outside the Swarm, which affects
+#    backups to a cloud and REPLICAOF.
+# 2. Wait until "status" shows only addresses in .internal. Change the clients to redisraft.internal.
+# 3. Deploy stack.yml alone, with the image of this release.
+# 4. If the nodes have a password, renew it (docs/security.md).
 version: "3.8"
 
 services:
