@@ -489,6 +489,19 @@ internal sealed class Conversation(ProxyCore core, ILink client)
             DissolveTransaction(number);
         else if (call.IsQueued && call.Row.Verb is not (Verb.Multi or Verb.Watch))
             call.Substitute = Frames.Invalid; // the client was told that the transaction fails, so it must at any node
+        else if (call is { Verb: Verb.Exec, Answer: [not (byte)'-', ..] } && HasRefusedCommand(number))
+            call.Answer = null; // as in Redis, EXECABORT comes before the null reply for a lost WATCH
+    }
+
+    private bool HasRefusedCommand(long exec)
+    {
+        for (long number = Calls.First; number < exec; number++)
+        {
+            if (Calls[number].Substitute == Frames.Invalid)
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>After a failed MULTI, the node runs the commands that follow one by one, without tokens.</summary>

@@ -20,6 +20,7 @@ internal static class ResendRules
     {
         WrittenKeys written = new();
         long exec = -1; // of the transaction that a queued call belongs to; -1 if it does not run
+        bool replacesFunctions = false;
         for (long number = calls.End - 1; number >= calls.First; number--)
         {
             ref Call call = ref calls[number];
@@ -32,6 +33,16 @@ internal static class ResendRules
             bool mayRead = call.Row.Kind == CallKind.Read || call.IsScript;
             if (mayRead && written.Overlaps(call.Row.Keys, calls.ArgsOf(call)))
                 owner.IsOvertaken = true;
+
+            // A function that has only read has left no reply with its token, and would now run the later code.
+            if (replacesFunctions && call.Row.Name is "fcall" or "fcall_ro")
+            {
+                owner.IsOvertaken = true;
+                call.Kind = call is { IsScript: true, Kind: CallKind.Write } ? CallKind.Unrepeatable : call.Kind;
+            }
+
+            replacesFunctions |= call.Row.Kind == CallKind.Write && owner.Copies > 0
+                && call.Row.Name.StartsWith("function|", StringComparison.Ordinal);
 
             // A call that was answered with "outcome unknown" may have run, too.
             if (call.Row.Kind >= CallKind.Write && owner.Copies > 0)
@@ -116,6 +127,10 @@ internal static class ResendRules
         }
         else if (!Frames.IsError(check))
         {
+            // The check that followed an earlier copy has used the token, so this copy could not run either.
+            if (IsTokenReused(script.HeldReply))
+                script.Answer = Frames.NotServed;
+
             // The token is not released, because it is what keeps an earlier copy from running.
             script.Token = 0;
             script.Copies = 1;

@@ -1,0 +1,51 @@
+using NUnit.Framework;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>Faults of the proxy that generated schedules have found.</summary>
+public sealed class ProxyFindingTests
+{
+    [Test]
+    public void AResentFunction_DoesNotRunTheCodeThatItsConnectionLoadsLater([Values("FCALL", "FCALL_RO")] string call)
+    {
+        using var cluster = SimulatedCluster.Start();
+        SimulatedProxy proxy = new(cluster, outageTimeout: null, 2, 3, 1);
+        using SimulatedClient client = proxy.Connect();
+        client.Send(LibraryThatReturns(1));
+        Assert.That(client.Read(), Is.EqualTo("l"));
+        proxy.LoseReplies(cluster[2]);
+        client.Send(Request.Parse($"{call} f 1 a"), LibraryThatReturns(2));
+        cluster.RunFor(100);
+
+        cluster[2].Crash();
+
+        Assert.That(client.Read(), Does.StartWith(call == "FCALL" ? "-TIMEOUT outcome unknown" : "-TRYAGAIN"));
+        Assert.That(client.Read(), Is.EqualTo("l"));
+        Assert.That(client.Call($"{call} f 1 a"), Is.EqualTo("2"));
+    }
+
+    [Test]
+    public void ARefusedScriptThatIsResentTwice_GetsNoErrorAboutItsToken()
+    {
+        using var cluster = SimulatedCluster.Start();
+        SimulatedProxy proxy = new(cluster, outageTimeout: null, 2, 3, 1);
+        using SimulatedClient client = proxy.Connect();
+        client.Call("PING");
+        proxy.LoseReplies(cluster[2]);
+        client.Send($"EVALSHA {new string('0', 40)} 0");
+        cluster.RunFor(100);
+        long index = cluster.Leader.LastIndex;
+        cluster[2].Crash();
+        cluster.RunUntil(() => cluster[1].LastIndex > index);
+        proxy.LoseReplies(cluster[3]);
+        cluster.RunFor(100);
+
+        cluster[3].Restart();
+
+        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN").And.Contain("has had no effect"));
+    }
+
+    private static Request LibraryThatReturns(int result) => new("FUNCTION", "LOAD", "REPLACE",
+        "#!lua name=l\nredis.register_function{function_name='f', flags={'no-writes'}, "
+        + $"callback=function() return {result} end}}");
+}
