@@ -17,6 +17,10 @@ internal static class Program
                 int first = rest.Length > 0 ? Number(rest[0]) : Random.Shared.Next(1_000_000_000);
                 int mostFailures = rest.Length > 1 ? Number(rest[1]) : 1;
                 return ServerSoak.Run(first, SoakLength.Parse(length), mostFailures, Console.Out) ? 0 : 1;
+            case ["simulate-proxy", string length, string seed, string failures]:
+                const int step = ServerScheduleGenerator.ProxySeedStep;
+                int start = Math.Max(Number(seed) / step * step, ServerScheduleGenerator.FirstProxySeed);
+                return ServerSoak.Run(start, SoakLength.Parse(length), Number(failures), Console.Out, step) ? 0 : 1;
             case ["simulate-groups", string length, string seed]:
                 return ShardedScheduleTests.Soak(Number(seed), SoakLength.Parse(length), Console.Out) ? 0 : 1;
             case ["generate-logs", string length, string seed]:
@@ -44,6 +48,7 @@ internal static class Program
                     "usage: simulate LENGTH [FIRST-SEED [FAILURES]] | print SEED | shrink SEED|FILE | replay SEED|FILE"
                     + " | simulate-groups LENGTH FIRST-SEED | replay-groups FILE | build-release COMMIT"
                     + " | generate-logs LENGTH FIRST-SEED | simulate-access LENGTH FIRST-SEED"
+                    + " | simulate-proxy LENGTH FIRST-SEED FAILURES"
                     + "\nLENGTH is SECONDS, or SECONDS,SEEDS for a minimum number of seeds");
                 return 2;
         }

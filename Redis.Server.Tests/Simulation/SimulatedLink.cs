@@ -13,10 +13,15 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
 
     private static readonly TimeSpan ResetInterval = TimeSpan.FromMilliseconds(50);
 
+    private static readonly SearchValues<string> Refusals = SearchValues.Create(
+        ["-NOPERM", "-READONLY", "-OOM", "-MISCONF", "-NOSCRIPT", "-UNBLOCKED force", "-ERR the token",
+            "-TRYAGAIN own"], StringComparison.Ordinal);
+
     private readonly ArrayBufferWriter<byte> _unflushed = new();
     private readonly Queue<byte[]> _flushed = [];
     private readonly CancellationTokenSource _dialing = new();
     private TaskCompletionSource? _resumed;
+    private string _lastReceived = "";
     private bool _isSending;
     private bool _hasOutputEnded;
     private bool _hasInputEnded;
@@ -176,6 +181,7 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
                     continue;
 
                 Trace('<', buffer.AsSpan(0, count));
+                NoteRefusal(buffer.AsSpan(0, count));
                 proxy.Enter(() => Handler.OnReceived(buffer.AsSpan(0, count)));
                 if (_resumed is { } resumed)
                     await resumed.Task.ConfigureAwait(false);
@@ -190,6 +196,16 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
         _hasInputEnded = true;
         proxy.Enter(() => Handler?.OnEnded(failure));
         CloseIfDone(socket);
+    }
+
+    /// <summary>A read may end in the middle of an error's name.</summary>
+    private void NoteRefusal(ReadOnlySpan<byte> bytes)
+    {
+        const int overlap = 16;
+        string text = _lastReceived + System.Text.Encoding.Latin1.GetString(bytes);
+        _lastReceived = text[Math.Max(0, text.Length - overlap)..];
+        if (text.AsSpan().ContainsAny(Refusals))
+            proxy.OnRefusal(Handler!);
     }
 
     private void CloseIfDone(SimulatedSocket socket)

@@ -23,6 +23,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly HashSet<int> _unheard = [];
     private readonly Dictionary<object, SimulatedSocket> _clientsOfSessions = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _moves = [];
+    private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
     private int _balanced;
 
     /// <summary>A proxy for the nodes with these ids, the preferred one first.</summary>
@@ -83,6 +84,10 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     /// <summary>When it has dropped a link to a node that served this client.</summary>
     public IEnumerable<TimeSpan> MovesOf(SimulatedClient client) =>
         _moves.Where(move => move.Client == client.Socket).Select(move => move.At);
+
+    /// <summary>When a node has answered a call of this client with an error that it stores with no token.</summary>
+    public IEnumerable<TimeSpan> RefusalsOf(SimulatedClient client) =>
+        _refusals.Where(refusal => refusal.Client == client.Socket).Select(refusal => refusal.At);
 
     /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
     public void Stall(bool isStalled = true) => _process.IsPaused = isStalled;
@@ -164,11 +169,14 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     public void OnAborted(ILinkHandler? handler)
     {
-        if (handler is NodeLink { Status: not null } link
-            && _clientsOfSessions.TryGetValue(link.Owner, out SimulatedSocket? client))
-        {
+        if (ClientOf(handler) is { } client)
             _moves.Add((client, _cluster.Now));
-        }
+    }
+
+    public void OnRefusal(ILinkHandler handler)
+    {
+        if (ClientOf(handler) is { } client)
+            _refusals.Add((client, _cluster.Now));
     }
 
     ILink IProxyNetwork.Connect(string host, string ip, int port, ILinkHandler handler)
@@ -203,6 +211,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         Log.Add(formatter(state, exception));
         _cluster.Trace($"proxy{Machine.Id} {Log[^1]}");
     }
+
+    private SimulatedSocket? ClientOf(ILinkHandler? handler) =>
+        handler is NodeLink { Status: not null } link ? _clientsOfSessions.GetValueOrDefault(link.Owner) : null;
 
     private void Accept(SimulatedSocket socket) => Enter(() =>
     {

@@ -50,12 +50,18 @@ internal enum Condition
 
     /// <summary>It has just resumed after a pause, or a jump of its clock, of half the retention of tokens.</summary>
     Waking = 1 << 20,
+
+    /// <summary>Of a proxy: it is stalled, or reaches no node of a healthy majority.</summary>
+    NoUsableNode = 1 << 21,
 }
 
 /// <summary>When a node was in which condition.</summary>
 internal sealed class Timeline(SimulatedCluster cluster)
 {
     private readonly Dictionary<Condition, List<(TimeSpan From, TimeSpan To)>> _periods = [];
+
+    /// <summary>Of a proxy: the nodes, whose conditions count as its own.</summary>
+    public IReadOnlyList<SimulatedNode> Sources { get; set; } = [];
 
     /// <summary>Records a condition from now on, by default until the node's next tick.</summary>
     public void Note(Condition condition, bool holds = true, TimeSpan? duration = null)
@@ -75,7 +81,8 @@ internal sealed class Timeline(SimulatedCluster cluster)
     /// <summary>The conditions that held at any time of a period.</summary>
     public Condition During(TimeSpan from, TimeSpan to) => _periods
         .Where(pair => pair.Value.Exists(period => period.From <= to && period.To >= from))
-        .Aggregate(default(Condition), (all, pair) => all | pair.Key);
+        .Aggregate(default(Condition), (all, pair) => all | pair.Key)
+        | Sources.Aggregate(default(Condition), (all, node) => all | node.Past.During(from, to));
 
     public bool Was(Condition any, TimeSpan from, TimeSpan to) => (During(from, to) & any) != 0;
 

@@ -1,6 +1,8 @@
 using System.Text;
 using Raft.Core;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Frontend.Requests;
 using static Raft.Core.Tests.Harness.ExemptionCounts;
@@ -318,6 +320,88 @@ internal static class Exemptions
     /// <summary>A group with a wrong ENTRIESREAD counts more than was added. As in Redis, a replica does not.</summary>
     public static bool ClampedEntriesRead(long read, long added) => Use(read > added);
 
+    // Clients behind a proxy.
+
+    /// <summary>After its outage timeout without a node that serves, a proxy is like a Redis that is down.</summary>
+    /// <remarks>Known limit: if nodes fail again and again, it gives up a connection after a dozen links.</remarks>
+    public static bool ProxyGaveUp(ClientHistory client, TimeSpan at)
+    {
+        TimeSpan began = at - TimeSpan.FromMilliseconds(client.Proxy!.Core.OutageTimeout);
+        return Use((client.Node.Past.Was(Condition.Fault, began, began)
+                || client.Proxy.MovesOf(client.Connection).Count(move => move > began && move <= at) > 12)
+            && client.Node.Past.Was(Condition.NoUsableNode, at - ProxyChecker.LongestPause, at));
+    }
+
+    /// <summary>A command about a node, and a transaction with one or after WATCH, cannot have a token.</summary>
+    public static bool NoTokenAtMove(Operation call) => Use(call.Got("TIMEOUT outcome unknown") && MetFailure(call)
+        && (call.Queued is not { } queued ? call.Command?.Has(CommandFlags.Admin) != false
+                || call.Command.FullName is "script|help" or "script|debug" or "function|help"
+            : call.Watches.Count > 0 || queued.Any(one => one.Command is LocalCommand { Handler: null }
+                || one.Command!.Has(CommandTraits.NodeLocalReply))));
+
+    /// <summary>A command that one node refuses to queue may have been queued, and run, at the node before.</summary>
+    public static bool FailedTransactionAtMove(Operation exec) =>
+        Use(exec is { Name: "exec", Queued: null } && exec.Got("TIMEOUT outcome unknown") && MetFailure(exec));
+
+    /// <summary>A node has refused the resent write, which says nothing about the earlier copy.</summary>
+    public static bool RefusalOfResentWrite(Operation write) => Use(MetFailure(write)
+        && (write.Got("TIMEOUT outcome unknown") || (write.Command is ScriptCommand && write.Got("TRYAGAIN the node")))
+        && write.Client.Proxy!.RefusalsOf(write.Client.Connection)
+            .Any(at => at <= write.EndedAt && write.Client.WasMoved(write.Sent.Time, at)));
+
+    /// <summary>As in Redis, full disks refuse writes at once.</summary>
+    public static bool FullDisksBehindProxy(Operation write) =>
+        Use(write.Got("MISCONF") && write.Met(Condition.Unhealthy));
+
+    /// <summary>Before a proxy closes a connection, it answers all calls up to the last that is in doubt.</summary>
+    public static bool LastWordOfProxy(Operation call) => Use(call.Client is { Proxy: not null } client
+        && call.Answered.Time >= client.EndedAt
+        && call.Later.Prepend(call).Any(one => one.Got("TIMEOUT outcome unknown")));
+
+    /// <summary>A read, or a script that has only read, is not resent if a later write may have run.</summary>
+    public static bool OvertakenReadAtMove(Operation read) => Use(MetFailure(read)
+        && (read.Got("TRYAGAIN the node did not answer, and a later write") ? !LogReplay.Writes(read)
+            : read.Got("TIMEOUT outcome unknown") && (read.Name is "eval" ? !LogReplay.Writes(read)
+                : read.Name is "fcall" && (read.Outcomes.Count == 0 || read.Later.Any(one => one.Name == "function"))))
+        && read.Later.Any(one => one.Command is null or LocalCommand or { MayWrite: true } or { EntersLog: true }));
+
+    /// <summary>Known limit: a resent read runs after the later writes of its pipeline to other keys.</summary>
+    public static bool ReadAfterLaterWrite(Operation read, long index) =>
+        Use(read.WasMoved && (!LogReplay.Writes(read) || read.Outcomes.Count == 0 || read.Name == "xread")
+            && read.Later.Any(write => write.HasWrittenBy(index)));
+
+    /// <summary>The oracle does not know the id with which the proxy has replaced the $.</summary>
+    public static bool StreamReadAtMove(Operation read) =>
+        Use(read is { Name: "xread", Inner.Args: [.., [(byte)'$']], WasMoved: true });
+
+    /// <summary>These enter the log, but a second run changes nothing.</summary>
+    public static bool HarmlessCopy(Operation call) => Use(call is { Name: "xread" or "raft.release", WasMoved: true });
+
+    /// <summary>A transaction without a token may still run at a frozen node, after its client has gone on.</summary>
+    public static bool LateCopyOfUnknown(Operation exec) =>
+        Use(exec.Client.Proxy is not null && exec.Got("TIMEOUT outcome unknown"));
+
+    public static bool WatchLostAtMove(Operation exec) =>
+        Use(exec.Watches.Count > 0 && exec.Client.WasMoved(exec.Watches[0].Sent.Time, exec.EndedAt));
+
+    /// <summary>A subscriber must learn that it may have missed messages.</summary>
+    public static bool SubscriberAtMove(ClientHistory client) =>
+        Use(client.Name[0] == Workload.Subscriber && client.WasMoved(TimeSpan.Zero, client.EndedAt));
+
+    public static bool OldPasswordAtMove(ClientHistory client, RunHistory history) =>
+        Use(history.Login != Swarm.Login && client.WasMoved(TimeSpan.Zero, client.EndedAt)
+            && client.Proxy!.Log.Exists(line => line.Contains("WRONGPASS", StringComparison.Ordinal)));
+
+    /// <summary>The calls after a SELECT that fails at the new node might run in another database.</summary>
+    public static bool FailedSelectAtMove(ClientHistory client) => Use(client.Operations.Exists(one =>
+        one is { Name: "select", Inner.Args: [_, var number], WasMoved: true } && one.EndedAt >= client.EndedAt
+        && Encoding.Latin1.GetString(number) is "-1" or "16" or "99" or "x"));
+
+    /// <summary>The proxy releases tokens with the login of a client, which may have become invalid.</summary>
+    public static bool NoLoginForRelease(Operation write) => Use(write.Client.Proxy!.Log.Exists(line =>
+        line.StartsWith("Cannot release tokens", StringComparison.Ordinal)
+        && line.Contains("WRONGPASS", StringComparison.Ordinal)));
+
     // The simulator of several groups.
 
     /// <summary>Each move may lengthen a time to live by a round trip.</summary>
@@ -330,6 +414,9 @@ internal static class Exemptions
     /// <summary>A retry with a token gets the reply of the first attempt.</summary>
     private static Moment FirstAttempt(Operation request, RunHistory history) => request.Token is null ? request.Sent
         : history.Operations.Where(one => one.Token == request.Token).MinBy(one => one.Sent.Time)!.Sent;
+
+    private static bool MetFailure(Operation call) =>
+        call.WasMoved && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot);
 
     private static bool HasExpired(Operation request) => request.Met(Outage)
         && (request.Met(Condition.Expired) || request.EndedAt - request.Sent.Time >= 2 * Timeout);

@@ -16,12 +16,13 @@ internal sealed class HistoryChecker
     private readonly RunHistory _history;
     private readonly LogReplay _replay;
     private readonly KeyChanges _changes;
+    private readonly ProxyTokens _proxyTokens = new();
 
     private HistoryChecker(RunHistory history, OracleEngine engine)
     {
         _history = history;
         _changes = new KeyChanges(engine);
-        _replay = new LogReplay(history, engine, _changes);
+        _replay = new LogReplay(history, engine, _changes, _proxyTokens);
     }
 
     /// <exception cref="SimulationException">A rule is broken.</exception>
@@ -64,7 +65,17 @@ internal sealed class HistoryChecker
     /// <summary>Whether the entry ran its request, or made it wait.</summary>
     private static bool TookEffect(Operation operation, Outcome outcome) => outcome.Reply is not { } reply
         || (reply.Length > 0 && !Replies.IsRefusal(reply) && !(operation.Name == "exec" && Replies.IsNullArray(reply))
-            && !reply.AsSpan(1).StartsWith(Errors.NoSelectInCluster));
+            && !reply.AsSpan(1).StartsWith(Errors.NoSelectInCluster)
+            && !(operation.Client.Proxy is not null && IsVoidAttempt(operation, reply)));
+
+    /// <summary>
+    /// Behind a proxy, a request can have entries that changed nothing: a wait that has ended with its link, a script
+    /// that was refused its first write, and a transaction whose null reply was stored in another protocol.
+    /// </summary>
+    private static bool IsVoidAttempt(Operation operation, byte[] reply) =>
+        reply.AsSpan().StartsWith("-READONLY"u8)
+        || (reply[0] != '-' && !Replies.HasData(reply)
+            && (operation.Name == "exec" || operation.Command?.Has(CommandFlags.Blocking) == true));
 
     private static bool IsResult(Operation operation) =>
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw)
@@ -92,6 +103,9 @@ internal sealed class HistoryChecker
             CheckCopies(operation);
         }
 
+        foreach (Operation write in _proxyTokens.Unreleased)
+            ProxyChecker.CheckReleased(write);
+
         _history.Clients.ForEach(CheckOrderOfTransactions);
         foreach (IGrouping<string?, Operation> sameToken in _history.Operations
             .Where(operation => operation.Token is not null).GroupBy(operation => operation.Token))
@@ -108,7 +122,7 @@ internal sealed class HistoryChecker
     /// <summary>A write takes effect at most once, and not at all if its reply says so.</summary>
     private static void CheckEffects(Operation operation)
     {
-        if (!LogReplay.Writes(operation) || Exemptions.SharedToken(operation))
+        if (!LogReplay.Writes(operation) || Exemptions.SharedToken(operation) || Exemptions.HarmlessCopy(operation))
             return;
 
         long[] entries = [.. operation.Outcomes.Where(one => TookEffect(operation, one)).Select(one => one.Index)];
@@ -132,8 +146,11 @@ internal sealed class HistoryChecker
         foreach (Operation operation in client.Operations)
         {
             writes = operation.Name != "multi" && (writes || LogReplay.Writes(operation));
-            if (!writes || operation is not { Name: "exec", SharesEntries: false })
+            if (!writes || operation is not { Name: "exec", SharesEntries: false }
+                || Exemptions.LateCopyOfUnknown(operation))
+            {
                 continue;
+            }
 
             Outcome[] effects = [.. operation.Outcomes.Where(one => TookEffect(operation, one))];
             if (effects.Length > 1 || effects.Any(one => one.Index <= previous))
@@ -166,7 +183,8 @@ internal sealed class HistoryChecker
         SimulatedNode[] copies = [.. _history.SyncTimes
             .Where(node => node.Value.Count(syncedAt => syncedAt <= wait.Answered.Time) >= index)
             .Select(node => node.Key)];
-        bool isLocal = copies.Contains(wait.Client.Node);
+        bool isLocal = wait.Client.Proxy is null ? copies.Contains(wait.Client.Node)
+            : copies.Length > 0 && reply.Kind == '*' && Number(reply.Elements[0]) > 0;
         int others = copies.Length - (isLocal ? 1 : 0) + (_history.Features.HasFlag(Features.RedisReplica) ? 1 : 0);
         if (Number(reply.Kind == ':' ? reply : reply.Elements[1]) > others
             || (reply.Kind == '*' && Number(reply.Elements[0]) > 0 && !isLocal))
@@ -197,7 +215,7 @@ internal sealed class HistoryChecker
     /// </summary>
     private void CheckDelivery(Operation waiter)
     {
-        if (waiter is not { Reply: null, SharesEntries: false, Client.Connection.Socket.Peer.EndReadAt: { } leftAt }
+        if (waiter is not { Reply: null, SharesEntries: false, Client.DepartureReadAt: { } leftAt }
             || waiter.Outcomes.Find(one => one.RepliedAt > one.Index && one.Reply is [not (byte)'-', ..] reply
                 && !Replies.IsNullArray(reply)) is not { } served)
         {
@@ -236,7 +254,7 @@ internal sealed class HistoryChecker
             bool MayAbort() => watches.Length < exec.Watches.Count || exec.IsConditional
                 || early.Any(probe => probe.ChangedAt <= end || probe.ExpiresAt <= _replay.LatestTime(exec.Answered))
                 || (watches.Length > 0 && Precedes(exec, GroupVersion.ReplicatedWatches))
-                || Exemptions.AbortAfterSnapshot(exec);
+                || Exemptions.AbortAfterSnapshot(exec) || Exemptions.WatchLostAtMove(exec);
             if (exec.Reply!.IsNull && !MayAbort())
                 throw new SimulationException("needless abort", $"{exec} after {string.Join("; ", exec.Watches)}");
 

@@ -81,6 +81,12 @@ internal sealed class JobChecker : IKeyspaceObserver
 
     private bool WasInTransit(Operation pop, Operation push)
     {
+        if (pop.Client.Proxy is not null)
+        {
+            return Exemptions.JobOfDepartedWorker(pop)
+                || (pop.Name == "eval" && Exemptions.ProxyGaveUp(pop.Client, pop.EndedAt));
+        }
+
         // A command that has blocked takes nothing that is pushed after its node has died, or has seen it leave.
         ClientHistory worker = pop.Client;
         bool wasGone = worker.Connection.Socket!.Peer.EndReadAt < push.Sent.Time || _history.Crashes.Exists(

@@ -17,18 +17,21 @@ namespace Redis.Server.Tests.Simulation;
 /// <remarks>
 /// A write's point is its entry. A read takes the earliest point that fits, which leaves most to later ones.
 /// </remarks>
-internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChanges changes)
+internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChanges changes, ProxyTokens proxyTokens)
 {
     // Milliseconds by which a node's estimate of the leader's clock may lag.
     private const long ClockSlack = 5;
 
     private readonly Dictionary<Operation, long> _points = [];
 
+    // The reads that a proxy has resent, and that have run after a later write of their connection.
+    private readonly List<Operation> _overtaken = [];
+
     /// <summary>Where in the log a request was found to have run.</summary>
     public IReadOnlyDictionary<Operation, long> Points => _points;
 
     /// <summary>The requests that each entry carries, by index.</summary>
-    public Operation?[][] Requests { get; } = Attribute(history);
+    public Operation?[][] Requests { get; } = Attribute(history, proxyTokens);
 
     /// <summary>The latest cluster time that is possible at a moment.</summary>
     public long LatestTime(Moment moment) => WallClock(moment) + history.LeaderSkew.Most + ClockSlack;
@@ -41,6 +44,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         Queue<(long Index, TimeSpan LeftBefore)> checkpoints = new(history.Checkpoints);
         foreach (LogEntry entry in history.Log)
         {
+            proxyTokens.RemoveRepeats(entry.Index, Requests[entry.Index], engine);
             engine.Apply(entry, Requests[entry.Index]);
             changes.OnApplied();
             history.StateRules.ForEach(rule => rule(engine));
@@ -61,6 +65,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             if (entry.Index == history.SettledIndex)
                 CheckAllAnswered();
 
+            _overtaken.RemoveAll(IsExplainedLate);
             while (cursors.TryPeek(out Cursor? cursor, out long due) && due <= entry.Index)
                 cursors.DequeueEnqueue(cursor, Advance(cursor));
         }
@@ -68,7 +73,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private static long WallClock(Moment moment) => (SimulatedTime.Start + moment.Time).ToUnixTimeMilliseconds();
 
-    private static Operation?[][] Attribute(RunHistory history)
+    private static Operation?[][] Attribute(RunHistory history, ProxyTokens tokens)
     {
         Operation?[][] requests = [.. Enumerable.Repeat<Operation?[]>([], history.Log.Count + 1)];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
@@ -83,7 +88,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             for (int ordinal = 0, offset = 0; ordinal < carried.Length; ordinal++)
             {
                 Envelope envelope = new(payload[PipelinePayload.Next(payload, ref offset)]);
-                carried[ordinal] = FindRequest(history, entry, envelope, parser);
+                carried[ordinal] = FindRequest(history, entry, ordinal, envelope, parser, tokens);
                 carried[ordinal]?.Outcomes.Add(new Outcome(entry.Index, ordinal));
             }
         }
@@ -91,14 +96,22 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         return requests;
     }
 
-    private static Operation? FindRequest(RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser)
+    private static Operation? FindRequest(
+        RunHistory history, LogEntry entry, int ordinal, Envelope envelope, RequestParser parser, ProxyTokens tokens)
     {
-        if (envelope.ResumedDeadline != 0 || EntryKeys.OfEntry(envelope.Request, parser) is not { } key)
+        byte[]? token = ProxyTokens.Take(envelope, out ReadOnlySpan<byte> request);
+        if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, hasToken: token is not null)
+            || EntryKeys.OfEntry(request, parser) is not { } key)
+        {
             return null;
+        }
 
         Operation operation =
             history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
+            ?? history.ByEntryKey.GetValueOrDefault(EntryKeys.BeforeResend(request))
+                ?.FindLast(one => one.Sent.Committed < entry.Index && one.WasMoved)
             ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
+        operation = token is null ? operation : tokens.Bind(token, entry.Index, ordinal, operation);
         if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
             && session.Database != envelope.Database)
         {
@@ -126,7 +139,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             Operation operation = operations[cursor.Position];
             if (!operation.NeedsOracle || operation.Session is null || Replies.IsRefusal(reply.Raw)
                 || Replies.IsUnknown(reply.Raw) || (operation.Watches.Count > 0 && reply.IsNull)
-                || IsDeniedByEarlierRights(operation))
+                || IsDeniedByEarlierRights(operation) || Exemptions.StreamReadAtMove(operation))
             {
                 continue;
             }
@@ -137,6 +150,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             Outcome? outcome = FindOutcome(operation, cursor);
             if (outcome is not null || IsExplainedAsRead(operation))
                 _points[operation] = cursor.Point = index;
+            else if (index < operation.Answered.Committed && Exemptions.ReadAfterLaterWrite(operation, index + 1))
+                _overtaken.Add(operation);
             else if (index < operation.Answered.Committed)
                 return index + 1;
             else
@@ -146,6 +161,21 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         }
 
         return long.MaxValue;
+    }
+
+    private bool IsExplainedLate(Operation read)
+    {
+        long index = engine.Last.Index;
+        bool hasEntry = read.Outcomes.Exists(
+            one => one.RepliedAt == index && one.Reply is { } expected && ReplyMatch.Matches(read, expected));
+        if (!hasEntry && !IsExplainedAsRead(read))
+        {
+            return index < read.Answered.Committed ? false
+                : throw new SimulationException("wrong reply", Describe(read, after: read.Sent.Committed));
+        }
+
+        ProxyChecker.CheckOvertakenRead(read, _points[read] = index);
+        return true;
     }
 
     private Outcome? FindOutcome(Operation operation, Cursor after)

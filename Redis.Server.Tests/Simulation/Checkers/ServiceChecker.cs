@@ -11,8 +11,11 @@ internal static class ServiceChecker
         foreach (Operation operation in history.Operations.Where(one => one.Reply is { Kind: '-' }))
             CheckError(operation, history);
 
-        foreach (ClientHistory client in history.Clients.Where(one => one.End is not null))
+        foreach (ClientHistory client in history.Clients.Where(one => one is { End: not null, Proxy: null }))
             CheckEnd(client, history);
+
+        foreach (ClientHistory client in history.Clients.Where(one => one is { End: not null, Proxy: not null }))
+            ProxyChecker.CheckEnd(client, history);
     }
 
     /// <summary>A request that is refused or overdue must not be at a node of a healthy majority.</summary>
@@ -30,7 +33,11 @@ internal static class ServiceChecker
 
     private static void CheckError(Operation operation, RunHistory history)
     {
-        if (Replies.IsUnavailable(operation.Reply!.Raw) || operation.Got("NOCLUSTER") || operation.Got("NOTLEADER"))
+        bool blamesNode =
+            Replies.IsUnavailable(operation.Reply!.Raw) || operation.Got("NOCLUSTER") || operation.Got("NOTLEADER");
+        if (blamesNode && operation.Client.Proxy is not null)
+            ProxyChecker.CheckError(operation, history);
+        else if (blamesNode)
             CheckUnserved(operation, history, operation.Sent.Time, operation.EndedAt);
 
         if (operation.Got("BUSY ") && !operation.MetBusyNode)
@@ -50,6 +57,9 @@ internal static class ServiceChecker
         {
             Fail("needless error", "in a run without that feature");
         }
+
+        if (operation.Client.Proxy is not null)
+            return; // the rules above have left it no timeout but those of the proxy itself
 
         if (operation.MayBlockForever && (operation.Got("TIMEOUT") || operation.Got("CLUSTERDOWN No"))
             && !Exemptions.ErrorOfWait(operation))

@@ -26,6 +26,9 @@ internal sealed class SessionModel(bool isSharded)
         SessionModel model = new(features.HasFlag(Features.Groups));
         foreach (Operation operation in client.Operations.TakeWhile(operation => operation.Reply is not null))
         {
+            if (Exemptions.LastWordOfProxy(operation))
+                return;
+
             operation.Session = model._session;
             model.Take(operation, operation.Reply!);
         }
@@ -99,7 +102,7 @@ internal sealed class SessionModel(bool isSharded)
     {
         if (_isBroken)
         {
-            Expect(exec, reply, "-EXECABORT");
+            Expect(exec, reply, Exemptions.FailedTransactionAtMove(exec) ? "-TIMEOUT" : "-EXECABORT");
             return;
         }
 

@@ -9,24 +9,33 @@ internal sealed class ClientHistory
     private readonly Func<SimulatedNode, Moment> _now;
     private int _answered;
 
-    public ClientHistory(string name, SimulatedNode node, Func<SimulatedNode, Moment> now)
+    public ClientHistory(string name, SimulatedNode node, SimulatedProxy? proxy, Func<SimulatedNode, Moment> now)
     {
-        (Name, Node, _now) = (name, node, now);
-        Connection = node.Connect();
+        (Name, Node, Proxy, _now) = (name, proxy?.Machine ?? node, proxy, now);
+        Connection = Node.Connect();
         Connection.Received = OnReceived;
-        Node server = node.Server;
+        Node? server = proxy is null ? node.Server : null;
         Connection.Ended = () =>
         {
-            ClosedAt = now(node).Time;
-            HasEndedWithNode = node is not { IsUp: true, IsStopping: false } || node.Server != server;
-            End = now(node);
+            ClosedAt = Now.Time;
+            HasEndedWithNode = proxy is null
+                && (node is not { IsUp: true, IsStopping: false } || node.Server != server);
+            End = Now;
         };
     }
 
     /// <summary>The first letter is its role in <see cref="Workload"/>.</summary>
     public string Name { get; }
 
+    /// <summary>Its node, or the machine of its proxy.</summary>
     public SimulatedNode Node { get; }
+
+    public SimulatedProxy? Proxy { get; }
+
+    public Moment Now => _now(Node);
+
+    /// <summary>When its node read the end of its connection; null if it has not, or a proxy is between them.</summary>
+    public TimeSpan? DepartureReadAt => Proxy is null ? Connection.Socket?.Peer.EndReadAt : null;
 
     public SimulatedClient Connection { get; }
 
@@ -90,18 +99,22 @@ internal sealed class ClientHistory
         .TakeWhile(earlier => earlier != request).Reverse().TakeWhile(queued => queued.Name != "exec")
         .Any(queued => queued.MayPop));
 
+    /// <summary>Whether its proxy has dropped the link to its node within a period.</summary>
+    public bool WasMoved(TimeSpan from, TimeSpan to) =>
+        Proxy?.MovesOf(Connection).Any(at => at >= from && at <= to) == true;
+
     public void PauseReading(bool isPaused)
     {
-        ResumedAt = IsReadingPaused && End is null ? _now(Node).Time : ResumedAt;
+        ResumedAt = IsReadingPaused && End is null ? Now.Time : ResumedAt;
         IsReadingPaused = isPaused;
-        ProgressAt = _now(Node).Time;
+        ProgressAt = Now.Time;
         Connection.PauseReading(isPaused);
     }
 
     public void Close()
     {
         HasLeft |= ClosedAt is null;
-        ClosedAt ??= _now(Node).Time;
+        ClosedAt ??= Now.Time;
         Connection.Dispose();
     }
 
@@ -132,11 +145,11 @@ internal sealed class ClientHistory
             Operation operation = Pending
                 ?? throw new SimulationException("extra reply", $"{Name}@n{Node.Id} received {reply} for no request");
             _answered++;
-            (operation.Reply, operation.Answered) = (reply, _now(Node));
+            (operation.Reply, operation.Answered) = (reply, Now);
             ProgressAt = operation.Answered.Time;
-            operation.MetBusyNode = Node.BusyAt >= operation.Sent.Time;
+            operation.MetBusyNode = Node.Past.Sources.Append(Node).Any(node => node.BusyAt >= operation.Sent.Time);
             operation.MayBeCutShort = reply.IsNull && operation.Command?.Has(CommandFlags.Blocking) == true
-                && (MayBeUnblocked || Node.IsStopping || !Node.IsUp);
+                && Proxy is null && (MayBeUnblocked || Node.IsStopping || !Node.IsUp);
             if (Name[0] == Workload.Subscriber && reply.Elements is [_, { AsString: "news" }, _])
                 Subscription = operation;
 

@@ -9,7 +9,7 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>
 /// The clients of a generated run, by name. They send what the schedule says, and record what happens.
 /// </summary>
-internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory history) : IDisposable
+internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory history, ProxySteps proxies) : IDisposable
 {
     private readonly Dictionary<string, ClientHistory> _current = [];
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
@@ -32,10 +32,12 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
     public ClientHistory? Find(string name) => _current.GetValueOrDefault(name);
 
     /// <summary>Replaces the client's connection by a new one.</summary>
-    public ClientHistory Connect(string name, SimulatedNode node)
+    public ClientHistory Connect(string name, SimulatedNode node) => Connect(name, node, proxies.Find(name, node));
+
+    public ClientHistory Connect(string name, SimulatedNode node, SimulatedProxy? proxy)
     {
         Find(name)?.Close();
-        ClientHistory client = _current[name] = new ClientHistory(name, node, Now)
+        ClientHistory client = _current[name] = new ClientHistory(name, node, proxy, proxy is null ? Now : NowAtAnyNode)
         {
             NeedsLogin = history.Features.HasFlag(Features.Password),
         };
@@ -70,6 +72,14 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         cluster.Now, history.Log.Count, node.AppliedIndex,
         node.IsInstallingSnapshot ? -1 : node.ReceivedSnapshots);
 
+    private Moment NowAtAnyNode(SimulatedNode proxy)
+    {
+        Moment[] nodes = [.. cluster.Members.Where(node => node.IsLoaded).Select(Now)];
+        bool isInstalling = cluster.Nodes.Any(node => node.IsInstallingSnapshot);
+        return new Moment(cluster.Now, history.Log.Count, nodes.Select(node => node.Applied).DefaultIfEmpty().Min(),
+            isInstalling ? -1 : cluster.Nodes.Sum(node => node.ReceivedSnapshots));
+    }
+
     private void Send(ClientHistory client, IReadOnlyList<Request> requests)
     {
         if (client.Connection.IsClosed)
@@ -81,9 +91,11 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         {
             if (!StoresLocalReply(client, request) && Record(client, WithSafeTokens(request)) is { } operation)
             {
+                // A proxy may resend a client's own token.
                 if (operation.Token is { } token)
-                    _attempts[token] = _attempts.GetValueOrDefault(token) + 1;
+                    _attempts[token] = _attempts.GetValueOrDefault(token) + (client.Proxy is null ? 1 : 2);
 
+                operation.SharesEntries |= operation.Token is not null && client.Proxy is not null;
                 client.Operations.Add(operation);
                 operation.Request.WriteTo(_segment);
                 operation.EndOffset = client.Connection.Socket!.BytesSent + _segment.Length;
@@ -212,7 +224,7 @@ internal sealed class GeneratedClients(SimulatedCluster cluster, RunHistory hist
         _parser.Parse(frame, out _);
         CommandArgs args = _parser.Args(frame);
         Command? command = Workload.Table.Lookup(args) is { } named && named.Accepts(args.Count) ? named : null;
-        return new Operation(client, request, command, frame, Now(client.Node))
+        return new Operation(client, request, command, frame, client.Now)
         {
             Inner = inner,
             Token = hasToken ? Encoding.Latin1.GetString(request.Args[1]) : null,

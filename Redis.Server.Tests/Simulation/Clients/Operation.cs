@@ -55,8 +55,15 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>Where it ends in the connection's stream.</summary>
     public long EndOffset { get; set; }
 
-    /// <summary>When its node had read all of it; null if it never has.</summary>
-    public TimeSpan? ArrivedAt => client.Connection.Socket?.Peer.ReadAt(EndOffset);
+    /// <summary>When its node had read all of it; null if it never has, or a proxy is between them.</summary>
+    public TimeSpan? ArrivedAt => client.Proxy is null ? client.Connection.Socket?.Peer.ReadAt(EndOffset) : null;
+
+    /// <summary>Whether a proxy has dropped the link to its node while it waited.</summary>
+    public bool WasMoved => client.WasMoved(sent.Time, EndedAt);
+
+    /// <summary>The later requests of its connection that were sent while it waited.</summary>
+    public IEnumerable<Operation> Later =>
+        client.Operations.SkipWhile(one => one != this).Skip(1).TakeWhile(one => one.Sent.Time <= EndedAt);
 
     /// <summary>Whether its reply is the only copy of what it removes. Scripts do not count.</summary>
     public bool MayPop { get; init; }
@@ -114,6 +121,9 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
 
     /// <summary>Whether other requests have the same token, so that an entry may belong to any of them.</summary>
     public bool SharesEntries { get; set; }
+
+    /// <summary>Whether the log has it as a write, up to an index.</summary>
+    public bool HasWrittenBy(long index) => LogReplay.Writes(this) && Outcomes.Exists(one => one.Index <= index);
 
     public bool Met(Condition any) => (Conditions & any) != 0;
 

@@ -5,16 +5,16 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>What an error reply promises.</summary>
 internal static class Replies
 {
-    private static readonly byte[][] Unavailable =
-        Prefixes("CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT", "MISCONF", "HELD");
+    private static readonly byte[][] Unavailable = Prefixes("CLUSTERDOWN", "LOADING", "TRYAGAIN Leader",
+        "TRYAGAIN Too many", "TIMEOUT", "MISCONF", "HELD", "TRYAGAIN the node");
 
     private static readonly byte[][] Refusals = Prefixes(
         "CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT no quorum", "MISCONF", "OOM command",
         "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs",
-        "READONLY", "CROSSSLOT", "TRYAGAIN\r", "HELD", "UNBLOCKED");
+        "READONLY", "CROSSSLOT", "TRYAGAIN\r", "HELD", "UNBLOCKED", "TRYAGAIN the node");
 
-    private static readonly byte[][] Unknown =
-        Prefixes("TIMEOUT not committed", "TIMEOUT no reply", "ERR done in this shard group");
+    private static readonly byte[][] Unknown = Prefixes(
+        "TIMEOUT not committed", "TIMEOUT no reply", "ERR done in this shard group", "TIMEOUT outcome unknown");
 
     /// <summary>
     /// Whether it says that the request had no effect. The error of a command inside a script does not.

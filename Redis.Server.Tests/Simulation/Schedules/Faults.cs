@@ -9,6 +9,8 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     private readonly HashSet<SimulatedNode> _stalled = [];
     private readonly Dictionary<SimulatedNode, string> _soundOptions = [];
 
+    public ProxySteps Proxies { get; } = new(cluster);
+
     /// <summary>Whether a fault has been injected since the last <c>heal</c>.</summary>
     public bool IsAnyActive { get => field || IsChangingMembers || IsStuck; private set; }
 
@@ -121,6 +123,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
 
         cluster.Network.Heal();
         cluster.Store.Heal();
+        Proxies.Heal();
         cluster.NameServers.AreDown = false;
         foreach (SimulatedNode node in cluster.Nodes)
         {
@@ -216,6 +219,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "transfer" => () => operators.Send(NodeOf("leader"), $"RAFT.TRANSFER_LEADER {node.MemberId}"),
             "command" => () => operators.Send(node, CommandOf(words)),
             "add-node" => () => cluster.AddNode().Start(),
+            "proxy" => () => Proxies.Inject(node, words[1..]),
             "remove" => () => Remove(node),
             _ => throw new FormatException($"Not a step: {verb}"),
         };

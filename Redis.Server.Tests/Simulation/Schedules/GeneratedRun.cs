@@ -14,8 +14,9 @@ namespace Redis.Server.Tests.Simulation;
 /// <param name="Failure">Null if every rule held. Lateness during a fault comes after every other failure.</param>
 /// <param name="Unserved">How many got an error or no reply, whether or not a rule allows that.</param>
 /// <param name="IsOnlyLate">Whether the failure is lateness during a fault, and so all other rules held.</param>
+/// <param name="Moves">How many open connections to proxies have lost the link to their node.</param>
 internal sealed record RunResult(
-    long Requests, SimulationException? Failure, int Unserved = 0, bool IsOnlyLate = false);
+    long Requests, SimulationException? Failure, int Unserved = 0, bool IsOnlyLate = false, int Moves = 0);
 
 /// <summary>Runs a schedule on a simulated cluster, ends all faults, and checks what happened.</summary>
 internal sealed class GeneratedRun : IDisposable
@@ -66,8 +67,8 @@ internal sealed class GeneratedRun : IDisposable
         };
         _history = new RunHistory { Features = features, Nodes = _cluster.Nodes };
         _operators = new Operators(_cluster, _history);
-        _clients = new GeneratedClients(_cluster, _history);
         _faults = new Faults(_cluster, _history, _operators);
+        _clients = new GeneratedClients(_cluster, _history, _faults.Proxies);
         _data = new DataFeatures(_cluster, _history, _operators, _faults);
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
         _fatalEntries = new FatalEntries(_cluster, _history, _operators, _faults);
@@ -118,7 +119,8 @@ internal sealed class GeneratedRun : IDisposable
             HistoryChecker.Check(run._history);
             return new RunResult(run._clients.RequestsSent, run._history.Lateness,
                 run._history.Operations.Count(one => one.Reply is null or { Kind: '-' }),
-                IsOnlyLate: run._history.Lateness is not null);
+                IsOnlyLate: run._history.Lateness is not null,
+                Moves: run._history.Clients.Count(one => one.WasMoved(TimeSpan.Zero, one.ClosedAt ?? default)));
         }
         catch (Exception exception)
         {
@@ -143,6 +145,9 @@ internal sealed class GeneratedRun : IDisposable
 
         _procedures.Form();
         _data.Begin(steps);
+        if (_history.Features.HasFlag(Features.Proxy))
+            _faults.Proxies.Start();
+
         _cluster.Scheduler.After(TimeSpan.Zero, null, Monitor);
         _cluster.Scheduler.After(TimeSpan.Zero, null, _fatalEntries.Watch);
         TimeSpan at = TimeSpan.Zero;
@@ -195,7 +200,7 @@ internal sealed class GeneratedRun : IDisposable
         foreach (SimulatedNode node in _cluster.Members)
         {
             string name = $"{Workload.General}-last{node.Id}";
-            ClientHistory client = _clients.Connect(name, node);
+            ClientHistory client = _clients.Connect(name, node, proxy: null);
             _clients.Send(name, [new("DEL", name), new("EXISTS", name)]); // DEL also runs beyond maxmemory
             _cluster.RunUntil(() => client.Pending is null || client.Connection.IsClosed);
             if (client.Operations is not [.., { Reply.Kind: ':' }, { Reply.Kind: ':' }])
@@ -372,6 +377,9 @@ internal sealed class GeneratedRun : IDisposable
                 client.PauseReading(false);
         });
         _data.Finish();
+        if (_faults.Proxies.All.Count > 0)
+            _cluster.RunFor(ProxyChecker.LongestPause); // until they have resent the calls that block
+
         TimeSpan deadline = _cluster.Now + SimulatedCluster.DefaultLimit;
         long committed;
         do
@@ -516,7 +524,11 @@ internal sealed class GeneratedRun : IDisposable
         foreach (SimulatedNode node in _cluster.Nodes)
             node.Past.Note(Condition.Fault, _procedures.Current is not null, 2 * ElectionTimeout);
 
-        foreach (ClientHistory client in _clients.Open)
+        _faults.Proxies.Sample(MonitorInterval);
+        foreach (ClientHistory client in _clients.Open.Where(client => client.Proxy is not null))
+            ProxyChecker.CheckPause(client, _history, now);
+
+        foreach (ClientHistory client in _clients.Open.Where(client => client.Proxy is null))
         {
             CheckContact(client);
             if (client.Pending is not { MayBlockForever: false } pending

@@ -37,6 +37,7 @@ internal enum Episode
     JobsInSnapshot,
     Limp,
     ElectOnSlowDisks,
+    FailBehindProxy,
 }
 
 /// <summary>What FsCheck decides about a schedule.</summary>
@@ -53,7 +54,7 @@ internal sealed record ScheduleShape(
     // Features bring these episodes themselves.
     private static readonly Episode[] Drawn =
     [
-        .. Enum.GetValues<Episode>().Except([Episode.RollingRestart, Episode.Administer]),
+        .. Enum.GetValues<Episode>().Except([Episode.RollingRestart, Episode.Administer, Episode.FailBehindProxy]),
         Episode.LoseLeader, Episode.InstallSnapshot,
     ];
 

@@ -7,6 +7,9 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class ServerScheduleGenerator
 {
+    /// <summary>Every fourth seed has proxies, apart from the first ones, which tests and planted bugs use.</summary>
+    public const int FirstProxySeed = 1000, ProxySeedStep = 4;
+
     private const int Millisecond = 1000;
     private const int Election = 200 * Millisecond;
 
@@ -14,6 +17,7 @@ internal sealed class ServerScheduleGenerator
     [
         (Features.RollingRestarts, Episode.RollingRestart), (Features.Administration, Episode.Administer),
         (Features.Replacements, Episode.ReplaceNode),
+        (Features.Proxy, Episode.FailBehindProxy), (Features.Proxy, Episode.FailBehindProxy),
     ];
 
     private readonly ScheduleShape _shape;
@@ -43,7 +47,12 @@ internal sealed class ServerScheduleGenerator
             _clients.AddRange($"{Workload.Subscriber}1", $"{Workload.Tracker}1");
     }
 
-    public static ServerSchedule Generate(int seed) => Generate(ScheduleShape.Of(seed));
+    public static ServerSchedule Generate(int seed)
+    {
+        var shape = ScheduleShape.Of(seed);
+        bool hasProxies = seed >= FirstProxySeed && seed % ProxySeedStep == 0;
+        return Generate(hasProxies ? shape with { Features = shape.Features | Features.Proxy } : shape);
+    }
 
     public static ServerSchedule Generate(int seed, Features features) =>
         Generate(ScheduleShape.Of(seed) with { Features = features });
@@ -121,6 +130,7 @@ internal sealed class ServerScheduleGenerator
         Episode.Limp => Limp,
         Episode.ElectOnSlowDisks => ElectOnSlowDisks,
         Episode.LoseMajority => LoseMajority,
+        Episode.FailBehindProxy => FailBehindProxy,
         Episode.Disks => Disks,
         Episode.Restart => Restart,
         Episode.Links => Links,
@@ -363,6 +373,26 @@ internal sealed class ServerScheduleGenerator
             Add(Crash(victim));
             Add($"start {victim}");
             Traffic(_random.Next(12 * Election), 15);
+        }
+    }
+
+    /// <summary>Nodes or the links to them fail under traffic, often just after they have lost replies.</summary>
+    private void FailBehindProxy()
+    {
+        for (int count = _random.Next(1, 4); count > 0; count--)
+        {
+            string victim = AnyNode(), proxy = $"proxy {victim}";
+            if (_random.Next(2) == 0)
+                Add($"{proxy} {Pick("cut-replies", "cut-replies", "hold")}");
+
+            Traffic(_random.Next(30 * Millisecond), 30);
+            Add(Pick($"{proxy} reset", $"{proxy} reset", $"{proxy} close", $"{proxy} cut", $"{proxy} stall",
+                $"{proxy} skew {Pick(-3600, -5, 5)}", Crash(victim), $"pause {victim}", $"stop {victim}"));
+
+            // The proxy leaves a silent node after six election timeouts, and must have done so after fifteen.
+            Traffic(Pick(1, 9, 9, 20) * Election, 30);
+            Add("heal");
+            Traffic(_random.Next(Election), 10);
         }
     }
 

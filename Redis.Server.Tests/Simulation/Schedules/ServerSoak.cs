@@ -13,7 +13,7 @@ internal static class ServerSoak
     /// Runs seeds on all processors until the soak is over or so many have failed. The soak passes if none has failed,
     /// and at most one percent were late during a fault.
     /// </summary>
-    public static bool Run(int firstSeed, SoakLength length, int mostFailures, TextWriter output)
+    public static bool Run(int firstSeed, SoakLength length, int mostFailures, TextWriter output, int step = 1)
     {
         Stopwatch watch = Stopwatch.StartNew();
         TimeSpan before = Environment.CpuUsage.TotalTime;
@@ -33,7 +33,7 @@ internal static class ServerSoak
             while (!length.IsOver(watch.Elapsed, Volatile.Read(ref seeds))
                 && Volatile.Read(ref failures) < mostFailures)
             {
-                int seed = firstSeed + Interlocked.Increment(ref seeds) - 1;
+                int seed = firstSeed + (step * (Interlocked.Increment(ref seeds) - 1));
                 ServerSchedule schedule = ServerScheduleGenerator.Generate(seed);
                 RunResult result = GeneratedRun.Run(schedule);
                 Interlocked.Add(ref requests, result.Requests);

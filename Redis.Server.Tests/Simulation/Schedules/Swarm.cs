@@ -104,6 +104,9 @@ internal enum Features
     ChangeStream = 1 << 29,
 
     All = (2 * ChangeStream) - 1,
+
+    /// <summary>Most clients use a proxy. It rules out other features, so it is not among <see cref="All"/>.</summary>
+    Proxy = 1 << 30,
 }
 
 /// <summary>Configures a cluster for the features of a run.</summary>
@@ -146,12 +149,21 @@ internal static class Swarm
     ], row => row.Split(' '));
 
     /// <summary>Each feature of <see cref="Features"/> alone.</summary>
-    public static IEnumerable<Features> Each => Enum.GetValues<Features>().Except([Features.None, Features.All]);
+    public static IEnumerable<Features> Each =>
+        Enum.GetValues<Features>().Except([Features.None, Features.All, Features.Proxy]);
 
-    /// <summary>Leaves out what the simulated operators can do only with a single group.</summary>
-    public static Features Supported(Features features) => !features.HasFlag(Features.Groups) ? features : features
-        & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements
-            | Features.ChangeStream | Features.LittleMemory | Features.FatalEntries);
+    /// <summary>Leaves out the features that another one rules out.</summary>
+    public static Features Supported(Features features)
+    {
+        // The proxy's promise is for one group of the present version, whose tokens last for minutes.
+        if (features.HasFlag(Features.Proxy))
+            return features & ~(Features.Groups | Features.Upgrade | Features.TokenExpiry);
+
+        // The simulated operators can do these only with a single group.
+        return !features.HasFlag(Features.Groups) ? features : features
+            & ~(Features.Names | Features.Recovery | Features.NodeUser | Features.Rotation | Features.Replacements
+                | Features.ChangeStream | Features.LittleMemory | Features.FatalEntries);
+    }
 
     /// <summary>The name of one of <see cref="Options"/>, a blank and a value.</summary>
     public static string DrawOption(Random random)

@@ -1,0 +1,82 @@
+using System.Text;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Values;
+using Redis.Server.Protocol;
+
+namespace Redis.Server.Tests.Simulation;
+
+/// <summary>
+/// The tokens that proxies have given to requests, as the log shows them. An entry with such a token is known by the
+/// request inside it, and is that request's execution unless the oracle already has the token's reply.
+/// </summary>
+internal sealed class ProxyTokens
+{
+    // Generated clients have shorter tokens.
+    private const int Length = 24;
+
+    private readonly Dictionary<string, Operation> _requests = [];
+    private readonly Dictionary<(long Index, int Ordinal), byte[]> _carried = [];
+    private readonly HashSet<string> _released = [];
+
+    public IEnumerable<Operation> Unreleased =>
+        _requests.Where(pair => !_released.Contains(pair.Key)).Select(pair => pair.Value);
+
+    /// <summary>Removes a proxy's token from a request, and returns it; null if it has none.</summary>
+    public static byte[]? Take(Envelope envelope, out ReadOnlySpan<byte> request)
+    {
+        request = envelope.Request;
+        if (envelope.Token.Length == Length)
+            return envelope.Token.ToArray();
+
+        if (!Begins(request, "RAFT.ONCE", out List<byte[]> words))
+            return null;
+
+        int start = 2;
+        while (Ascii.EqualsIgnoreCase(words[start], "raft"u8))
+            start++;
+
+        using RespWriter writer = new();
+        new Request([.. words[start..]]).WriteTo(writer);
+        request = writer.Written.ToArray();
+        return words[1];
+    }
+
+    /// <summary>Whether a proxy has made the request itself: a release, or the check that follows a script.</summary>
+    public bool TakeRelease(ReadOnlySpan<byte> request, bool hasToken)
+    {
+        if (!Begins(request, "RAFT.RELEASE", out List<byte[]> words))
+            return hasToken && words is [var name, ..] && Ascii.Equals(name, "RAFT.RELEASE"u8);
+
+        _released.UnionWith(words.Select(Encoding.Latin1.GetString));
+        return true;
+    }
+
+    /// <summary>A late copy belongs to the same request, even if its client has sent the same bytes again.</summary>
+    public Operation Bind(byte[] token, long index, int ordinal, Operation candidate)
+    {
+        _carried[(index, ordinal)] = token;
+        string name = Encoding.Latin1.GetString(token);
+        _requests.TryAdd(name, candidate);
+        return _requests[name];
+    }
+
+    /// <summary>Before an entry is applied, takes those requests out of it that will only get a stored reply.</summary>
+    public void RemoveRepeats(long index, Operation?[] requests, OracleEngine engine)
+    {
+        for (int ordinal = 0; ordinal < requests.Length; ordinal++)
+        {
+            if (_carried.TryGetValue((index, ordinal), out byte[]? token)
+                && engine.Context.Databases.StoredReplies.TryFind(token, SipHash.Hash(token), engine.Time, out _))
+            {
+                requests[ordinal]!.Outcomes.RemoveAll(one => one.Index == index && one.Ordinal == ordinal);
+                requests[ordinal] = null;
+            }
+        }
+    }
+
+    private static bool Begins(ReadOnlySpan<byte> request, string command, out List<byte[]> words)
+    {
+        words = request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
+        return words is [var name, { Length: Length }, ..] && Ascii.Equals(name, command);
+    }
+}
