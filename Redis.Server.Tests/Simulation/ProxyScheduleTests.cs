@@ -42,8 +42,8 @@ public sealed class ProxyScheduleTests
         Moment, LoseReplies, "send g4\tRPUSH jobs:all <1>", Moment, failure, "send g4\tRPUSH jobs:all <2>", Move);
 
     [Test]
-    public void ACopyThatArrivesLate_DoesNotRun() =>
-        Check("proxy 2 hold", "send g1\tINCRBY n1 1", Move, "heal", Moment, "send g1\tGET n1");
+    public void ACopyThatArrivesLate_DoesNotRun() => Check("proxy 2 hold", "send g1\tINCRBY n1 1", Move,
+        "run 10000", "heal", Moment, "send g1\tGET n1"); // between two attempts to reset the old link
 
     [Test]
     public void AResentRead_DoesNotSeeALaterWriteOfItsKey() => Check("send g1\tRPUSH q1 a", Moment, LoseReplies,

@@ -253,7 +253,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
         // The request cannot wait any longer, so it expires whatever the event was. A request's GiveUp, unlike the
         // connection's, records and returns what the outage rules decide for it.
-        bool needsReply = isTooLateForBusy && !Requests.WantsNoReply;
+        // A proxy would take the error for the script's own, whereas it resends the request after a close.
+        bool needsReply = isTooLateForBusy && !Requests.WantsNoReply && !Requests.Lifecycle.IsBehindProxy;
         if (needsReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
             connection.Output.Append(Refusal.InDoubt.Reply);
 
