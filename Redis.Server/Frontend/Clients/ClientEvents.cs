@@ -38,8 +38,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         freezes.Resumed += OnResumed;
         freezes.Awake += () =>
         {
+            // Behind input that is not parsed yet, more may still lie in the buffers of both kernels.
+            const long KernelBuffers = 16 << 20;
             foreach (ClientConnection client in clients.InAnyOrder)
-                client.OutdatedInputEnd = client.Socket.BytesReceived;
+                client.OutdatedInputEnd = client.Socket.BytesReceived + (client.Socket.Length > 0 ? KernelBuffers : 0);
         };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
         FollowNotificationOption();
