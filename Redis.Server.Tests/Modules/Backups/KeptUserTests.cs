@@ -67,6 +67,43 @@ internal sealed class KeptUserTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    public void ADeletionThatARewriteHasPutIntoTheFile_IsNamed()
+    {
+        Start("user app on >old ~* +@read\n");
+        BackUp();
+        Administer("ACL DELUSER app");
+        Administer("CONFIG REWRITE");
+        Cluster[1].Restart();
+        Cluster.RunFor(2000);
+
+        Assert.That(Restore().Single(), Does.Contain("'app' deleted"));
+    }
+
+    [Test]
+    public void ADryRun_AtANodeWithoutAGroup_WarnsOfNothing()
+    {
+        Start(Lines);
+        BackUp();
+        Cluster.Dispose();
+        Cluster = new SimulatedCluster(new ClusterSettings
+        {
+            Nodes = 1,
+            Formation = Formation.ByHand,
+            Options = "--requirepass old",
+        });
+        Cluster[1].Start();
+        Cluster.RunFor(500);
+        Assert.That(Cluster[1].IsUninitialized);
+
+        using SimulatedTools tools = new(Cluster);
+        using StringWriter output = new();
+        string[] arguments = [Cluster[1].Address, "--from", _directory.Path, "--password", "old", "--dry-run"];
+        tools.Start(() => Tool.Run("restore", arguments, output));
+        tools.Wait();
+        Assert.That($"{output}", Is.Not.Empty.And.Not.Contain("WARNING"));
+    }
+
+    [Test]
     public void ADefaultUserThatWouldLockTheNodesOut_IsNamed()
     {
         Start("");

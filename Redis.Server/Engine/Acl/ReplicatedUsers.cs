@@ -294,6 +294,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             KeptPart? part = (saved, next) switch
             {
                 _ when keepsDefault && name == AclUser.DefaultName => KeptPart.LoginOfNodes,
+                (null, null) when _users[name] is { IsTombstone: true, HidesLocal: true } => KeptPart.Deletion,
                 (null, null) => KeptPart.Line,
                 (not { IsTombstone: true }, { IsTombstone: true }) => KeptPart.Deletion,
                 (null, _) => KeptPart.Rules,

@@ -18,6 +18,9 @@ internal static class LoginRefusal
         if (!IsLoginError(reply))
             return reply;
 
+        if (reply.StartsWith("WRONGPASS", StringComparison.Ordinal))
+            return $"{reply.TrimEnd('.')}: {SameLogin}, or put the present requirepass into this node's configuration";
+
         // A node gets NOAUTH only if it has sent no login.
         return reply.StartsWith("NOAUTH", StringComparison.Ordinal)
             ? $"{reply.TrimEnd('.')}: this node has no password to log in with. Put requirepass or "

@@ -42,6 +42,9 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
             return;
 
         using RestoreTarget target = new(request.Access, new MappedGroup("", [.. nodes.Select(one => ("", one))], []));
+        if (target.HasNoGroup())
+            return; // it has no stored users that could stay
+
         if (target.ListUsers() is { } users)
             WarnOfUsers([target], users);
         else

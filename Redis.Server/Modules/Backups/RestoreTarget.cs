@@ -68,6 +68,8 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
         TryCall(["RAFT.ACCESS", "RESTORE", .. exported.Select(text => ByteText.Decode(text))])
             ?.Items.Select(line => line.Text).ToArray();
 
+    public bool HasNoGroup() => TryCall("INFO", "raft") is { } info && new RaftInfo(info.Text).IsUninitialized;
+
     /// <summary>Whether the group's version lets a restore keep present passwords; null if it does not say.</summary>
     public bool? KeepsPasswords() => TryCall("INFO", "raft") is { } info
         ? new RaftInfo(info.Text).Number("raft_group_version") >= GroupVersion.RetiredPasswords : null;
