@@ -50,6 +50,14 @@ public sealed class ProxyScheduleTests
         "send g1\tLRANGE q1 0 -1\tDEL q1", Moment, "crash 2 Killed", Move);
 
     [Test]
+    public void AWriteAfterATransactionThatSelects_RunsInThatDatabase() => Check("send g1\tGET n1", Moment, LoseReplies,
+        "send g1\tMULTI\tEXISTS txn:1\tGET n1\tSELECT 1\tEXEC\tINCRBY n1 1", Moment, "crash 2 Killed", Move);
+
+    [Test]
+    public void AFailedTransactionBeforeAWriteOfItsKey_IsAborted() => Check("send g1\tGET n1", Moment, LoseReplies,
+        "send g1\tMULTI\tEXISTS txn:1\tGET n1\tGET\tEXEC\tINCRBY n1 1", Moment, "crash 2 Killed", Move);
+
+    [Test]
     public void ATransactionWhoseWatchWasLost_DoesNotRun() => Check("send g1\tWATCH w1", Moment, "send g4\tSET w1 a",
         Moment, "crash 2 Killed", Move, "send g1\tMULTI\tEXISTS txn:1\tSET w1 b\tEXEC");
 

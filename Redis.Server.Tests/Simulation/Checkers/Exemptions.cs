@@ -327,7 +327,8 @@ internal static class Exemptions
     public static bool ProxyGaveUp(ClientHistory client, TimeSpan at)
     {
         TimeSpan began = at - TimeSpan.FromMilliseconds(client.Proxy!.Core.OutageTimeout);
-        return Use((client.Node.Past.Was(Condition.Fault, began, began)
+        TimeSpan nextProbe = began + TimeSpan.FromSeconds(1); // it counts from the last answer of a node
+        return Use((client.Node.Past.Was(Condition.Fault, began, nextProbe)
                 || client.Proxy.MovesOf(client.Connection).Count(move => move > began && move <= at) > 12)
             && client.Node.Past.Was(Condition.NoUsableNode, at - ProxyChecker.LongestPause, at));
     }
@@ -343,11 +344,16 @@ internal static class Exemptions
     public static bool FailedTransactionAtMove(Operation exec) =>
         Use(exec is { Name: "exec", Queued: null } && exec.Got("TIMEOUT outcome unknown") && MetFailure(exec));
 
-    /// <summary>A node has refused the resent write, which says nothing about the earlier copy.</summary>
-    public static bool RefusalOfResentWrite(Operation write) => Use(MetFailure(write)
-        && (write.Got("TIMEOUT outcome unknown") || (write.Command is ScriptCommand && write.Got("TRYAGAIN the node")))
-        && write.Client.Proxy!.RefusalsOf(write.Client.Connection)
-            .Any(at => at <= write.EndedAt && write.Client.WasMoved(write.Sent.Time, at)));
+    /// <summary>
+    /// A node has refused the resent write, which says nothing about the earlier copy. Besides a failure, the deletion
+    /// of its user ends a link.
+    /// </summary>
+    public static bool RefusalOfResentWrite(Operation write, RunHistory history) =>
+        Use((MetFailure(write) || (write.WasMoved && MetDeletionOfUser(write, history)))
+            && (write.Got("TIMEOUT outcome unknown")
+                || (write.Command is ScriptCommand && write.Got("TRYAGAIN the node")))
+            && write.Client.Proxy!.RefusalsOf(write.Client.Connection)
+                .Any(at => at <= write.EndedAt && write.Client.WasMoved(write.Sent.Time, at)));
 
     /// <summary>As in Redis, full disks refuse writes at once.</summary>
     public static bool FullDisksBehindProxy(Operation write) =>
@@ -360,7 +366,8 @@ internal static class Exemptions
 
     /// <summary>A read, or a script that has only read, is not resent if a later write may have run.</summary>
     public static bool OvertakenReadAtMove(Operation read) => Use(MetFailure(read)
-        && (read.Got("TRYAGAIN the node did not answer, and a later write") ? !LogReplay.Writes(read)
+        && (read.Got("TRYAGAIN the node did not answer, and a later write")
+            ? !LogReplay.Writes(read) || read.Name == "xread"
             : read.Got("TIMEOUT outcome unknown") && (read.Name is "eval" ? !LogReplay.Writes(read)
                 : read.Name is "fcall" && (read.Outcomes.Count == 0 || read.Later.Any(one => one.Name == "function"))))
         && read.Later.Any(one => one.Command is null or LocalCommand or { MayWrite: true } or { EntersLog: true }));
@@ -369,6 +376,12 @@ internal static class Exemptions
     public static bool ReadAfterLaterWrite(Operation read, long index) =>
         Use(read.WasMoved && (!LogReplay.Writes(read) || read.Outcomes.Count == 0 || read.Name == "xread")
             && read.Later.Any(write => write.HasWrittenBy(index)));
+
+    /// <summary>Known limit: a write whose error was lost with its node may succeed after later writes.</summary>
+    public static bool WriteAfterLostError(Operation write, long index) =>
+        Use(write is { WasMoved: true, Outcomes: [{ Reply: { } first }, _, ..] }
+            && (first.AsSpan().StartsWith("-OOM"u8) || first.AsSpan().StartsWith("-NOSCRIPT"u8))
+            && write.Later.Any(later => later.HasWrittenBy(index)));
 
     /// <summary>The oracle does not know the id with which the proxy has replaced the $.</summary>
     public static bool StreamReadAtMove(Operation read) =>
@@ -414,6 +427,11 @@ internal static class Exemptions
     /// <summary>A retry with a token gets the reply of the first attempt.</summary>
     private static Moment FirstAttempt(Operation request, RunHistory history) => request.Token is null ? request.Sent
         : history.Operations.Where(one => one.Token == request.Token).MinBy(one => one.Sent.Time)!.Sent;
+
+    private static bool MetDeletionOfUser(Operation call, RunHistory history) =>
+        call.Client.Name[0] == Workload.Restricted && history.Operations.Any(one =>
+            one.Command?.FullName == "acl|deluser" && one.Sent.Time < call.EndedAt
+            && (one.Reply is not { Kind: ':' } || one.Answered.Committed > call.Sent.Applied));
 
     private static bool MetFailure(Operation call) =>
         call.WasMoved && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot);

@@ -3,6 +3,7 @@ using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Scripting;
 using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Tests.Simulation;
@@ -74,6 +75,7 @@ internal sealed class HistoryChecker
     /// </summary>
     private static bool IsVoidAttempt(Operation operation, byte[] reply) =>
         reply.AsSpan().StartsWith("-READONLY"u8)
+        || (operation.Command is ScriptCommand && reply.AsSpan().StartsWith("-OOM"u8))
         || (reply[0] != '-' && !Replies.HasData(reply)
             && (operation.Name == "exec" || operation.Command?.Has(CommandFlags.Blocking) == true));
 

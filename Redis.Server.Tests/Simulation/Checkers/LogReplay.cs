@@ -110,6 +110,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
             ?? history.ByEntryKey.GetValueOrDefault(EntryKeys.BeforeResend(request))
                 ?.FindLast(one => one.Sent.Committed < entry.Index && one.WasMoved)
+            ?? ProxyTokens.FindFilteredRelease(history, request, entry.Index)
             ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
         operation = token is null ? operation : tokens.Bind(token, entry.Index, ordinal, operation);
         if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
@@ -150,7 +151,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             Outcome? outcome = FindOutcome(operation, cursor);
             if (outcome is not null || IsExplainedAsRead(operation))
                 _points[operation] = cursor.Point = index;
-            else if (index < operation.Answered.Committed && Exemptions.ReadAfterLaterWrite(operation, index + 1))
+            else if (index < operation.Answered.Committed && MayRunLate(operation, index + 1))
                 _overtaken.Add(operation);
             else if (index < operation.Answered.Committed)
                 return index + 1;
@@ -163,6 +164,9 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         return long.MaxValue;
     }
 
+    private static bool MayRunLate(Operation operation, long index) =>
+        Exemptions.ReadAfterLaterWrite(operation, index) || Exemptions.WriteAfterLostError(operation, index);
+
     private bool IsExplainedLate(Operation read)
     {
         long index = engine.Last.Index;
@@ -174,7 +178,10 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
                 : throw new SimulationException("wrong reply", Describe(read, after: read.Sent.Committed));
         }
 
-        ProxyChecker.CheckOvertakenRead(read, _points[read] = index);
+        _points[read] = index;
+        if (!Exemptions.WriteAfterLostError(read, index))
+            ProxyChecker.CheckOvertakenRead(read, index);
+
         return true;
     }
 

@@ -16,7 +16,7 @@ internal static class ProxyChecker
     {
         if (!(Exemptions.ProxyGaveUp(call.Client, call.EndedAt) || Exemptions.NoTokenAtMove(call)
             || Exemptions.OvertakenReadAtMove(call) || Exemptions.FailedTransactionAtMove(call)
-            || Exemptions.RefusalOfResentWrite(call) || Exemptions.FullDisksBehindProxy(call)
+            || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call)
             || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)))
         {
             throw new SimulationException("not served", $"{call} behind a proxy ({call.Conditions})");

@@ -41,6 +41,15 @@ internal sealed class ProxyTokens
         return words[1];
     }
 
+    /// <summary>In a client's RAFT.RELEASE, a proxy blanks the tokens that it has resent.</summary>
+    public static Operation? FindFilteredRelease(RunHistory history, ReadOnlySpan<byte> request, long index)
+    {
+        List<byte[]> words = request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
+        return history.Operations.LastOrDefault(one => one is { Name: "raft.release", Client.Proxy: not null }
+            && one.Sent.Committed < index && one.Inner.Args.Length == words.Count
+            && words.Zip(one.Inner.Args).All(pair => pair.First is [] || pair.First.SequenceEqual(pair.Second)));
+    }
+
     /// <summary>Whether a proxy has made the request itself: a release, or the check that follows a script.</summary>
     public bool TakeRelease(ReadOnlySpan<byte> request, bool hasToken)
     {

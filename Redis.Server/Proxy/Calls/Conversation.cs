@@ -376,7 +376,7 @@ internal sealed class Conversation(ProxyCore core, ILink client)
 
     /// <summary>
     /// Whether later calls wait for the reply. A node would not run them before a login or a blocking command has ended
-    /// either, so they need not be in doubt. Resent calls must not run in another database, or outside a transaction.
+    /// either, so they need not be in doubt. No copy of a call may run in another database, or outside its transaction.
     /// </summary>
     private bool DecidesLaterCalls(in Call call) => call.Verb switch
     {
@@ -384,8 +384,20 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         _ when call.IsQueued => false,
         Verb.Auth or Verb.Hello or Verb.Reset => true,
         Verb.Select => call.Copies > 0,
+        Verb.Exec => HasQueuedSelect(_sent - 1),
         _ => call.Blocks,
     };
+
+    private bool HasQueuedSelect(long exec)
+    {
+        for (long number = exec - 1; number >= Calls.First && Calls[number].IsQueued; number--)
+        {
+            if (Calls[number].Verb == Verb.Select)
+                return true;
+        }
+
+        return false;
+    }
 
     /// <summary>Handles one of a call's replies other than the last.</summary>
     private void OnEarlierReply(ref Call call, ReadOnlySpan<byte> reply)
@@ -489,8 +501,8 @@ internal sealed class Conversation(ProxyCore core, ILink client)
             DissolveTransaction(number);
         else if (call.IsQueued && call.Row.Verb is not (Verb.Multi or Verb.Watch))
             call.Substitute = Frames.Invalid; // the client was told that the transaction fails, so it must at any node
-        else if (call is { Verb: Verb.Exec, Answer: [not (byte)'-', ..] } && HasRefusedCommand(number))
-            call.Answer = null; // as in Redis, EXECABORT comes before the null reply for a lost WATCH
+        else if (call.Verb == Verb.Exec && call.Answer != Frames.OutcomeUnknown && HasRefusedCommand(number))
+            call.Answer = null; // as in Redis, EXECABORT comes before any other reason why a transaction does not run
     }
 
     private bool HasRefusedCommand(long exec)
