@@ -334,22 +334,21 @@ internal static class Exemptions
     }
 
     /// <summary>A command about a node, and a transaction with one or after WATCH, cannot have a token.</summary>
-    public static bool NoTokenAtMove(Operation call) => Use(call.Got("TIMEOUT outcome unknown") && MetFailure(call)
+    public static bool NoTokenAtMove(Operation call, RunHistory history) => Use(MetFailure(call, history)
+        && call.Got("TIMEOUT outcome unknown")
         && (call.Queued is not { } queued ? call.Command?.Has(CommandFlags.Admin) != false
                 || call.Command.FullName is "script|help" or "script|debug" or "function|help"
             : call.Watches.Count > 0 || queued.Any(one => one.Command is LocalCommand { Handler: null }
                 || one.Command!.Has(CommandTraits.NodeLocalReply))));
 
     /// <summary>A command that one node refuses to queue may have been queued, and run, at the node before.</summary>
-    public static bool FailedTransactionAtMove(Operation exec) =>
-        Use(exec is { Name: "exec", Queued: null } && exec.Got("TIMEOUT outcome unknown") && MetFailure(exec));
+    public static bool FailedTransactionAtMove(Operation exec, RunHistory history) =>
+        Use(exec is { Name: "exec", Queued: null } && exec.Got("TIMEOUT outcome unknown")
+            && MetFailure(exec, history));
 
-    /// <summary>
-    /// A node has refused the resent write, which says nothing about the earlier copy. Besides a failure, the deletion
-    /// of its user ends a link.
-    /// </summary>
+    /// <summary>A node has refused the resent write, which says nothing about the earlier copy.</summary>
     public static bool RefusalOfResentWrite(Operation write, RunHistory history) =>
-        Use((MetFailure(write) || (write.WasMoved && MetDeletionOfUser(write, history)))
+        Use(MetFailure(write, history)
             && (write.Got("TIMEOUT outcome unknown")
                 || (write.Command is ScriptCommand && write.Got("TRYAGAIN the node")))
             && write.Client.Proxy!.RefusalsOf(write.Client.Connection)
@@ -365,7 +364,7 @@ internal static class Exemptions
         && call.Later.Prepend(call).Any(one => one.Got("TIMEOUT outcome unknown")));
 
     /// <summary>A read, or a script that has only read, is not resent if a later write may have run.</summary>
-    public static bool OvertakenReadAtMove(Operation read) => Use(MetFailure(read)
+    public static bool OvertakenReadAtMove(Operation read, RunHistory history) => Use(MetFailure(read, history)
         && (read.Got("TRYAGAIN the node did not answer, and a later write")
             ? !LogReplay.Writes(read) || read.Name == "xread"
             : read.Got("TIMEOUT outcome unknown") && (read.Name is "eval" ? !LogReplay.Writes(read)
@@ -378,10 +377,11 @@ internal static class Exemptions
             && read.Later.Any(write => write.HasWrittenBy(index)));
 
     /// <summary>Known limit: a write whose error was lost with its node may succeed after later writes.</summary>
-    public static bool WriteAfterLostError(Operation write, long index) =>
-        Use(write is { WasMoved: true, Outcomes: [{ Reply: { } first }, _, ..] }
-            && (first.AsSpan().StartsWith("-OOM"u8) || first.AsSpan().StartsWith("-NOSCRIPT"u8))
-            && write.Later.Any(later => later.HasWrittenBy(index)));
+    public static bool WriteAfterLostError(Operation write, long index, RunHistory history) =>
+        Use(write.WasMoved && LogReplay.Writes(write) && write.Later.Any(later => later.HasWrittenBy(index))
+            && (MetChangeOfUser(write, "acl|setuser", history) // NOPERM leaves no entry
+                || (write.Outcomes is [{ Reply: { } first }, _, ..]
+                    && Encoding.Latin1.GetString(first).Split(' ')[0] is "-OOM" or "-NOSCRIPT" or "-READONLY")));
 
     /// <summary>The oracle does not know the id with which the proxy has replaced the $.</summary>
     public static bool StreamReadAtMove(Operation read) =>
@@ -428,13 +428,15 @@ internal static class Exemptions
     private static Moment FirstAttempt(Operation request, RunHistory history) => request.Token is null ? request.Sent
         : history.Operations.Where(one => one.Token == request.Token).MinBy(one => one.Sent.Time)!.Sent;
 
-    private static bool MetDeletionOfUser(Operation call, RunHistory history) =>
+    private static bool MetChangeOfUser(Operation call, string command, RunHistory history) =>
         call.Client.Name[0] == Workload.Restricted && history.Operations.Any(one =>
-            one.Command?.FullName == "acl|deluser" && one.Sent.Time < call.EndedAt
-            && (one.Reply is not { Kind: ':' } || one.Answered.Committed > call.Sent.Applied));
+            one.Command?.FullName == command && one.Sent.Time < call.EndedAt
+            && (one.Reply is not { Kind: ':' or '+' } || one.Answered.Committed > call.Sent.Applied));
 
-    private static bool MetFailure(Operation call) =>
-        call.WasMoved && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot);
+    /// <summary>The deletion of a user ends its links too. The proxy resends if the user exists again.</summary>
+    private static bool MetFailure(Operation call, RunHistory history) => call.WasMoved
+        && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot
+            || MetChangeOfUser(call, "acl|deluser", history));
 
     private static bool HasExpired(Operation request) => request.Met(Outage)
         && (request.Met(Condition.Expired) || request.EndedAt - request.Sent.Time >= 2 * Timeout);

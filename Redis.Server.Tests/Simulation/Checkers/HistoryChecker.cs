@@ -29,7 +29,7 @@ internal sealed class HistoryChecker
     /// <exception cref="SimulationException">A rule is broken.</exception>
     public static void Check(RunHistory history)
     {
-        history.Clients.ForEach(client => SessionModel.Check(client, history.Features));
+        history.Clients.ForEach(client => SessionModel.Check(client, history));
         using OracleEngine engine = new(history.Log, history.ImportedFile);
         int entries = history.Log.Count;
         using SnapshotTwin twin = new(history.Log, engine, snapshotEvery: 4 + (entries / 20), seed: entries);

@@ -164,8 +164,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         return long.MaxValue;
     }
 
-    private static bool MayRunLate(Operation operation, long index) =>
-        Exemptions.ReadAfterLaterWrite(operation, index) || Exemptions.WriteAfterLostError(operation, index);
+    private bool MayRunLate(Operation operation, long index) =>
+        Exemptions.ReadAfterLaterWrite(operation, index) || Exemptions.WriteAfterLostError(operation, index, history);
 
     private bool IsExplainedLate(Operation read)
     {
@@ -179,7 +179,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         }
 
         _points[read] = index;
-        if (!Exemptions.WriteAfterLostError(read, index))
+        if (!Exemptions.WriteAfterLostError(read, index, history))
             ProxyChecker.CheckOvertakenRead(read, index);
 
         return true;

@@ -14,8 +14,8 @@ internal static class ProxyChecker
     /// <summary>Judges an error that blames a node, or the proxy's link to it.</summary>
     public static void CheckError(Operation call, RunHistory history)
     {
-        if (!(Exemptions.ProxyGaveUp(call.Client, call.EndedAt) || Exemptions.NoTokenAtMove(call)
-            || Exemptions.OvertakenReadAtMove(call) || Exemptions.FailedTransactionAtMove(call)
+        if (!(Exemptions.ProxyGaveUp(call.Client, call.EndedAt) || Exemptions.NoTokenAtMove(call, history)
+            || Exemptions.OvertakenReadAtMove(call, history) || Exemptions.FailedTransactionAtMove(call, history)
             || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call)
             || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)))
         {

@@ -12,7 +12,7 @@ internal sealed record SessionState(
 /// A model of one connection. It checks the replies that need no data, and gives every other request the session in
 /// which it ran.
 /// </summary>
-internal sealed class SessionModel(bool isSharded)
+internal sealed class SessionModel(RunHistory history)
 {
     private const int Databases = 16;
 
@@ -21,9 +21,9 @@ internal sealed class SessionModel(bool isSharded)
     private List<Operation> _watches = [];
     private bool _isBroken;
 
-    public static void Check(ClientHistory client, Features features)
+    public static void Check(ClientHistory client, RunHistory history)
     {
-        SessionModel model = new(features.HasFlag(Features.Groups));
+        SessionModel model = new(history);
         foreach (Operation operation in client.Operations.TakeWhile(operation => operation.Reply is not null))
         {
             if (Exemptions.LastWordOfProxy(operation))
@@ -102,7 +102,7 @@ internal sealed class SessionModel(bool isSharded)
     {
         if (_isBroken)
         {
-            Expect(exec, reply, Exemptions.FailedTransactionAtMove(exec) ? "-TIMEOUT" : "-EXECABORT");
+            Expect(exec, reply, Exemptions.FailedTransactionAtMove(exec, history) ? "-TIMEOUT" : "-EXECABORT");
             return;
         }
 
@@ -143,6 +143,7 @@ internal sealed class SessionModel(bool isSharded)
                 bool exists =
                     int.TryParse(Word(operation, 1), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
                     && number < Databases;
+                bool isSharded = history.Features.HasFlag(Features.Groups);
                 exists = exists && (!isSharded || number == 0 || Exemptions.SelectBeforeSlotTable(reply));
                 Expect(operation, reply, exists ? "OK" : "-ERR");
                 _session = exists && _session is not null ? _session with { Database = number } : _session;
