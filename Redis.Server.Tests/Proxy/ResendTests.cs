@@ -23,6 +23,17 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
     }
 
     [Test]
+    public void AWriteThatRanInAnotherDatabase_HasAnUnknownOutcome()
+    {
+        SimulatedClient admin = Connect("ACL SETUSER app on nopass ~* +@all -select");
+        SimulatedClient client = Connect("AUTH app x");
+        SendUnanswered(client, "SELECT 1", "INCR n");
+        SendAndCrash(admin, "ACL SETUSER app +select");
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+        Assert.That(client.Read(), Does.StartWith(Unknown));
+    }
+
+    [Test]
     public void ATransactionThatIsTypedSlowly_Continues()
     {
         SimulatedClient client = Connect("MULTI", "INCR n");

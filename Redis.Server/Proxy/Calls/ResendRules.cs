@@ -105,9 +105,10 @@ internal static class ResendRules
         if (call.IsInDoubt && call.Copies > 1 && (refusal is not null || IsAbortedTransaction(error)))
             return error.StartsWith("-UNBLOCKED client"u8) ? null : Frames.OutcomeUnknown;
 
-        // Only the proxy's own check uses a token for another request. A blocked call then ends without a reply.
+        // The proxy's check has used the token of a blocked call, which then ends without a reply, or of a script.
+        // Any other write has run in another database, as after a SELECT whose error was lost.
         if (call.Token != 0 && call.Copies > 1 && IsTokenReused(error))
-            return call.Blocks ? [] : Frames.NotServed;
+            return call.Blocks ? [] : call.IsScript ? Frames.NotServed : Frames.OutcomeUnknown;
 
         bool isForKey = call.Kind is CallKind.Read or CallKind.Write || call.Verb is Verb.Exec or Verb.Subscription;
         return isForKey && !call.IsScript && refusal?.Has(RefusalTraits.Redirects) == true ? Frames.OtherGroup : null;
