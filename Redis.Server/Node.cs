@@ -95,7 +95,8 @@ internal sealed class Node : INode
     {
         ConfigurationErrors errors = new();
         CommandTable table = new(Commands);
-        errors.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
+        CommandTable shared = ProxyCommands.RemoveFrom(table);
+        errors.Try(() => ConfiguredUsers.Load(new UserDirectory(shared, options.Security), options));
         errors.Try(() => RenamedCommands.BuildTable(table, options.Security.RenamedCommands));
         errors.Try(() => CheckTls(options));
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })
@@ -194,12 +195,12 @@ internal sealed class Node : INode
         public static State New(ServerOptions options)
         {
             CommandTable table = new(Commands);
-            UserDirectory users = new(table, options.Security);
+            UserDirectory users = new(ProxyCommands.RemoveFrom(table), options.Security);
             ConfiguredUsers.Load(users, options);
             UserEntries userEntries = new(users);
             // Log entries can also contain internal commands, which clients cannot call.
             CommandTable logCommands =
-                new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows,
+                new([.. users.Table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows,
                     UnblockEntry.CreateRow(ClientCommands.Unblock)]);
             CommandContext context = EngineState.Create(logCommands, users.Replicated, AddHostState);
             return new State(table, users, userEntries, context);

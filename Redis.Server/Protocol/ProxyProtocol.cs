@@ -6,10 +6,13 @@ namespace Redis.Server.Protocol;
 /// <remarks>
 /// The proxy begins each connection with RAFT.PROXY. The reply is "ID LOGIN HEALTH": an id of the node's process,
 /// "locked" if the connection needs a login and otherwise "open", and the text of RAFT.HEALTH.
+/// Before it resends writes, it may ask "RAFT.ERRORS token …". The reply has an element for each token: the text of the
+/// error with which its request has ended without a stored reply, or null if the node knows of none.
 /// </remarks>
 internal static class ProxyProtocol
 {
     public const string Command = "raft.proxy";
+    public const string ErrorsCommand = "raft.errors";
     public const string Locked = "locked";
     public const string Open = "open";
 

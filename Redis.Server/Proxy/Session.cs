@@ -37,7 +37,8 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     private readonly Conversation _conversation = new(core, client);
     private NodeLink? _link;
     private Probe? _probe; // set once the node has answered on the link
-    private int _settingsDue;
+    private int _settingsDue; // the replies that precede those to the client's calls
+    private bool _asksForErrors; // the last of these replies are for LostErrors
     private long _linkedAt;
     private long _retryAt;
     private long _progressAt = core.Now;
@@ -178,6 +179,9 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         {
             _conversation.NeedsLogin = status.NeedsLogin && _conversation.Settings.Login is null;
             _settingsDue = _conversation.Settings.Restore(link.Wire);
+            _asksForErrors = status.KnowsProxy && !_conversation.NeedsLogin
+                && LostErrors.TryAsk(_conversation.Calls, core.Tokens, link.Wire);
+            _settingsDue += _asksForErrors ? LostErrors.Replies : 0;
             link.Wire.Flush();
             if (_settingsDue == 0)
                 OnLinked();
@@ -242,22 +246,26 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         if (reply[0] == '>')
             return; // an invalidation, for a cache that has just been flushed
 
-        if (!Frames.IsError(reply))
-        {
-            if (--_settingsDue == 0)
-                OnLinked();
-        }
-        else if (ResendRules.IsBusy(reply))
+        bool isError = Frames.IsError(reply);
+        bool isForLostErrors = _asksForErrors && _settingsDue <= LostErrors.Replies;
+        if (isError && ResendRules.IsBusy(reply))
         {
             OnBusy();
         }
-        else if (Refusal.Parse(reply)?.Has(RefusalTraits.NotLeader) == true)
+        else if (isError && Refusal.Parse(reply)?.Has(RefusalTraits.NotLeader) == true)
         {
             Unlink(default);
         }
-        else
+        else if (isError && !isForLostErrors)
         {
             FailSettings(Frames.Text(reply));
+        }
+        else if (--_settingsDue == 0)
+        {
+            if (isForLostErrors && !isError)
+                LostErrors.Answer(_conversation.Calls, reply);
+
+            OnLinked();
         }
     }
 

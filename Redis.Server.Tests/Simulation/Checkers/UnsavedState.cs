@@ -120,7 +120,7 @@ internal static class UnsavedState
         ]),
         ("What one node has seen, or keeps for its clients and its Redis replicas",
         [
-            "Databases Observer", "EngineStep Effects",
+            "Databases Observer", "EngineStep Effects", "OnceExecutor LastErrors",
             "ReplicaFeed _offsets _effects", "Backlog _chunks _readers First", "BackupTimes _beganAt _scheduledAt",
             "ShardState Changes Refusal", "PublishedMessages _buffer _bytes _firstRetained",
             "PopReplyStore _sources _index", "PopReplies _commands",

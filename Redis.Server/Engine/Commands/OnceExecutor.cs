@@ -40,6 +40,8 @@ internal sealed class OnceExecutor(CommandContext context)
     private bool _hadSpaceAtBegin;
     private bool _hasOutgrownLimit; // only the client's node may still have the captured reply
 
+    public UnstoredErrors LastErrors { get; } = new();
+
     /// <summary>Whether the reply being written is captured, to be stored on all nodes.</summary>
     public bool IsRecording => _clientReply is not null;
 
@@ -131,6 +133,13 @@ internal sealed class OnceExecutor(CommandContext context)
             Send(stored.Reply, stored.Version, context.Reply);
 
         return isStored;
+    }
+
+    /// <summary>Ends a new request with a transient error, without running it.</summary>
+    public void Refuse(in OnceRequest request, ReadOnlySpan<byte> error)
+    {
+        LastErrors.Add(request.Hash, error);
+        context.Reply.Error(error);
     }
 
     public void Begin(int respVersion)
@@ -294,7 +303,10 @@ internal sealed class OnceExecutor(CommandContext context)
     private void Store(in OnceRequest request, ReadOnlySpan<byte> answer, bool hasSpace)
     {
         if (IsTransientError(answer))
+        {
+            LastErrors.Add(request.Hash, answer[1..^2]);
             return;
+        }
 
         if (answer.Length <= MaxStoredReplyBytes && (hasSpace || FitsInReserve(request, answer.Length)))
             Replies.Add(request, answer, RetainedUntil);

@@ -445,17 +445,11 @@ internal sealed class CommandRunner
         // These checks follow the duplicate check, so that a request that has already run gets its stored reply even if
         // the cluster has since become read-only or run out of memory.
         if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
-        {
-            _context.Reply.Error(Errors.ReadOnly);
-        }
+            _once.Refuse(once, Errors.ReadOnly);
         else if (_memory.LacksMemoryWithToken(request))
-        {
-            _context.Reply.Error(_memory.OutOfMemoryError);
-        }
+            _once.Refuse(once, _memory.OutOfMemoryError);
         else if (AdmitOrRedirect(request))
-        {
             ExecuteAndStoreReply(request, once, client);
-        }
     }
 
     private void ExecuteAndStoreReply(in PreparedRequest request, in OnceRequest once, EngineClient? client)

@@ -34,12 +34,14 @@ internal sealed class CommandCommands(CommandTable commands, CommandContext cont
     {
         < GroupVersion.ValkeyNames => TableBeforeValkeyNames,
         < GroupVersion.ReleasedTokens => TableBeforeReleasedTokens,
-        _ => commands,
+        _ => CurrentTable,
     };
 
-    private CommandTable TableBeforeValkeyNames => field ??= commands.Before(GroupVersion.ValkeyNames);
+    private CommandTable CurrentTable => field ??= ProxyCommands.RemoveFrom(commands);
 
-    private CommandTable TableBeforeReleasedTokens => field ??= commands.Before(GroupVersion.ReleasedTokens);
+    private CommandTable TableBeforeValkeyNames => field ??= CurrentTable.Before(GroupVersion.ValkeyNames);
+
+    private CommandTable TableBeforeReleasedTokens => field ??= CurrentTable.Before(GroupVersion.ReleasedTokens);
 
     private static LocalCommand<CommandCommands> Row(string name, int arity, Handler handler) =>
         new(name, arity, Flags, AclCategories.Connection, _ => From(handler))

@@ -17,11 +17,11 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
         .. MemoryCommands.Rows, .. AclCommands.Rows, .. CommandCommands.Rows, .. ClusterCommands.Rows,
         .. RaftCommands.Rows, .. BootstrapCommand.Rows, .. HealthCommand.Rows, .. CompareCommand.Rows,
         .. MemberCommands.Rows, .. NodeShutdownCommand.Rows, .. AccessCommand.Rows, .. HeldCommand.Rows,
-        .. RaftConfigCommand.Rows, .. RefusedCommands.Rows,
+        .. RaftConfigCommand.Rows, .. RefusedCommands.Rows, .. ProxyCommands.Rows,
         .. TransactionControl.Rows, .. WaitCommands.Rows,
     ];
 
-    public HealthCommand Health { get; } = new(node.Membership, node.Options.Raft, node.Clients);
+    public HealthCommand Health { get; } = new(node.Membership);
 
     private Databases Databases => node.Engine.Databases;
 
@@ -36,7 +36,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
             services.GroupClients, services.Relay, services.KeyUsage);
         ConfigCommands config = new(node.Options, node.Engine, node.Group, node.Control, node.Users, node.Clients,
             node.Meter, node.Status, services.AboveLimit, new UserSnapshots(node.Users, node.ApplyLoop, node.Control));
-        return new LocalHandlers(node.Engine.Table,
+        return new LocalHandlers([.. node.Engine.Table.Commands, .. ProxyCommands.Rows],
         [
             clients, config, Health, .. node.Hooks.CommandFamilies, .. ForConnections(),
             .. WithInfo(requestShutdown), .. ForOperators(), .. ForCluster(clients, config),
@@ -93,6 +93,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
         new RaftCommands(node.Options, node.Group, node.Control, node.Status, node.Membership),
         new BootstrapCommand(node.Membership, node.Status),
         new CompareCommand(node.Group, node.Control),
+        new ProxyCommands(node.Membership, node.Options.Raft, node.Clients, node.Engine),
         new HeldCommand(node.Group, node.Status, node.Control.Holds, node.ApplyLoop),
         new MemberCommands(
             node.Options, node.Group, node.Membership, node.NodeClient, node.Hooks, services.Drain, clients),

@@ -198,9 +198,9 @@ internal sealed record BoundCommand(
     CallPredicate? AllowsPipeliningIf);
 
 /// <summary>The handlers of all local commands on one node.</summary>
-internal sealed class LocalHandlers(CommandTable table, IReadOnlyList<object> families)
+internal sealed class LocalHandlers(IEnumerable<Command> commands, IReadOnlyList<object> families)
 {
-    private readonly Dictionary<int, BoundCommand> _byOrdinal = table.Commands
+    private readonly Dictionary<int, BoundCommand> _byOrdinal = commands
         .SelectMany(command => command.Subcommands.Prepend(command)).OfType<LocalCommand>()
         .ToDictionary(command => command.Ordinal, command => command.Bind(families));
 

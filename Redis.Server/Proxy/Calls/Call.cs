@@ -36,6 +36,9 @@ internal struct Call
     public bool Pops;
     public bool HasOwnToken;
 
+    /// <summary>For EXEC.</summary>
+    public bool HasQueuedSelect;
+
     /// <summary>For WATCH and EXEC.</summary>
     public Watch? Watch;
 

@@ -13,6 +13,7 @@ internal sealed class CallClassifier
     private bool _hasLocalReply;
     private bool _hasOwnToken;
     private bool _hasPop;
+    private bool _hasSelect;
 
     public bool IsInTransaction { get; set; }
 
@@ -30,7 +31,7 @@ internal sealed class CallClassifier
             case Verb.Multi:
                 IsInTransaction = call.IsQueued = true;
                 _transactionKind = CallKind.Harmless;
-                _hasLocalReply = _hasOwnToken = _hasPop = false;
+                _hasLocalReply = _hasOwnToken = _hasPop = _hasSelect = false;
                 return false;
             case Verb.Exec:
                 return ClassifyExec(ref call);
@@ -81,6 +82,7 @@ internal sealed class CallClassifier
         _hasLocalReply |= call.Row.Has(CallTraits.LocalReply) && call.Row.Verb != Verb.Multi;
         _hasOwnToken |= hasOwnToken;
         _hasPop |= call.Row.Has(CallTraits.Pops);
+        _hasSelect |= call.Verb == Verb.Select;
     }
 
     private bool ClassifyExec(ref Call exec)
@@ -88,6 +90,7 @@ internal sealed class CallClassifier
         bool allowsToken = Watch is null && !_hasLocalReply;
         exec.Kind = _transactionKind == CallKind.Write && !allowsToken ? CallKind.Unrepeatable : _transactionKind;
         exec.Pops = _hasPop;
+        exec.HasQueuedSelect = _hasSelect;
         exec.Watch = Watch;
         IsInTransaction = false;
         Watch = null;

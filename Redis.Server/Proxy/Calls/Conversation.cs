@@ -384,20 +384,9 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         _ when call.IsQueued => false,
         Verb.Auth or Verb.Hello or Verb.Reset => true,
         Verb.Select => call.Copies > 0,
-        Verb.Exec => HasQueuedSelect(_sent - 1),
+        Verb.Exec => call.HasQueuedSelect,
         _ => call.Blocks,
     };
-
-    private bool HasQueuedSelect(long exec)
-    {
-        for (long number = exec - 1; number >= Calls.First && Calls[number].IsQueued; number--)
-        {
-            if (Calls[number].Verb == Verb.Select)
-                return true;
-        }
-
-        return false;
-    }
 
     /// <summary>Handles one of a call's replies other than the last.</summary>
     private void OnEarlierReply(ref Call call, ReadOnlySpan<byte> reply)
@@ -432,6 +421,7 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         if (call is { Verb: Verb.ClientReply or Verb.Reset, IsQueued: false } && !isError)
             isMuted = Settings.ReplyMode != ReplyMode.On;
 
+        call.Answer ??= isError ? ResendRules.Translate(call, reply) : null;
         NoteOutcome(ref call, reply);
         if (!isMuted || (call.Verb == Verb.Subscription && !isError))
             SendReply(call, reply);
@@ -452,7 +442,7 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         bool isError = Frames.IsError(reply);
         if (call.Kind >= CallKind.Write && !call.IsQueued)
         {
-            byte[]? answer = call.Answer ?? (isError ? ResendRules.Translate(call, reply) : null);
+            byte[]? answer = call.Answer;
             bool isAcknowledged = answer is null && !isError && reply is not ([_, (byte)'-', ..] or [(byte)'_', ..]);
             _hasWriteInDoubt = answer == Frames.OutcomeUnknown || (_hasWriteInDoubt && !isAcknowledged);
         }
@@ -477,10 +467,6 @@ internal sealed class Conversation(ProxyCore core, ILink client)
         if (call.Answer is not null)
         {
             client.Send(call.Answer);
-        }
-        else if (Frames.IsError(reply))
-        {
-            client.Send(ResendRules.Translate(call, reply) ?? reply);
         }
         else if (call is { Verb: Verb.Exec, Token: not 0 } && reply is [(byte)'*', not (byte)'-', ..])
         {

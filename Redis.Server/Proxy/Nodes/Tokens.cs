@@ -47,6 +47,8 @@ internal sealed class Tokens : INodeLinkOwner
 
     public bool HasWork => _answered.Count > 0;
 
+    private static ReadOnlySpan<byte> ReleaseName => "$12\r\nRAFT.RELEASE\r\n"u8;
+
     public long Next() => ++_last;
 
     /// <summary>Sends "RAFT.ONCE token", as the beginning of a request that has this many more arguments.</summary>
@@ -62,6 +64,21 @@ internal sealed class Tokens : INodeLinkOwner
     {
         SendPrefix(node, token, arguments: 2);
         node.Send("$12\r\nRAFT.RELEASE\r\n$4\r\nnone\r\n"u8);
+    }
+
+    /// <summary>
+    /// Sends two requests. The first has no effect, but passes through the log, so that the node has then applied all
+    /// that the leader had. The second asks for the errors of these tokens.
+    /// </summary>
+    public void AskForErrors(ILink node, List<long> tokens)
+    {
+        node.SendArrayHeader(2);
+        node.Send(ReleaseName);
+        Send(node, token: 0); // no call has this one
+        node.SendArrayHeader(1 + tokens.Count);
+        node.Send("$11\r\nRAFT.ERRORS\r\n"u8);
+        foreach (long token in tokens)
+            Send(node, token);
     }
 
     /// <summary>No copy of the token's request may still be on its way, because it would run again.</summary>
@@ -161,7 +178,7 @@ internal sealed class Tokens : INodeLinkOwner
             if (i % MaxBatch == 0)
             {
                 node.SendArrayHeader(1 + Math.Min(MaxBatch, _inFlight - i));
-                node.Send("$12\r\nRAFT.RELEASE\r\n"u8);
+                node.Send(ReleaseName);
                 _repliesDue++;
             }
 

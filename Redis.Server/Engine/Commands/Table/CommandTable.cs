@@ -52,8 +52,10 @@ internal sealed class CommandTable
         _subcommands.GetValueOrDefault(command)?.Commands ?? [];
 
     /// <summary>The table without the commands and subcommands of this group version and later ones.</summary>
-    public CommandTable Before(int groupVersion) =>
-        new([.. _rows.Where(row => row.Command.Since < groupVersion)], row => row.Since < groupVersion);
+    public CommandTable Before(int groupVersion) => Where(row => row.Since < groupVersion);
+
+    /// <summary>The table with only these commands and subcommands.</summary>
+    public CommandTable Where(Func<Command, bool> isKept) => new([.. _rows.Where(row => isKept(row.Command))], isKept);
 
     public Command? Find(ReadOnlySpan<byte> name) => _slots[SlotOf(name, out _)].Command;
 
