@@ -88,6 +88,13 @@ def says_ordinary_redis(reply: Any) -> bool:
     return isinstance(reply, redis.ResponseError) and bool(ORDINARY_REDIS.match(str(reply)))
 
 
+def is_exhausted(pool: Any) -> bool:
+    """Whether a BlockingConnectionPool would wait for a connection."""
+    if hasattr(pool, "can_get_connection"):
+        return not pool.can_get_connection()
+    return hasattr(pool, "pool") and pool.pool.empty()
+
+
 async def resolve(result: Any) -> Any:
     return await result if hasattr(result, "__await__") else result
 
@@ -275,6 +282,8 @@ class Call:
 
     def on_wait_ended(self, error: Exception, waited: float, timeout: float | None) -> None:
         has_timed_out = isinstance(error, redis.TimeoutError)
+        if waited > 2:  # a node has kept the command blocked, so it was reached
+            self.unreachable_since = None
         # A resent command that has stayed blocked for long had no stored reply that could expire.
         if self.sends == 1 or (waited > min(self.retry_for, 30) and not has_timed_out):
             self.deadline = time.monotonic() + self.retry_for
@@ -462,21 +471,22 @@ def patch(module: Any, adapt: Callable[..., Any], sleep: Callable[[float], Any])
         if is_last and releases.pid == os.getpid():
             releases.was_closed = True
             with suppress(Exception):  # the replies then expire
-                await send_last(pool, releases.take(is_closing=True))
+                await send_last(pool, client.connection, releases.take(is_closing=True))
         return await resolve(original(client, *args, **options))
 
-    async def send_last(pool: Any, frames: list[Command]) -> None:
+    async def send_last(pool: Any, own: Any, frames: list[Command]) -> None:
         """Waits for no reply, so that a silent node holds up no close."""
-        if not frames:
+        if not frames or (not own and is_exhausted(pool)):
             return
         outer, connection = is_attempting.set(True), None
         try:
-            connection = await resolve(pool.get_connection(*["RAFT.RELEASE"] if VERSION < (5, 3) else []))
+            connection = own or await resolve(pool.get_connection(*["RAFT.RELEASE"] if VERSION < (5, 3) else []))
             await resolve(connection.send_packed_command(connection.pack_commands(frames), check_health=False))
         finally:
             is_attempting.reset(outer)
             if connection:
                 await resolve(connection.disconnect())
+            if connection and not own:
                 await resolve(pool.release(connection))
 
     around(module.Redis, "aclose" if hasattr(module.Redis, "aclose") else "close", close)

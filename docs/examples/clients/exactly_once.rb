@@ -218,7 +218,9 @@ module ExactlyOnce
 
     # A resent command that has stayed blocked for long had no stored reply that could expire.
     def on_wait_ended(error, waited)
-      stayed_blocked = waited > [ExactlyOnce.retry_for, 30].min && !error.class.name.end_with?('TimeoutError')
+      timed_out = error.class.name.end_with?('TimeoutError')
+      @unreachable_since = nil if waited > 2 && !timed_out # a node has kept the command blocked, so it was reached
+      stayed_blocked = waited > [ExactlyOnce.retry_for, 30].min && !timed_out
       @deadline = ExactlyOnce.now + ExactlyOnce.retry_for if @sends == 1 || stayed_blocked
     end
 

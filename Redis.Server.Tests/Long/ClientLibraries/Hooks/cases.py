@@ -299,6 +299,18 @@ class Synchronous(unittest.TestCase):
         log = []
         self.assertTrue(eventually(lambda: log.extend(sent("RAFT.RELEASE")) or log))
 
+    def test_a_close_waits_for_no_connection(self) -> None:
+        for is_single in (True, False):
+            pool = self.module.BlockingConnectionPool(host="127.0.0.1", port=PORT, max_connections=1, timeout=30)
+            client = self.connect(connection_pool=pool, single_connection_client=is_single)
+            self.wait(client.incr("n"))
+            subscriber = client.pubsub()
+            if not is_single:
+                self.wait(subscriber.subscribe("news"))
+            began = time.monotonic()
+            self.close(client)
+            self.assertLess(time.monotonic() - began, 20)
+
     def test_a_shared_pool_keeps_its_connection(self) -> None:
         ids = []
         for _ in range(4):
@@ -438,6 +450,15 @@ class Unreachable(unittest.TestCase):
         fault("DOWN", 3)
         outcomes = self.outcomes([lambda: self.connect().get("none"), lambda: self.connect().incr("n")])
         self.assertEqual([result for result, _ in outcomes], [None, 1])
+
+    def test_a_blocked_read_outlives_two_nodes_and_its_timeout(self) -> None:
+        node.flushall()
+        later(1, fault, "CLOSE"), later(7, fault, "CLOSE"), later(11, node.xadd, "stream", {"a": "b"})
+        outcomes = self.outcomes([lambda: self.connect(socket_timeout=None).xread({"stream": 0}, block=0),
+                                  lambda: self.connect(port=PORT, socket_timeout=3).xread({"stream": 0}, block=20000)])
+        for result, _ in outcomes:
+            self.assertNotIsInstance(result, Exception)
+            self.assertEqual(len(result), 1)
 
     def test_a_read_leaves_a_silent_node(self) -> None:
         fault("HANG", "slow", 1)

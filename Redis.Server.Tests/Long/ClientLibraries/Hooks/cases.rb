@@ -252,6 +252,16 @@ class Cases < Minitest::Test
     assert_equal [nil, 1], outcomes(-> { connect.get('none') }, -> { connect.incr('n') }).map(&:first)
   end
 
+  def test_a_blocked_read_outlives_two_nodes
+    faults = Thread.new do
+      [1, 6].each { |seconds| sleep(seconds) && fault('CLOSE') }
+      @node.xadd('stream', { a: 'b' })
+    end
+    assert_equal ['stream'], @redis.xread('stream', '0', block: 0).keys
+  ensure
+    faults.join
+  end
+
   def test_a_read_leaves_a_silent_node
     fault('HANG', 'slow', 1)
     TCPServer.open('127.0.0.1', 0) do |silent|
