@@ -34,6 +34,14 @@ internal static class ResendRules
             if (mayRead && written.Overlaps(call.Row.Keys, calls.ArgsOf(call)))
                 owner.IsOvertaken = true;
 
+            // The conditions of EXEC read keys too, even if its commands do not.
+            if (call.Verb == Verb.Exec && calls.ArgsOf(call) is { Count: > 1 } conditions
+                && written.Overlaps(KeyScope.AnyArgument, conditions))
+            {
+                call.IsOvertaken = true;
+                call.Kind = call.Kind == CallKind.Harmless ? CallKind.Read : call.Kind;
+            }
+
             // A function that has only read has left no reply with its token, and would now run the later code.
             if (replacesFunctions && call.Row.Name is "fcall" or "fcall_ro")
             {
