@@ -124,25 +124,27 @@ public sealed class SimpleServerProperties
         }
 
         /// <summary>
-        /// Writes for 30 s. A node that applies nothing in the last 15 has a warning, or a leader has one that names
-        /// it. If no node applies anything, any warning of its leader will do.
+        /// Writes in periods of 15 s. A node that applies nothing in the second must be explained at its end. A new
+        /// leader needs five election timeouts to warn, so a period in which the leader has changed may be repeated.
         /// </summary>
         public void KeepFaultsAndCheck()
         {
             cluster.Hosts.ForEach(host => host.CrashAt = null);
             WriteFor(seconds: 15);
-            int[] applied = [.. cluster.Hosts.Select(host => host.State.Count)];
-            int history = cluster.History.Count;
-            WriteFor(seconds: 15);
-            foreach (ListHost host in cluster.Hosts.Where(host => host.State.Count == applied[host.Id - 1]))
+            ListHost[] unexplained = [.. cluster.Hosts];
+            for (int repeats = 0; unexplained.Length > 0; repeats++)
             {
-                RaftStatus own = host.Raft.Status();
-                bool isNamed =
-                    cluster.Warnings.Any(text => text.Split(' ') is ["Node", var id, ..] && id == $"{host.Id}");
-                bool waitsWithLeader = history == cluster.History.Count && own.Leader != 0
-                    && cluster[own.Leader].Raft.Status().Warnings.Count > 0;
-                Assert.That(own.Warnings.Count > 0 || isNamed || waitsWithLeader, $"{own}");
+                int[] applied = [.. cluster.Hosts.Select(host => host.State.Count)];
+                int history = cluster.History.Count;
+                (long, int)[] leaders = Leaders();
+                WriteFor(seconds: 15);
+                unexplained = [.. unexplained.Where(host => host.State.Count == applied[host.Id - 1]
+                    && !IsExplained(host, isClusterStalled: history == cluster.History.Count))];
+                if (leaders.SequenceEqual(Leaders()) || repeats == 8)
+                    Assert.That(unexplained.Select(host => $"{host.Raft.Status()}"), Is.Empty);
             }
+
+            (long, int)[] Leaders() => [.. cluster.Hosts.Select(host => (host.Raft.Status().Term, host.Raft.Leader))];
         }
 
         public void HealAndCheck()
@@ -223,6 +225,19 @@ public sealed class SimpleServerProperties
             ClusterConfiguration members = cluster.Leader.Raft.Status().Configuration;
             if (members.Members.Count > 1 && members.Find(host.Id) is not null)
                 Assert.That(cluster.Await(done => host.Start().Raft.RecoverAlone(done)), Is.EqualTo(Rejected));
+        }
+
+        /// <summary>
+        /// The node has a warning, or a leader has one that names it. If no node applies anything, any warning of its
+        /// leader will do.
+        /// </summary>
+        private bool IsExplained(ListHost host, bool isClusterStalled)
+        {
+            RaftStatus own = host.Raft.Status();
+            bool isNamed = cluster.Warnings.Any(text => text.Split(' ') is ["Node", var id, ..] && id == $"{host.Id}");
+            bool waitsWithLeader =
+                isClusterStalled && own.Leader != 0 && cluster[own.Leader].Raft.Status().Warnings.Count > 0;
+            return own.Warnings.Count > 0 || isNamed || waitsWithLeader;
         }
 
         private void WriteFor(int seconds)
