@@ -90,6 +90,15 @@ public sealed class GeneratedScheduleTests
     }
 
     [Test]
+    public void AFlush_MayDeleteTheEventsOfItsOwnEntry()
+    {
+        var schedule = ServerSchedule.Parse(string.Join('\n', "seed 1 ChangeStream", "connect g0 leader", "run 100000",
+            "send g0\tEVAL \"redis.call('set', 'a1', 1)\" 0\tEVAL \"redis.call('flushdb')\" 0", "run 100000"));
+
+        Assert.That(GeneratedRun.Run(schedule).Failure, Is.Null);
+    }
+
+    [Test]
     public void AWaitAfterALostWrite_CountsNoCopy([Values("leader", "f1")] string node)
     {
         string[] steps =

@@ -45,6 +45,25 @@ public sealed class ProxyFindingTests
         Assert.That(client.Read(), Does.StartWith("-TRYAGAIN").And.Contain("has had no effect"));
     }
 
+    [Test]
+    public void AResentTransaction_DoesNotCheckItsConditionAfterALaterWrite([Values("GET x", "PING")] string queued)
+    {
+        using var cluster = SimulatedCluster.Start();
+        SimulatedProxy proxy = new(cluster, outageTimeout: null, 2, 3, 1);
+        using SimulatedClient client = proxy.Connect();
+        client.Call("PING");
+        proxy.LoseReplies(cluster[2]);
+        client.Send("MULTI", queued, "EXEC IFEQ k a", "SET k a");
+        cluster.RunFor(100);
+
+        cluster[2].Crash();
+
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+        Assert.That(client.Read(), Is.EqualTo("QUEUED"));
+        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN"));
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+    }
+
     private static Request LibraryThatReturns(int result) => new("FUNCTION", "LOAD", "REPLACE",
         "#!lua name=l\nredis.register_function{function_name='f', flags={'no-writes'}, "
         + $"callback=function() return {result} end}}");

@@ -50,6 +50,22 @@ public sealed class ProxyScheduleTests
         "send g1\tLRANGE q1 0 -1\tDEL q1", Moment, "crash 2 Killed", Move);
 
     [Test]
+    public void AResentTransactionWithXread_IsARead() => Check("send g1\tGET n1", Moment, LoseReplies,
+        "send g1\tMULTI\tEXISTS txn:1\tXREAD BLOCK 20 STREAMS xq $\tEXEC\tXADD xq * j 1", Moment, "crash 2 Killed",
+        Move);
+
+    [Test]
+    public void ALateCopyOfAFunctionThatHasOnlyRead_DoesNotRunItsNewCode() => Check(
+        Load("flags={'no-writes'}, callback=function() return 1 end"), Moment, "proxy 2 hold", "send g1\tFCALL f 1 n1",
+        Move, Load("callback=function(k) return redis.call('incr', k[1]) end"), "run 10000", "heal", Moment,
+        "send g1\tGET n1");
+
+    [Test]
+    public void AWaitThatAFrozenNodeResumes_TakesNoSecondJob() => Check("send g1\tBLPOP jobs:all 0", Moment,
+        "proxy 2 cut", "pause 2", Move, "send g4\tRPUSH jobs:all <1>\tRPUSH jobs:all <2>", Moment, "heal",
+        "proxy 2 cut", Move);
+
+    [Test]
     public void AWriteAfterATransactionThatSelects_RunsInThatDatabase() => Check("send g1\tGET n1", Moment, LoseReplies,
         "send g1\tMULTI\tEXISTS txn:1\tGET n1\tSELECT 1\tEXEC\tINCRBY n1 1", Moment, "crash 2 Killed", Move);
 
@@ -68,6 +84,9 @@ public sealed class ProxyScheduleTests
     [Test]
     public void SubscribersAndCaches_NoticeAMove() => Check("connect s1 2", "connect t1 2", "send t1\tGET w1", Moment,
         LoseReplies, "send g4\tPUBLISH news m1\tSET w1 a", Moment, "crash 2 Killed", Move);
+
+    private static string Load(string function) => "send g4\t" + new Request(
+        "FUNCTION", "LOAD", "REPLACE", $"#!lua name=l\nredis.register_function{{function_name='f', {function}}}");
 
     private static void Check(params string[] steps) => AssertMovesAndHolds(ServerSchedule.Parse(string.Join('\n',
         [$"seed {WrittenSeed} Proxy", "connect g1 2", "connect g4 1", Moment, .. steps, Moment])));

@@ -6,8 +6,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// Checks after each entry that the stream of changes has gained exactly the model's events: the keyspace notifications
-/// of that entry which the options select. The nodes' digests cover the stream, so every node has these events.
+/// Checks after each request that the stream of changes has gained exactly the model's events: its keyspace
+/// notifications that the options select. The nodes' digests cover the stream, so every node has these events.
 /// </summary>
 internal sealed class ChangeStreamChecker : IKeyspaceObserver
 {
@@ -25,6 +25,13 @@ internal sealed class ChangeStreamChecker : IKeyspaceObserver
     {
         (_log, _engine) = (log, engine);
         engine.Context.Databases.AddObserver(this);
+
+        // A request can delete the events of those before it in the same entry, as FLUSHDB does.
+        engine.ApplyingRequest += (_, ordinal) =>
+        {
+            if (ordinal > 0)
+                OnApplied();
+        };
     }
 
     /// <summary>Whether every key whose value changes must have an event. That takes long with much data.</summary>
@@ -130,7 +137,7 @@ internal sealed class ChangeStreamChecker : IKeyspaceObserver
                 events.Add($"{words[1]} {words[3]} {words[5]}");
         }
 
-        // Only an entry with more events than the stream holds may lose its first ones.
+        // Only a request with more events than the stream holds may lose its first ones.
         bool isFull = stream.Count >= _options!.MaxLength
             || stream.CountedBytes > (_engine.Context.Budget.MaxMemory / 8) - 5000;
         if (stream.LastId != _last || stream.Count > _options.MaxLength * 1.01

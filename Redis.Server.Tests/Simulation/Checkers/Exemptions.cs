@@ -185,9 +185,7 @@ internal static class Exemptions
 
     /// <summary>The node had not applied the deletion of the user when the client logged in.</summary>
     public static bool ClosedWithUser(ClientHistory client, RunHistory history) =>
-        Use(client.Name[0] == Workload.Restricted && history.Operations.Any(one =>
-            one.Command?.FullName == "acl|deluser" && one.Sent.Time < client.EndedAt
-            && (one.Reply is not { Kind: ':' } || one.Answered.Committed > client.Operations[0].Sent.Applied)));
+        Use(client.Operations is [var first, ..] && MetChangeOfUser(first, "acl|deluser", history, client.EndedAt));
 
     // The rotation of passwords.
 
@@ -428,9 +426,10 @@ internal static class Exemptions
     private static Moment FirstAttempt(Operation request, RunHistory history) => request.Token is null ? request.Sent
         : history.Operations.Where(one => one.Token == request.Token).MinBy(one => one.Sent.Time)!.Sent;
 
-    private static bool MetChangeOfUser(Operation call, string command, RunHistory history) =>
+    /// <summary>Whether the node may have applied it after the call was sent, and by default before it ended.</summary>
+    private static bool MetChangeOfUser(Operation call, string command, RunHistory history, TimeSpan? until = null) =>
         call.Client.Name[0] == Workload.Restricted && history.Operations.Any(one =>
-            one.Command?.FullName == command && one.Sent.Time < call.EndedAt
+            one.Command?.FullName == command && one.Sent.Time < (until ?? call.EndedAt)
             && (one.Reply is not { Kind: ':' or '+' } || one.Answered.Committed > call.Sent.Applied));
 
     /// <summary>The deletion of a user ends its links too. The proxy resends if the user exists again.</summary>

@@ -30,7 +30,8 @@ internal sealed class HistoryChecker
     public static void Check(RunHistory history)
     {
         history.Clients.ForEach(client => SessionModel.Check(client, history));
-        using OracleEngine engine = new(history.Log, history.ImportedFile);
+        using OracleEngine engine =
+            new(history.Log, history.ImportedFile) { Repeats = ProxyTokens.FindRepeats(history) };
         int entries = history.Log.Count;
         using SnapshotTwin twin = new(history.Log, engine, snapshotEvery: 4 + (entries / 20), seed: entries);
         using EffectReplica replica = new(engine, compareEvery: 16);

@@ -31,7 +31,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     public IReadOnlyDictionary<Operation, long> Points => _points;
 
     /// <summary>The requests that each entry carries, by index.</summary>
-    public Operation?[][] Requests { get; } = Attribute(history, proxyTokens);
+    public Operation?[][] Requests { get; } = Attribute(history, proxyTokens, engine.Repeats);
 
     /// <summary>The latest cluster time that is possible at a moment.</summary>
     public long LatestTime(Moment moment) => WallClock(moment) + history.LeaderSkew.Most + ClockSlack;
@@ -44,7 +44,6 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         Queue<(long Index, TimeSpan LeftBefore)> checkpoints = new(history.Checkpoints);
         foreach (LogEntry entry in history.Log)
         {
-            proxyTokens.RemoveRepeats(entry.Index, Requests[entry.Index], engine);
             engine.Apply(entry, Requests[entry.Index]);
             changes.OnApplied();
             history.StateRules.ForEach(rule => rule(engine));
@@ -73,7 +72,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private static long WallClock(Moment moment) => (SimulatedTime.Start + moment.Time).ToUnixTimeMilliseconds();
 
-    private static Operation?[][] Attribute(RunHistory history, ProxyTokens tokens)
+    private static Operation?[][] Attribute(RunHistory history, ProxyTokens tokens, HashSet<(long, int)> repeats)
     {
         Operation?[][] requests = [.. Enumerable.Repeat<Operation?[]>([], history.Log.Count + 1)];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
@@ -88,7 +87,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             for (int ordinal = 0, offset = 0; ordinal < carried.Length; ordinal++)
             {
                 Envelope envelope = new(payload[PipelinePayload.Next(payload, ref offset)]);
-                carried[ordinal] = FindRequest(history, entry, ordinal, envelope, parser, tokens);
+                Operation? request = FindRequest(history, entry, envelope, parser, tokens);
+                carried[ordinal] = repeats.Contains((entry.Index, ordinal)) ? null : request;
                 carried[ordinal]?.Outcomes.Add(new Outcome(entry.Index, ordinal));
             }
         }
@@ -97,7 +97,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     }
 
     private static Operation? FindRequest(
-        RunHistory history, LogEntry entry, int ordinal, Envelope envelope, RequestParser parser, ProxyTokens tokens)
+        RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser, ProxyTokens tokens)
     {
         byte[]? token = ProxyTokens.Take(envelope, out ReadOnlySpan<byte> request);
         if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, hasToken: token is not null)
@@ -112,7 +112,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
                 ?.FindLast(one => one.Sent.Committed < entry.Index && one.WasMoved)
             ?? ProxyTokens.FindFilteredRelease(history, request, entry.Index)
             ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
-        operation = token is null ? operation : tokens.Bind(token, entry.Index, ordinal, operation);
+        operation = token is null ? operation : tokens.Bind(token, operation);
         if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
             && session.Database != envelope.Database)
         {
@@ -123,9 +123,11 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     }
 
     /// <summary>
-    /// Whether an entry of the request is its one execution. Those of reads only store what the read found.
+    /// Whether an entry of the request is its one execution. Those of reads only store what the read found. XREAD is
+    /// a read where it cannot block, which is in a transaction.
     /// </summary>
-    public static bool Writes(Operation operation) => operation.Queued is { } queued ? queued.Any(Writes)
+    public static bool Writes(Operation operation) => operation.Queued is { } queued
+            ? queued.Any(one => one.Name != "xread" && Writes(one))
         : operation.Command is ScriptCommand script
             ? !script.Has(CommandFlags.ReadOnly) && !Ascii.Equals(operation.Inner.Args[1], Workload.ReadingScript)
         : operation.Command is { } command && (command.EntersLog || command.Has(CommandFlags.Blocking));

@@ -39,7 +39,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
     /// <param name="log">Where scripts find the leader's answers.</param>
     /// <param name="file">An imported file or a snapshot to begin with.</param>
-    public OracleEngine(List<LogEntry> log, byte[]? file)
+    /// <param name="meter">Learns of each command that runs.</param>
+    public OracleEngine(List<LogEntry> log, byte[]? file, ICommandMeter? meter = null)
     {
         _skipped = [.. log.Select(entry => EntryHolds.SkipOf(entry, EntryPayload.Skip)).OfType<EntryPart>()];
         Scripts.Of(Context).Monitor.Host = new LoggedScriptAnswers(log);
@@ -51,8 +52,14 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
         Context.Reply = _reply;
         Context.State.Waiting.Replies = this;
-        _runner = new CommandRunner(Context, onDefect: error => _internalError ??= error);
+        _runner = new CommandRunner(Context, meter, onDefect: error => _internalError ??= error);
     }
+
+    /// <summary>Raised before each request of an entry, with the request's place in it.</summary>
+    public event Action<LogEntry, int>? ApplyingRequest;
+
+    /// <summary>Raised after each request of an entry, with the request's place in it.</summary>
+    public event Action<LogEntry, int>? AppliedRequest;
 
     public CommandContext Context => _state.Context;
 
@@ -60,6 +67,9 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
 
     /// <summary>Whether to keep <see cref="Output"/>.</summary>
     public bool RecordsOutput { get; init; }
+
+    /// <summary>The places of the requests that do not run, because a proxy's token has a reply by then.</summary>
+    public HashSet<(long Index, int Ordinal)> Repeats { get; init; } = [];
 
     /// <summary>All that the last entry has sent to clients, including those of waiters.</summary>
     public byte[] Output => [.. _output];
@@ -111,7 +121,9 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         for (int ordinal = 0, offset = 0; offset < payload.Length; ordinal++)
         {
             LogEntry request = entry with { Payload = payload[PipelinePayload.Next(payload.Span, ref offset)] };
+            ApplyingRequest?.Invoke(request, ordinal);
             ApplyRequest(request, ordinal, name, operations);
+            AppliedRequest?.Invoke(request, ordinal);
         }
     }
 
@@ -169,7 +181,8 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         {
             operation = _interrupted.GetValueOrDefault(ResumeKey(name.Session, resumed))
                 ?? throw new SimulationException("entry without request", $"{entry.Id} resumes nobody's command");
-            operation.Outcomes.Add(outcome = new Outcome(entry.Index));
+            if (!Repeats.Contains((entry.Index, ordinal)))
+                operation.Outcomes.Add(outcome = new Outcome(entry.Index));
         }
 
         Begin(_reply, operation);

@@ -1,3 +1,4 @@
+using System.Text;
 using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Tests.Simulation;
@@ -53,7 +54,7 @@ internal static class ProxyChecker
     /// <summary>A read that was resent after a later write of its connection had run must not be of that key.</summary>
     public static void CheckOvertakenRead(Operation read, long point)
     {
-        string[] keys = [.. FirstKeysOf(read)];
+        string[] keys = [.. FirstKeysOf(read), .. KeysOfConditions(read)];
         if (read.Later.FirstOrDefault(write => write.HasWrittenBy(point) && FirstKeysOf(write).Intersect(keys).Any())
             is { } seen)
         {
@@ -73,4 +74,9 @@ internal static class ProxyChecker
         where one.Command?.Keys is [{ Begin: BeginSearch.Index, Position: 1 }, ..]
             && (call.Queued is null || LogReplay.Writes(one) == LogReplay.Writes(call))
         select Request.Quote(one.Inner.Args[1]);
+
+    private static IEnumerable<string> KeysOfConditions(Operation call) => !call.IsConditional ? []
+        : from pair in call.Inner.Args.Zip(call.Inner.Args.Skip(1))
+          where Encoding.Latin1.GetString(pair.First).ToUpperInvariant() is "IFEQ" or "IFNE" or "NX" or "XX"
+          select Request.Quote(pair.Second);
 }

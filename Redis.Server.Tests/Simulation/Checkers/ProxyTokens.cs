@@ -1,5 +1,8 @@
 using System.Text;
+using Raft.Core;
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Values;
 using Redis.Server.Protocol;
 
@@ -15,7 +18,6 @@ internal sealed class ProxyTokens
     private const int Length = 24;
 
     private readonly Dictionary<string, Operation> _requests = [];
-    private readonly Dictionary<(long Index, int Ordinal), byte[]> _carried = [];
     private readonly HashSet<string> _released = [];
 
     public IEnumerable<Operation> Unreleased =>
@@ -41,6 +43,29 @@ internal sealed class ProxyTokens
         return words[1];
     }
 
+    /// <summary>
+    /// Finds the copies that meet a stored reply and run nothing. That takes a replay of its own, because a request may
+    /// be answered long before such a copy reaches the log.
+    /// </summary>
+    public static HashSet<(long Index, int Ordinal)> FindRepeats(RunHistory history)
+    {
+        HashSet<(long Index, int Ordinal)> repeats = [];
+        if (!history.Features.HasFlag(Features.Proxy))
+            return repeats;
+
+        CommandMeter meter = new();
+        using OracleEngine engine = new(history.Log, history.ImportedFile, meter);
+        bool isStored = false;
+        engine.ApplyingRequest += (request, _) => (isStored, meter.HasRun) = (HasStoredReply(request, engine), false);
+        engine.AppliedRequest += (request, ordinal) =>
+        {
+            if (isStored && !meter.HasRun)
+                repeats.Add((request.Index, ordinal));
+        };
+        history.Log.ForEach(entry => engine.Apply(entry));
+        return repeats;
+    }
+
     /// <summary>In a client's RAFT.RELEASE, a proxy blanks the tokens that it has resent.</summary>
     public static Operation? FindFilteredRelease(RunHistory history, ReadOnlySpan<byte> request, long index)
     {
@@ -61,31 +86,33 @@ internal sealed class ProxyTokens
     }
 
     /// <summary>A late copy belongs to the same request, even if its client has sent the same bytes again.</summary>
-    public Operation Bind(byte[] token, long index, int ordinal, Operation candidate)
+    public Operation Bind(byte[] token, Operation candidate)
     {
-        _carried[(index, ordinal)] = token;
         string name = Encoding.Latin1.GetString(token);
         _requests.TryAdd(name, candidate);
         return _requests[name];
     }
 
-    /// <summary>Before an entry is applied, takes those requests out of it that will only get a stored reply.</summary>
-    public void RemoveRepeats(long index, Operation?[] requests, OracleEngine engine)
-    {
-        for (int ordinal = 0; ordinal < requests.Length; ordinal++)
-        {
-            if (_carried.TryGetValue((index, ordinal), out byte[]? token)
-                && engine.Context.Databases.StoredReplies.TryFind(token, SipHash.Hash(token), engine.Time, out _))
-            {
-                requests[ordinal]!.Outcomes.RemoveAll(one => one.Index == index && one.Ordinal == ordinal);
-                requests[ordinal] = null;
-            }
-        }
-    }
+    private static bool HasStoredReply(LogEntry request, OracleEngine engine) =>
+        Take(new Envelope(request.Payload.Span), out _) is { } token
+        && engine.Context.Databases.StoredReplies.TryFind(token, SipHash.Hash(token), request.Time, out _);
 
     private static bool Begins(ReadOnlySpan<byte> request, string command, out List<byte[]> words)
     {
         words = request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
-        return words is [var name, { Length: Length }, ..] && Ascii.Equals(name, command);
+        return words is [var name, { Length: Length }, ..] && Ascii.EqualsIgnoreCase(name, command);
+    }
+
+    private sealed class CommandMeter : ICommandMeter
+    {
+        public bool HasRun { get; set; }
+
+        public long Start() => 0;
+
+        public void OnExecuted(
+            Command command, in CommandArgs args, long started, bool failed, EngineClient? client, long replyBytes) =>
+            HasRun = true;
+
+        public IScriptCallObserver? OnScriptStarting(Command command, CommandArgs args, EngineClient client) => null;
     }
 }
