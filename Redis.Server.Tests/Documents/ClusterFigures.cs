@@ -39,8 +39,8 @@ internal static class ClusterFigures
     {
         JsonElement run = root.GetProperty("circumstances");
         return $"""
-            The next comparisons are from one run of release {Text(run, "version")}
-            on {Text(run, "time")[..10]}, with {Text(run, "cores")} cores, {Text(run, "os")},
+            The next comparisons are of release {Text(run, "version")},
+            measured on {Text(run, "time")[..10]} with {Text(run, "cores")} cores, {Text(run, "os")},
             {Text(run, "runtime")} and Redis {Text(root, "redis")}.
             Rates are the medians of {Text(root, "rounds")} interleaved rounds.
             """;
