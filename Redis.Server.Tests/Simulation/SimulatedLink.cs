@@ -22,6 +22,8 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
     private readonly CancellationTokenSource _dialing = new();
     private TaskCompletionSource? _resumed;
     private string _lastReceived = "";
+    private bool _isAtLineStart = true;
+    private bool _isLastLineError;
     private bool _isSending;
     private bool _hasOutputEnded;
     private bool _hasInputEnded;
@@ -112,7 +114,7 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
 
     public void Abort()
     {
-        proxy.OnAborted(Handler);
+        proxy.OnAborted(Handler, _isLastLineError);
         (Handler, IsClosed, IsPaused) = (null, true, false);
         _isAborted = _hasOutputEnded = true;
         _flushed.Clear();
@@ -182,6 +184,7 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
 
                 Trace('<', buffer.AsSpan(0, count));
                 NoteRefusal(buffer.AsSpan(0, count));
+                NoteLastLine(buffer.AsSpan(0, count));
                 proxy.Enter(() => Handler.OnReceived(buffer.AsSpan(0, count)));
                 if (_resumed is { } resumed)
                     await resumed.Task.ConfigureAwait(false);
@@ -206,6 +209,15 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
         _lastReceived = text[Math.Max(0, text.Length - overlap)..];
         if (text.AsSpan().ContainsAny(Refusals))
             proxy.OnRefusal(Handler!);
+    }
+
+    private void NoteLastLine(ReadOnlySpan<byte> bytes)
+    {
+        int start = bytes[..^1].LastIndexOf((byte)'\n') + 1;
+        if (start > 0 || _isAtLineStart)
+            _isLastLineError = bytes[start] == '-';
+
+        _isAtLineStart = bytes[^1] == '\n';
     }
 
     private void CloseIfDone(SimulatedSocket socket)

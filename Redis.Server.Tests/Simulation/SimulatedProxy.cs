@@ -22,7 +22,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly List<SimulatedLink> _links = [];
     private readonly HashSet<int> _unheard = [];
     private readonly Dictionary<object, SimulatedSocket> _clientsOfSessions = [];
-    private readonly List<(SimulatedSocket Client, TimeSpan At)> _moves = [];
+    private readonly List<(SimulatedSocket Client, TimeSpan At, bool IsAfterError)> _moves = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
     private int _balanced;
 
@@ -84,6 +84,10 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     /// <summary>When it has dropped a link to a node that served this client.</summary>
     public IEnumerable<TimeSpan> MovesOf(SimulatedClient client) =>
         _moves.Where(move => move.Client == client.Socket).Select(move => move.At);
+
+    /// <summary>Those of <see cref="MovesOf"/> at which the last reply on the link was an error.</summary>
+    public IEnumerable<TimeSpan> MovesAfterErrorOf(SimulatedClient client) =>
+        _moves.Where(move => move.Client == client.Socket && move.IsAfterError).Select(move => move.At);
 
     /// <summary>When a node has answered a call of this client with an error that it stores with no token.</summary>
     public IEnumerable<TimeSpan> RefusalsOf(SimulatedClient client) =>
@@ -167,10 +171,10 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     public bool LosesRepliesOf(int node) => _unheard.Contains(node);
 
-    public void OnAborted(ILinkHandler? handler)
+    public void OnAborted(ILinkHandler? handler, bool isAfterError)
     {
         if (ClientOf(handler) is { } client)
-            _moves.Add((client, _cluster.Now));
+            _moves.Add((client, _cluster.Now, isAfterError));
     }
 
     public void OnRefusal(ILinkHandler handler)

@@ -385,6 +385,12 @@ internal static class Exemptions
     public static bool StreamReadAtMove(Operation read) =>
         Use(read is { Name: "xread", Inner.Args: [.., [(byte)'$']], WasMoved: true });
 
+    /// <summary>If its node has refused to tell where the stream ends, a resent XREAD could skip entries.</summary>
+    public static bool UnknownEndOfStream(Operation read, RunHistory history) =>
+        Use(read is { Name: "xread", Inner.Args: [.., [(byte)'$']] } && read.Got("TIMEOUT outcome unknown")
+            && MetFailure(read, history) && read.Client.Proxy!.MovesAfterErrorOf(read.Client.Connection)
+                .Any(at => at >= read.Sent.Time && at <= read.EndedAt));
+
     /// <summary>These enter the log, but a second run changes nothing.</summary>
     public static bool HarmlessCopy(Operation call) => Use(call is { Name: "xread" or "raft.release", WasMoved: true });
 

@@ -18,7 +18,8 @@ internal static class ProxyChecker
         if (!(Exemptions.ProxyGaveUp(call.Client, call.EndedAt) || Exemptions.NoTokenAtMove(call, history)
             || Exemptions.OvertakenReadAtMove(call, history) || Exemptions.FailedTransactionAtMove(call, history)
             || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call)
-            || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)))
+            || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)
+            || Exemptions.UnknownEndOfStream(call, history)))
         {
             throw new SimulationException("not served", $"{call} behind a proxy ({call.Conditions})");
         }
