@@ -46,6 +46,11 @@ public sealed class ProxyScheduleTests
         "run 10000", "heal", Moment, "send g1\tGET n1"); // between two attempts to reset the old link
 
     [Test]
+    public void ATransactionWithoutToken_MayRunLate_AlsoIfItsClientNeverReadsTheError() => Check("send g1\tGET n1",
+        Moment, "stop-reading g1", "proxy 2 hold", "send g1\tMULTI\tEXISTS txn:1\tTIME\tINCRBY n1 1\tEXEC", Move,
+        "send g1\tMULTI\tEXISTS txn:2\tINCRBY n1 2\tEXEC", "run 10000", "heal", Moment, "close g1");
+
+    [Test]
     public void AResentRead_DoesNotSeeALaterWriteOfItsKey() => Check("send g1\tRPUSH q1 a", Moment, LoseReplies,
         "send g1\tLRANGE q1 0 -1\tDEL q1", Moment, "crash 2 Killed", Move);
 

@@ -395,8 +395,9 @@ internal static class Exemptions
     public static bool HarmlessCopy(Operation call) => Use(call is { Name: "xread" or "raft.release", WasMoved: true });
 
     /// <summary>A transaction without a token may still run at a frozen node, after its client has gone on.</summary>
-    public static bool LateCopyOfUnknown(Operation exec) =>
-        Use(exec.Client.Proxy is not null && exec.Got("TIMEOUT outcome unknown"));
+    /// <remarks>The client may have left without reading that error.</remarks>
+    public static bool LateCopyOfUnknown(Operation exec, bool hasToken) => Use(exec.Client.Proxy is not null
+        && (exec.Got("TIMEOUT outcome unknown") || (exec is { Reply: null, WasMoved: true } && !hasToken)));
 
     public static bool WatchLostAtMove(Operation exec) =>
         Use(exec.Watches.Count > 0 && exec.Client.WasMoved(exec.Watches[0].Sent.Time, exec.EndedAt));

@@ -142,20 +142,20 @@ internal sealed class HistoryChecker
     }
 
     /// <summary>A connection's transactions take effect in order and once, even those that got no reply.</summary>
-    private static void CheckOrderOfTransactions(ClientHistory client)
+    private void CheckOrderOfTransactions(ClientHistory client)
     {
         long previous = 0;
         bool writes = false;
         foreach (Operation operation in client.Operations)
         {
             writes = operation.Name != "multi" && (writes || LogReplay.Writes(operation));
-            if (!writes || operation is not { Name: "exec", SharesEntries: false }
-                || Exemptions.LateCopyOfUnknown(operation))
-            {
+            if (!writes || operation is not { Name: "exec", SharesEntries: false })
                 continue;
-            }
 
             Outcome[] effects = [.. operation.Outcomes.Where(one => TookEffect(operation, one))];
+            if (effects.Length == 1 && Exemptions.LateCopyOfUnknown(operation, _proxyTokens.IsBound(operation)))
+                continue;
+
             if (effects.Length > 1 || effects.Any(one => one.Index <= previous))
             {
                 throw new SimulationException("order of transactions",

@@ -93,6 +93,8 @@ internal sealed class ProxyTokens
         return _requests[name];
     }
 
+    public bool IsBound(Operation request) => _requests.ContainsValue(request);
+
     private static bool HasStoredReply(LogEntry request, OracleEngine engine) =>
         Take(new Envelope(request.Payload.Span), out _) is { } token
         && engine.Context.Databases.StoredReplies.TryFind(token, SipHash.Hash(token), request.Time, out _);
