@@ -91,6 +91,12 @@ internal static class Exemptions
             && client.Operations.Exists(one => (one.Name == "raft.once" || one.Token is not null)
                 && one.Met(Condition.Waking)));
 
+    /// <summary>Input that was waiting when a node woke may be followed by more from before its freeze.</summary>
+    public static bool TokenBehindOutdatedInput(ClientHistory client, RunHistory history) =>
+        Use(history.Features.HasFlag(Features.TokenExpiry)
+            && client.Operations.Exists(one => one.Reply is null && (one.Name == "raft.once" || one.Token is not null))
+            && client.Operations.Exists(one => one.Met(Condition.Waking)));
+
     /// <summary>WAIT takes no element, and a node that cannot forward it says so.</summary>
     public static bool ErrorOfWait(Operation request) => Use(request.Name is "wait" or "waitaof");
 

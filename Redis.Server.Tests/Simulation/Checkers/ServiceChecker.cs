@@ -88,6 +88,7 @@ internal static class ServiceChecker
         if (!(Exemptions.ClosedWithNode(client) || Exemptions.ClosedByOperator(client)
             || Exemptions.ClosedAfterTwoTimeouts(client) || Exemptions.ClosedAfterOneTimeoutAtStart(client)
             || Exemptions.ClosedBehindScript(client) || Exemptions.TokenAtWakingNode(client, history)
+            || Exemptions.TokenBehindOutdatedInput(client, history)
             || Exemptions.ClosedInsteadOfError(client) || Exemptions.ClosedAfterRefusedSubscription(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)))
