@@ -37,7 +37,7 @@ internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
 
         await Task.WhenAll(clients);
         foreach (TestNode node in Cluster.Nodes)
-            Assert.That(await VersionAsync(node), Is.EqualTo(12));
+            await Eventually.TrueAsync("group version 12", async () => await VersionAsync(node) == 12);
 
         await Cluster.AssertAlikeAsync();
     }
