@@ -141,8 +141,9 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         string program = Write("program", $"echo $1 ${{2##*.}} >> {calls}\nfile={_directory}/$2\n"
             + "case $1 in\nput) cat > $file ;;\nget) cat $file ;;\ndelete) rm $file ;;\nesac");
         await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", program);
+        // The second listing shows that the name is free.
         Assert.That(File.ReadAllLines(calls),
-            Is.EqualTo((string[])["list", "put unfinished", "put tar", "get tar", "delete unfinished"]));
+            Is.EqualTo((string[])["list", "list", "put unfinished", "put tar", "get tar", "delete unfinished"]));
     }
 
     private string Write(string name, string script)
