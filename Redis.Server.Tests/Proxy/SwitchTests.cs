@@ -30,6 +30,33 @@ internal sealed class SwitchTests : ProxySimulation
     }
 
     [Test]
+    public void AllErrorsOfALongPipeline_AreRecovered()
+    {
+        const int writes = 1000;
+        SimulatedClient client = Connect("SET k old", "CONFIG SET maxmemory 1");
+        SendUnanswered(client, [.. Enumerable.Range(0, writes).Select(i => $"SET k {i}"), "DEL k"]);
+        Assert.That(Cluster.Leader.Call("CONFIG SET maxmemory 0"), Is.EqualTo("OK"));
+        Node.Crash();
+
+        Assert.That(Read(client, writes), Is.All.StartWith("-OOM"));
+        Assert.That(client.Read(), Is.EqualTo("1"));
+        Assert.That(client.Call("GET k"), Is.EqualTo("nil"));
+    }
+
+    /// <summary>A known limit: the next node cannot know an error that the lost one gave without a log entry.</summary>
+    [Test]
+    public void ATransactionThatWasRefusedOnArrival_RunsOnce_AfterTheWriteThatFollowedIt()
+    {
+        SimulatedClient client = Connect("SET n 5", "CONFIG SET maxmemory 1");
+        SendUnanswered(client, "MULTI", "INCR n", "EXEC", "DEL n");
+        Assert.That(Cluster.Leader.Call("CONFIG SET maxmemory 0"), Is.EqualTo("OK"));
+        Node.Crash();
+
+        Assert.That(Read(client, 4), Is.EqualTo(["OK", "QUEUED", "[1]", "1"]));
+        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+    }
+
+    [Test]
     public void AScriptWhoseNoScriptWasLost_DoesNotRunAfterItsLoad([Values] bool isAtLeader)
     {
         const string source = "\"return redis.call('INCR', KEYS[1])\"";

@@ -6,11 +6,12 @@ namespace Redis.Server.Engine.Once;
 /// </summary>
 internal sealed class UnstoredErrors
 {
-    private const int Slots = 16 * 1024;
+    public const int Capacity = 16 * 1024;
+
     private const int MaxErrorBytes = 512;
 
-    // Indexed by the token's hash. A later error replaces an earlier one.
-    private (ulong TokenHash, byte[]? Error)[]? _slots;
+    private readonly Dictionary<ulong, byte[]> _byTokenHash = [];
+    private readonly Queue<ulong> _oldestFirst = new();
     private byte[] _last = []; // most errors repeat, and share this array
 
     /// <param name="tokenHash">The SipHash of the token.</param>
@@ -26,10 +27,16 @@ internal sealed class UnstoredErrors
         if (!error.SequenceEqual(_last))
             _last = error.ToArray();
 
-        _slots ??= new (ulong, byte[]?)[Slots];
-        _slots[tokenHash % Slots] = (tokenHash, _last);
+        if (!_byTokenHash.ContainsKey(tokenHash))
+        {
+            if (_oldestFirst.Count == Capacity)
+                _byTokenHash.Remove(_oldestFirst.Dequeue());
+
+            _oldestFirst.Enqueue(tokenHash);
+        }
+
+        _byTokenHash[tokenHash] = _last;
     }
 
-    public byte[]? Find(ulong tokenHash) =>
-        _slots?[tokenHash % Slots] is { } slot && slot.TokenHash == tokenHash ? slot.Error : null;
+    public byte[]? Find(ulong tokenHash) => _byTokenHash.GetValueOrDefault(tokenHash);
 }
