@@ -1,4 +1,5 @@
 using System.Reflection;
+using System.Text;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
@@ -67,6 +68,17 @@ public sealed class GeneratedLogProperties
     [Test]
     [Category("Long")]
     public void TheSame_ForMoreLogs([ValueSource(nameof(Subjects))] string subject) => Check(subject, TestScale.Of(2));
+
+    [Test]
+    public void ASortedSetThatSortHasConverted_KeepsTheSignOfZero([Values("", " STORE list")] string store)
+    {
+        using GeneratedLog log = new(seed: 0, snapshotEvery: 1, compareEvery: 1);
+        foreach (string line in (string[])["ZADD z 1 a", $"SORT z ALPHA{store}", "ZADD z -0 b", "ZADD z INCR -0 b"])
+            log.Run(new LogStep(Kind.Plain, LogStep.OrdinaryNumbers[0], Request.Parse(line)));
+
+        log.Finish();
+        Assert.That(Encoding.ASCII.GetString(log.Engine.Output), Does.EndWith("-0\r\n"));
+    }
 
     [Test]
     public void EveryWriteAndOption_Succeeds_AndLeavesNothingUnsaved() =>

@@ -55,6 +55,7 @@ internal sealed class EffectReplica : IDisposable
         else
             Replay(received);
 
+        ConvertSortedSets();
         if (_master.Last.Index % _compareEvery == 0)
             Compare();
     }
@@ -151,6 +152,23 @@ internal sealed class EffectReplica : IDisposable
         }
 
         _replica.Context.Options = options;
+    }
+
+    /// <summary>As in Redis, SORT can turn a listpack into a skiplist without a command for the replica.</summary>
+    private void ConvertSortedSets()
+    {
+        foreach (Keyspace keyspace in _master.Context.Databases.Used)
+        {
+            Keyspace copy = _replica.Context.Databases[keyspace.Number];
+            for (int i = 0; i < keyspace.Count; i++)
+            {
+                if (keyspace.ValueAt(i).Object is SortedSetValue { Packed: null }
+                    && copy.Peek(keyspace.KeyAt(i)).Object is SortedSetValue { Packed: not null })
+                {
+                    ((SortedSetValue)copy.FindForWrite(keyspace.KeyAt(i)).Object!).ConvertToTable();
+                }
+            }
+        }
     }
 
     private void Replay(ReadOnlySpan<byte> commands)
