@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using StackExchange.Redis.Configuration;
@@ -166,15 +165,30 @@ public static class PlainCases
         using Relay relay = new();
         relay.Dispose();
         ListLogger log = new();
-        ConfigurationOptions options = ConfigurationOptions.Parse($"{relay.Address},connectTimeout=60000");
-        Stopwatch clock = Stopwatch.StartNew();
+        ConfigurationOptions options = ConfigurationOptions.Parse($"{relay.Address},connectTimeout=10000");
 
         AssertRefused(options.UseRedisOnRaft(log), "abortConnect=false");
 
-        Assert.That(clock.Elapsed, Is.LessThan(Limit), "it has waited for the timeout");
         Assert.That(log.Lines, Has.Some.StartsWith($"Cannot use {relay.Address}"));
         relay.Restart();
         await AssertServesAsync(options);
+    }
+
+    /// <summary>The time of Connect cannot show this, because the library sometimes misses a quick failure.</summary>
+    public static async Task WithNoNodeUp_TheTunnelCloses_LongBeforeTheOutageTimeout()
+    {
+        using Relay relay = new();
+        relay.Dispose();
+        ConfigurationOptions options = ConfigurationOptions.Parse(relay.Address).UseRedisOnRaft();
+        (Tunnel tunnel, EndPoint cluster) = (options.Tunnel!, options.EndPoints.Single());
+        using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        await socket.ConnectAsync((await tunnel.GetSocketConnectEndpointAsync(cluster, default))!);
+        using Stream stream =
+            (await tunnel.BeforeAuthenticateAsync(cluster, ConnectionType.Interactive, socket, default))!;
+
+        await stream.WriteAsync("*1\r\n$4\r\nPING\r\n"u8.ToArray());
+
+        Assert.That(await stream.ReadAsync(new byte[1]).AsTask().WaitAsync(TimeSpan.FromSeconds(10)), Is.Zero);
     }
 
     public static async Task WithoutAbortConnect_ItServesOnceANodeIsUp_AndAgainAfterALongOutage()
