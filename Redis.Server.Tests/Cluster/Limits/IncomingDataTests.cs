@@ -83,8 +83,15 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
         await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
         await node.PrintedAsync("finished: 1 keys");
 
-        foreach (string command in $"{commands};SELECT 0;SET last 1".Split(';'))
-            await source.SayAsync(command);
+        try
+        {
+            foreach (string command in $"{commands};SELECT 0;SET last 1".Split(';'))
+                await source.SayAsync(command);
+        }
+        catch (IOException) when (!fits)
+        {
+            // The node closes the link at the write that it refuses, which may be before the rest is sent.
+        }
 
         await Eventually.TrueAsync("the outcome",
             async () => IsRefused() || await node.AskAsync("GET", "last") == "$1");
