@@ -139,7 +139,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public SyncStatistics Statistics => _syncer.Statistics;
 
     /// <summary>
-    /// Payload bytes of applied entries to cache for lagging members (raft.log-max-cache-size). Settable from any
+    /// Payload bytes of committed entries to cache for lagging members (raft.log-max-cache-size). Settable from any
     /// thread.
     /// </summary>
     public long MaxCacheBytes
@@ -358,6 +358,12 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _entries.Evict(Math.Min(NewestBytes, MaxCacheBytes), unneededThrough, durable);
         _entries.Evict(MaxCacheBytes, _appliedIndex, durable);
     }
+
+    /// <summary>
+    /// Evicts entries up to the commit index, applied or not, down to <see cref="MaxCacheBytes"/>. Those that have not
+    /// been delivered are read again in their turn. It invalidates slices.
+    /// </summary>
+    internal void ReleaseCommitted(long index) => _entries.Evict(MaxCacheBytes, index, _syncer.Durable);
 
     /// <summary>
     /// Refreshes <see cref="FreeBytes"/>. If disk space is low, also deletes the old segment files that are kept for

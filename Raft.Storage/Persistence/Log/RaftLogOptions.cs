@@ -22,7 +22,7 @@ public sealed record RaftLogOptions
     public int SegmentBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>
-    /// How many payload bytes of applied entries are kept in memory. Older entries are read from disk. Default
+    /// How many payload bytes of committed entries are kept in memory. Older entries are read from disk. Default
     /// 64,000,000.
     /// </summary>
     public long MaxCacheBytes { get; init; } = 64_000_000;

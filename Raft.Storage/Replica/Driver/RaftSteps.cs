@@ -176,6 +176,11 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
         // Evict cached entries that are applied and that no member still needs.
         Log!.ReleaseApplied(applied, server.HeldByAll);
+
+        // Backpressure bounds only a leader's unapplied entries. A follower receives all that it has missed, however
+        // far behind its state machine is.
+        if (server.Role != RaftRole.Leader)
+            Log.ReleaseCommitted(server.Cursors.Committed);
     }
 
     /// <summary>Completes a step. Under the lock.</summary>
