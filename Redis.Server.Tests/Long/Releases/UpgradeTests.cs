@@ -40,7 +40,7 @@ internal sealed class UpgradeTests(string release) : RollingUpgrade(release)
 
         nodes[0].Start();
         nodes[1].Start();
-        await Task.WhenAll(nodes[0].ReadyAsync(), nodes[1].ReadyAsync());
+        await Task.WhenAll(LoadedAsync(nodes[0]), LoadedAsync(nodes[1]));
         Assert.That(await nodes[0].AskAsync("INCR", "count"), Is.EqualTo(":1"));
         Assert.That(await nodes[1].AskAsync("INCR", "count"), Is.EqualTo(":2"));
         Assert.That(await VersionAsync(nodes[1]), Is.EqualTo(GroupVersion.OldestPeer));
@@ -49,5 +49,12 @@ internal sealed class UpgradeTests(string release) : RollingUpgrade(release)
         await nodes[2].ReadyAsync();
         await Eventually.TrueAsync("the new version", async () => await VersionAsync(nodes[2]) == GroupVersion.Newest);
         Assert.That(await nodes[2].AskAsync("INCR", "count"), Is.EqualTo(":3"));
+    }
+
+    private static async Task LoadedAsync(TestNode node)
+    {
+        await node.ReadyAsync();
+        await Eventually.TrueAsync($"node {node.Address} to load its data",
+            async () => !(await node.AskAsync("GET", "count")).StartsWith("-LOADING", StringComparison.Ordinal));
     }
 }
