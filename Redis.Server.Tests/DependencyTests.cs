@@ -46,7 +46,7 @@ internal sealed class DependencyTests
     {
         Dictionary<string, string> code = SourcesOf("Redis.Server/Frontend");
         Dictionary<string, HashSet<string>> reached = UsesOf(code);
-        Assert.That(reached["Requests/Gate.cs"], Does.Contain("Requests/RequestClassifier.cs"));
+        Assert.That(reached["Requests/Admission/Gate.cs"], Does.Contain("Requests/Admission/RequestClassifier.cs"));
 
         foreach (string via in code.Keys)
         {
@@ -58,6 +58,26 @@ internal sealed class DependencyTests
             .Select(file => reached[file].Where(other => reached[other].Contains(file)).Order().ToArray())
             .MaxBy(cycle => cycle.Length)!;
         Assert.That(largest, Has.Length.AtMost(10), string.Join(", ", largest));
+    }
+
+    // The shared code may name the apply loop, because its queue is the way from one thread to the other.
+    [TestCase("Admission", "Answering", null)]
+    [TestCase("Answering", "Admission", null)]
+    [TestCase("Shared", "Admission", null)]
+    [TestCase("Shared", "Answering", "Answering/ServerApplyLoop.cs")]
+    public void APartOfTheRequestPath_DoesNotUseTheOtherThreadsCode(string part, string other, string? allowed)
+    {
+        const string Requests = "Redis.Server/Frontend/Requests";
+        Dictionary<string, string> code = SourcesOf(Requests);
+        Assert.That(Directory.GetFiles(SourceTree.PathOf(Requests), "*.cs"), Is.Empty);
+        Assert.That(code.Keys.Select(FolderOf).Distinct(), Is.EquivalentTo(["Admission", "Answering", "Shared"]));
+
+        Assert.That(
+            from file in UsesOf(code)
+            from used in file.Value
+            where FolderOf(file.Key) == part && FolderOf(used) == other && used != allowed
+            select $"{file.Key} uses {used}",
+            Is.Empty);
     }
 
     private static string FolderOf(string file) => file.Split('/')[0];

@@ -45,7 +45,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
     /// <summary>Backpressure: stops reading while too many replies are unsent or too many writes are pending.</summary>
     public ValueTask ReadyAsync() =>
-        new(_output.QueuedBytes > Responder.MaxUnsentBytes
+        new(_output.QueuedBytes > RequestQueue.MaxUnsentBytes
             ? _output.WaitUntilEmptyAsync() : node.Submitter.WaitForCapacityAsync());
 
     public void Disconnected(int from)

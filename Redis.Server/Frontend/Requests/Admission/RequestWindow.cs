@@ -20,7 +20,7 @@ internal struct RequestWindow()
     // The target size of one window's replies. A write command must be applied even if the client has not received its
     // earlier replies yet, so the write's reply adds to the unsent bytes. The target therefore stays well below the
     // limit on unsent bytes.
-    public const double TargetBytes = Responder.MaxUnsentBytes / 4;
+    public const double TargetBytes = RequestQueue.MaxUnsentBytes / 4;
 
     private static readonly double TargetNanoseconds = TimeSpan.FromMilliseconds(50).TotalNanoseconds;
 

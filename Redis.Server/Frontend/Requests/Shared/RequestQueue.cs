@@ -15,6 +15,12 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class RequestQueue(IRequester client, SendQueue output) : ClientSettings(client)
 {
+    /// <summary>
+    /// Backpressure: while a client has more unsent reply bytes than this, its input is not parsed and its read
+    /// commands do not run.
+    /// </summary>
+    public const int MaxUnsentBytes = 32 * 1024 * 1024;
+
     // Capacities are powers of two. A ring of up to KeptCapacity slots is trimmed only if it has been unused.
     private const int InitialCapacity = 2;
     private const int KeptCapacity = 32;

@@ -14,12 +14,6 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class Responder
 {
-    /// <summary>
-    /// Backpressure: while a client has more unsent reply bytes than this, its input is not parsed and its read
-    /// commands do not run.
-    /// </summary>
-    public const int MaxUnsentBytes = 32 * 1024 * 1024;
-
     /// <summary>A longer reply takes a millisecond or more, so it is not written on a network thread.</summary>
     public const int MaxInlineReply = 1024 * 1024;
 
@@ -403,7 +397,7 @@ internal sealed class Responder
     /// </summary>
     private bool TrySuspendForOutput(RequestQueue queue)
     {
-        if (queue.Output.QueuedBytes <= MaxUnsentBytes || queue.Output.IsClosed)
+        if (queue.Output.QueuedBytes <= RequestQueue.MaxUnsentBytes || queue.Output.IsClosed)
             return false;
 
         if (!queue.IsBackedUp)

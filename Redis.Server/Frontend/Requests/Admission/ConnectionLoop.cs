@@ -130,7 +130,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 return Ending.LinkEnded;
             }
 
-            if (client.Output.QueuedBytes > Responder.MaxUnsentBytes)
+            if (client.Output.QueuedBytes > RequestQueue.MaxUnsentBytes)
             {
                 BeginBackpressure(WaitReason.Output);
                 await ReceiveUntilAsync(client.Output.WaitUntilEmptyAsync()).ConfigureAwait(false);
