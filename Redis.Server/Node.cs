@@ -117,7 +117,7 @@ internal sealed class Node : INode
         {
             // Applications connect as soon as the port opens, because a Redis with little data is ready by then. So
             // give this node time to become ready first.
-            await Task.WhenAny(Loaded, _host.Ended, Platform.Delay(_options.Raft.ProxyResponseTimeout))
+            await Task.WhenAny(Loaded, _host.Ended, Platform.Delay(_options.Raft.ForwardingTimeout))
                 .ConfigureAwait(false);
         }
 

@@ -20,8 +20,8 @@ internal sealed class ProxyCore
     // A longer gap between two inputs means that the proxy itself has stalled.
     private const long MaxStep = 250;
 
-    private readonly List<Session> _sessions = [];
-    private int _openSessions;
+    private readonly List<ProxiedClient> _clients = [];
+    private int _openClients;
 
     /// <param name="nodes">The nodes or balancers, the preferred one first.</param>
     /// <param name="outageTimeout">How long clients wait while no node serves.</param>
@@ -62,14 +62,14 @@ internal sealed class ProxyCore
     public bool IsDown { get; private set; }
 
     /// <summary>Whether a script of one of this proxy's clients may be what keeps its node busy.</summary>
-    public bool AwaitsScript => _sessions.Exists(static session => session is { IsClosed: false, AwaitsScript: true });
+    public bool AwaitsScript => _clients.Exists(static proxied => proxied is { IsClosed: false, AwaitsScript: true });
 
     public bool IsStopping { get; private set; }
 
     public bool IsClosed { get; private set; }
 
     /// <summary>Whether a stop has nothing left to wait for.</summary>
-    public bool IsSettled => _openSessions == 0 && !IsReleasing;
+    public bool IsSettled => _openClients == 0 && !IsReleasing;
 
     /// <summary>Whether tokens are about to be released.</summary>
     public bool IsReleasing => Tokens.HasWork && Nodes.Current is { Serves: true };
@@ -85,7 +85,7 @@ internal sealed class ProxyCore
     /// <param name="rejection">An error that the client gets instead of being served.</param>
     public ILinkHandler? Accept(ILink client, byte[]? rejection = null)
     {
-        rejection ??= _openSessions == MaxClients ? Frames.TooManyClients : null;
+        rejection ??= _openClients == MaxClients ? Frames.TooManyClients : null;
         if (IsDown || IsStopping || rejection is not null)
         {
             client.Send(rejection);
@@ -93,27 +93,27 @@ internal sealed class ProxyCore
             return null;
         }
 
-        Session session = new(this, client);
-        _sessions.Add(session);
-        _openSessions++;
-        session.Tick();
-        return session;
+        ProxiedClient proxied = new(this, client);
+        _clients.Add(proxied);
+        _openClients++;
+        proxied.Tick();
+        return proxied;
     }
 
-    public void OnSessionClosed() => _openSessions--;
+    public void OnClientClosed() => _openClients--;
 
     public void Tick()
     {
-        _sessions.RemoveAll(static session => session.IsClosed);
+        _clients.RemoveAll(static proxied => proxied.IsClosed);
         bool isSuspect = Nodes.Current is not { IsSuspect: false };
         bool isUrgent = false;
-        foreach (Session session in _sessions)
-            isUrgent |= session.IsDelayed || (isSuspect && session.IsListening);
+        foreach (ProxiedClient proxied in _clients)
+            isUrgent |= proxied.IsDelayed || (isSuspect && proxied.IsListening);
 
         Nodes.Tick(isUrgent && !IsDown);
         DetectOutage();
-        foreach (Session session in _sessions)
-            session.Tick();
+        foreach (ProxiedClient proxied in _clients)
+            proxied.Tick();
 
         Tokens.Tick();
     }
@@ -122,16 +122,16 @@ internal sealed class ProxyCore
     public void BeginStop()
     {
         IsStopping = true;
-        foreach (Session session in _sessions)
-            session.SettleAndClose();
+        foreach (ProxiedClient proxied in _clients)
+            proxied.SettleAndClose();
     }
 
     /// <summary>Closes all connections. Writes in doubt get their error first.</summary>
     public void Close()
     {
         IsStopping = IsClosed = true;
-        foreach (Session session in _sessions)
-            session.GiveUp();
+        foreach (ProxiedClient proxied in _clients)
+            proxied.GiveUp();
 
         Tokens.Close();
         Nodes.Close();

@@ -42,7 +42,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options, Voter
         ReplacesSlowLeader = raft.ReplaceSlowLeader,
         MaxLogBytes = raft.BaseLogLimit,
         ConnectTimeout = raft.ConnectionTimeout,
-        RequestTimeout = raft.ProxyResponseTimeout,
+        RequestTimeout = raft.ForwardingTimeout,
         ResponseTimeout = raft.ResponseTimeout,
         JoinTimeout = raft.JoinTimeout,
         SettingNames = ServerSettingNames,

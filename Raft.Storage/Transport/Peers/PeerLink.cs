@@ -236,7 +236,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
         _outbound = new SendQueue(transport, _ => transport.Close());
         if (receiver is not null)
         {
-            await PeerSession.RunAsync(transport, NodeId, receiver, _logger).ConfigureAwait(false);
+            await PeerReader.RunAsync(transport, NodeId, receiver, _logger).ConfigureAwait(false);
             throw new IOException("the connection has ended");
         }
 

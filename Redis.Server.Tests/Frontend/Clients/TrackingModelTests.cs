@@ -11,21 +11,21 @@ internal sealed class TrackingModelTests
     {
         Random random = new(seed);
         TrackingTable table = new();
-        TrackingSession[] sessions = [.. Enumerable.Range(0, 12).Select(_ => new TrackingSession(null!))];
-        HashSet<(TrackingSession Session, byte Key)> model = [];
+        ClientTracker[] trackers = [.. Enumerable.Range(0, 12).Select(_ => new ClientTracker(null!))];
+        HashSet<(ClientTracker Tracker, byte Key)> model = [];
         for (int step = 0; step < 3000; step++)
         {
-            TrackingSession session = sessions[random.Next(sessions.Length)];
+            ClientTracker tracker = trackers[random.Next(trackers.Length)];
             byte key = (byte)random.Next(10 * seed);
             switch (random.Next(100))
             {
                 case 0:
-                    table.Clear(sessions);
+                    table.Clear(trackers);
                     model.Clear();
                     break;
                 case < 10:
-                    table.Remove(session);
-                    model.RemoveWhere(read => read.Session == session);
+                    table.Remove(tracker);
+                    model.RemoveWhere(read => read.Tracker == tracker);
                     break;
                 case < 20:
                     table.Remove([key], OnRemoved);
@@ -40,18 +40,18 @@ internal sealed class TrackingModelTests
                     Assert.That(table.KeyCount, Is.EqualTo(model.DistinctBy(read => read.Key).Count()));
                     break;
                 default:
-                    table.Add([key], session);
-                    model.Add((session, key));
+                    table.Add([key], tracker);
+                    model.Add((tracker, key));
                     break;
             }
 
             Assert.That(table.ItemCount, Is.EqualTo(model.Count));
         }
 
-        Array.ForEach(sessions, table.Remove);
+        Array.ForEach(trackers, table.Remove);
         table.Sweep(10_000);
         Assert.That((table.KeyCount, table.Bytes), Is.EqualTo((0, 0)));
 
-        void OnRemoved(TrackingSession reader, byte[] name) => Assert.That(model.Remove((reader, name[0])));
+        void OnRemoved(ClientTracker reader, byte[] name) => Assert.That(model.Remove((reader, name[0])));
     }
 }

@@ -43,7 +43,7 @@ internal sealed class CommandLineTests
             Assert.That(raft.JoinTimeout, Is.EqualTo(TimeSpan.FromMinutes(2)));
             Assert.That(raft.BaseLogLimit, Is.EqualTo(128_000_000));
             Assert.That(raft.AppendReqMaxSize, Is.EqualTo(2_097_152));
-            Assert.That(raft is { LogFsync: true, QuorumReads: QuorumReads.Yes, FollowerProxy: true }, Is.True);
+            Assert.That(raft is { LogFsync: true, QuorumReads: QuorumReads.Yes, Forwards: true }, Is.True);
         });
     }
 
@@ -117,7 +117,7 @@ internal sealed class CommandLineTests
     {
         string line = $"loadmodule /usr/lib/redisraft.so {arguments} nonsense=1\n";
         ServerOptions options = Parse(Write("redis.conf", line));
-        Assert.That((options.Raft.Address, options.Raft.FollowerProxy), Is.EqualTo(("localhost:5001", true)));
+        Assert.That((options.Raft.Address, options.Raft.Forwards), Is.EqualTo(("localhost:5001", true)));
         Assert.That(options.UnknownModuleArguments, Is.EqualTo(new[] { "nonsense" }));
         Assert.That(Refusal(Write("redis.conf", "loadmodule redisraft.so addr=nowhere")),
             Does.Contain("at line 1\n>>> 'raft.addr nowhere'\nargument must be an address"));

@@ -54,7 +54,7 @@ internal sealed class PeerHandshakeTests
         PeerIdentity identity = new(new string('c', 32), PeerHandshake.OtherGroup, "127.0.0.1:1", Login: null,
             TimeSpan.FromSeconds(20), GroupVersion.Newest);
         ScriptedTransport older = new($"+OK {version}\r\n");
-        Assert.That(await PeerHandshake.DialAsync(older, identity, 0, PeerPurpose.Proxy), Is.EqualTo(version));
+        Assert.That(await PeerHandshake.DialAsync(older, identity, 0, PeerPurpose.Relay), Is.EqualTo(version));
 
         using Simulation.SimulatedCluster cluster = Simulation.SimulatedCluster.Start();
         string start = $"RAFT.PEER {version} {cluster[1].Server.Host.Self.ClusterId}";

@@ -24,7 +24,7 @@ internal abstract class EngineClient
     public bool RepeatsScriptReplies { get; set; }
 
     /// <summary>CLIENT TRACKING; null while it is off.</summary>
-    public TrackingSession? Tracking { get; set; }
+    public ClientTracker? Tracking { get; set; }
 
     /// <summary>The keys of WATCH; null if the client cannot watch.</summary>
     public WatchSet? Watches { get; set; }

@@ -13,7 +13,7 @@ internal sealed class BroadcastPrefixes
 
     private sealed class Listeners
     {
-        public HashSet<TrackingSession> Sessions { get; } = [];
+        public HashSet<ClientTracker> Trackers { get; } = [];
 
         /// <summary>Maps each changed key to the client that last changed it, for NOLOOP.</summary>
         public SortedDictionary<byte[], ISubscriber?> Changed { get; } = new(ByteOrder.Instance);
@@ -24,31 +24,31 @@ internal sealed class BroadcastPrefixes
     /// <summary>Whether any invalidations are pending.</summary>
     public bool HasChanged { get; private set; }
 
-    public void Add(TrackingSession session, byte[] prefix)
+    public void Add(ClientTracker tracker, byte[] prefix)
     {
-        session.Prefixes.Add(prefix);
-        session.PrefixBytes += HeapSize.Array(prefix.Length);
+        tracker.Prefixes.Add(prefix);
+        tracker.PrefixBytes += HeapSize.Array(prefix.Length);
         if (!_prefixes.TryGetValue(prefix, out Listeners? listeners))
         {
             listeners = new Listeners();
             _prefixes.Add(prefix, listeners);
         }
 
-        listeners.Sessions.Add(session);
+        listeners.Trackers.Add(tracker);
     }
 
-    public void Remove(TrackingSession session)
+    public void Remove(ClientTracker tracker)
     {
-        foreach (byte[] prefix in session.Prefixes)
+        foreach (byte[] prefix in tracker.Prefixes)
         {
             Listeners listeners = _prefixes[prefix];
-            listeners.Sessions.Remove(session);
-            if (listeners.Sessions.Count == 0)
+            listeners.Trackers.Remove(tracker);
+            if (listeners.Trackers.Count == 0)
                 _prefixes.Remove(prefix);
         }
 
-        session.Prefixes.Clear();
-        session.PrefixBytes = 0;
+        tracker.Prefixes.Clear();
+        tracker.PrefixBytes = 0;
     }
 
     public void OnKeyChanged(ReadOnlySpan<byte> key, ISubscriber? changer)
@@ -66,7 +66,7 @@ internal sealed class BroadcastPrefixes
     }
 
     /// <summary>Sends the pending invalidations: one message per prefix, with the keys in byte order.</summary>
-    public void Flush(Action<TrackingSession, IReadOnlyList<byte[]>> send)
+    public void Flush(Action<ClientTracker, IReadOnlyList<byte[]>> send)
     {
         HasChanged = false;
         foreach (Listeners listeners in _prefixes.Values)
@@ -75,14 +75,14 @@ internal sealed class BroadcastPrefixes
                 continue;
 
             byte[][] all = [.. listeners.Changed.Keys];
-            foreach (TrackingSession session in listeners.Sessions)
+            foreach (ClientTracker tracker in listeners.Trackers)
             {
-                byte[][] keys = session.Has(TrackingModes.NoLoop)
-                    ? [.. listeners.Changed.Where(changed => changed.Value != session.Client)
+                byte[][] keys = tracker.Has(TrackingModes.NoLoop)
+                    ? [.. listeners.Changed.Where(changed => changed.Value != tracker.Client)
                         .Select(changed => changed.Key)]
                     : all;
                 if (keys.Length > 0)
-                    send(session, keys);
+                    send(tracker, keys);
             }
 
             listeners.Changed.Clear();

@@ -10,10 +10,10 @@ namespace Redis.Server.Engine.Tracking;
 /// changes, expires or is deleted, or has to leave the table.
 /// </summary>
 /// <remarks>
-/// A session's invalidations go to its receiver: the client or its REDIRECT target. See
+/// A tracker's invalidations go to its receiver: the client or its REDIRECT target. See
 /// https://redis.io/docs/latest/develop/reference/client-side-caching/
 /// <para>
-/// The table holds (key, session) pairs, called items. It is local to this node, and is used on the apply loop, which
+/// The table holds (key, tracker) pairs, called items. It is local to this node, and is used on the apply loop, which
 /// runs both writes and reads, so no change is missed. It has a guaranteed share of the heap, and may borrow memory
 /// that the data does not use. As the data grows, Trim returns that memory by evicting keys from the table.
 /// </para>
@@ -21,7 +21,7 @@ namespace Redis.Server.Engine.Tracking;
 /// A change is reported at one of three points:
 /// </para>
 /// <code>
-/// for a session in BCAST mode            in Broadcast, after a batch of requests
+/// for a tracker in BCAST mode            in Broadcast, after a batch of requests
 /// for the client whose command runs      in FlushOwnChanges, after that command's reply
 /// for any other client                   at once
 /// </code>
@@ -33,11 +33,11 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     private readonly TrackingTable _table = new();
     private readonly BroadcastPrefixes _prefixes = new();
-    private readonly HashSet<TrackingSession> _sessions = [];
+    private readonly HashSet<ClientTracker> _trackers = [];
     private readonly List<KeyPosition> _positions = [];
 
     // Invalidations that wait for the end of the running client's reply. A null key invalidates everything.
-    private readonly List<(TrackingSession Session, byte[]? Key)> _deferred = [];
+    private readonly List<(ClientTracker Tracker, byte[]? Key)> _deferred = [];
 
     private long _maxKeys = long.MaxValue;
 
@@ -48,10 +48,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private RespWriter Message { get; } = new();
 
     // These two delegates are cached, so that an invalidation allocates none.
-    private Action<TrackingSession, byte[]> OnChanged => field ??= SendUnlessNoLoop;
+    private Action<ClientTracker, byte[]> OnChanged => field ??= SendUnlessNoLoop;
 
     // NOLOOP does not apply: the client did not change the key, and cannot know that it is no longer tracked.
-    private Action<TrackingSession, byte[]> OnEvicted => field ??= SendOrDefer;
+    private Action<ClientTracker, byte[]> OnEvicted => field ??= SendOrDefer;
 
     /// <summary>Looks up a REDIRECT target by client id; null if the client is gone.</summary>
     public Func<long, ISubscriber?> FindClient { get; set; } = static _ => null;
@@ -70,9 +70,9 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     private ISubscriber? CurrentClient => WokenClient ?? RunningClient;
 
-    public int ClientCount => _sessions.Count;
+    public int ClientCount => _trackers.Count;
 
-    public bool IsActive => _sessions.Count > 0;
+    public bool IsActive => _trackers.Count > 0;
 
     public int KeyCount => _table.KeyCount;
 
@@ -98,55 +98,55 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>Whether <see cref="FlushOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
     public bool HasPending => _deferred.Count > 0 || _prefixes.HasChanged;
 
-    public void Enable(TrackingSession session, IReadOnlyList<byte[]> prefixes)
+    public void Enable(ClientTracker tracker, IReadOnlyList<byte[]> prefixes)
     {
-        bool isNew = _sessions.Add(session);
-        if (isNew && _sessions.Count == 1)
+        bool isNew = _trackers.Add(tracker);
+        if (isNew && _trackers.Count == 1)
             databases.AddObserver(this);
 
-        if (session.Has(TrackingModes.Broadcast))
+        if (tracker.Has(TrackingModes.Broadcast))
         {
             // Without a PREFIX option, register the empty prefix, which matches every key.
             foreach (byte[] prefix in prefixes.Count == 0 ? [[]] : prefixes)
-                _prefixes.Add(session, prefix);
+                _prefixes.Add(tracker, prefix);
         }
     }
 
-    public void Disable(TrackingSession session)
+    public void Disable(ClientTracker tracker)
     {
-        _prefixes.Remove(session);
-        bool wasEnabled = _sessions.Remove(session);
-        if (wasEnabled && _sessions.Count == 0)
+        _prefixes.Remove(tracker);
+        bool wasEnabled = _trackers.Remove(tracker);
+        if (wasEnabled && _trackers.Count == 0)
         {
             databases.RemoveObserver(this);
-            _table.Clear([session]); // this was the last session, so all keys can go
+            _table.Clear([tracker]); // this was the last tracker, so all keys can go
         }
         else
         {
-            _table.Remove(session);
+            _table.Remove(tracker);
         }
     }
 
     /// <summary>Records that a client has read the keys of a command.</summary>
-    public void TrackRead(TrackingSession session, Command command, CommandArgs args)
+    public void TrackRead(ClientTracker tracker, Command command, CommandArgs args)
     {
-        if (!session.TracksReads || command.Has(CommandFlags.PubSub))
+        if (!tracker.TracksReads || command.Has(CommandFlags.PubSub))
             return;
 
         KeyFinder.TryFind(command, args, _positions);
         foreach (KeyPosition position in _positions)
-            TrackKey(session, args[position.Position]);
+            TrackKey(tracker, args[position.Position]);
         _positions.ClearAndTrim();
     }
 
-    private void TrackKey(TrackingSession session, ReadOnlySpan<byte> key)
+    private void TrackKey(ClientTracker tracker, ReadOnlySpan<byte> key)
     {
         long bytesBefore = _table.Bytes;
         bool isTooLargeToTrack = TrackingTable.BytesOf(key.Length) > _guaranteedBytes;
         if (isTooLargeToTrack)
-            SendOrDefer(session, key.ToArray()); // so that the client does not cache it
+            SendOrDefer(tracker, key.ToArray()); // so that the client does not cache it
         else
-            _table.Add(key, session);
+            _table.Add(key, tracker);
         EvictExcess(downToBytes: bytesBefore); // if memory is short, frees about as much as this key took
     }
 
@@ -155,11 +155,11 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// that group, so the client must not cache the command's keys. Those keys are therefore invalidated right after
     /// the reply.
     /// </summary>
-    public void OnRemoteCommand(TrackingSession session, Command command, CommandArgs args)
+    public void OnRemoteCommand(ClientTracker tracker, Command command, CommandArgs args)
     {
         KeyFinder.TryFind(command, args, _positions);
         foreach (KeyPosition position in _positions)
-            _deferred.Add((session, args[position.Position].ToArray()));
+            _deferred.Add((tracker, args[position.Position].ToArray()));
 
         _positions.ClearAndTrim();
     }
@@ -207,21 +207,21 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// </summary>
     public void InvalidateAll()
     {
-        foreach (TrackingSession session in _sessions)
-            SendOrDefer(session, key: null);
+        foreach (ClientTracker tracker in _trackers)
+            SendOrDefer(tracker, key: null);
 
-        _table.Clear(_sessions);
+        _table.Clear(_trackers);
     }
 
-    /// <summary>Invalidates one session's whole cache at once, even if its client's command still runs.</summary>
-    public void InvalidateAllNow(TrackingSession session) => Send(session, keys: null, beforeReply: true);
+    /// <summary>Invalidates one tracker's whole cache at once, even if its client's command still runs.</summary>
+    public void InvalidateAllNow(ClientTracker tracker) => Send(tracker, keys: null, beforeReply: true);
 
-    /// <summary>Invalidates a client's whole cache, if it is the receiver of a session of this node.</summary>
+    /// <summary>Invalidates a client's whole cache, if it is the receiver of a tracker of this node.</summary>
     public void InvalidateAllOf(ISubscriber receiver)
     {
-        TrackingSession? session = _sessions.FirstOrDefault(one => ReceiverOf(one) == receiver);
-        if (session is not null)
-            Send(session, keys: null);
+        ClientTracker? tracker = _trackers.FirstOrDefault(one => ReceiverOf(one) == receiver);
+        if (tracker is not null)
+            Send(tracker, keys: null);
     }
 
     /// <summary>
@@ -230,8 +230,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// </summary>
     public void FlushOwnChanges(bool beforeReply = false)
     {
-        foreach ((TrackingSession session, byte[]? key) in _deferred)
-            Send(session, key is null ? null : [key], beforeReply);
+        foreach ((ClientTracker tracker, byte[]? key) in _deferred)
+            Send(tracker, key is null ? null : [key], beforeReply);
 
         _deferred.ClearAndTrim();
     }
@@ -239,7 +239,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void Broadcast()
     {
         if (_prefixes.HasChanged)
-            _prefixes.Flush((session, keys) => Send(session, keys));
+            _prefixes.Flush((tracker, keys) => Send(tracker, keys));
     }
 
     /// <summary>
@@ -250,14 +250,14 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         Push(target, isRedirected: true, keys, trackerProtocol, beforeReply: false);
 
     /// <summary>Notifies a client that its REDIRECT target is gone.</summary>
-    public void BreakRedirect(TrackingSession session)
+    public void BreakRedirect(ClientTracker tracker)
     {
-        session.IsRedirectBroken = true;
-        SendRedirectBroken(session);
+        tracker.IsRedirectBroken = true;
+        SendRedirectBroken(tracker);
     }
 
-    private ISubscriber? ReceiverOf(TrackingSession session) =>
-        session.Redirect == 0 ? session.Client : FindClient(session.Redirect);
+    private ISubscriber? ReceiverOf(ClientTracker tracker) =>
+        tracker.Redirect == 0 ? tracker.Client : FindClient(tracker.Redirect);
 
     /// <summary>
     /// Evicts keys while the table exceeds a limit. For the memory limit it stops at <paramref name="downToBytes"/>, so
@@ -269,34 +269,34 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             _table.Evict(OnEvicted);
     }
 
-    private void SendUnlessNoLoop(TrackingSession session, byte[] key)
+    private void SendUnlessNoLoop(ClientTracker tracker, byte[] key)
     {
-        bool isSuppressed = session.Has(TrackingModes.NoLoop) && session.Client == CurrentClient;
+        bool isSuppressed = tracker.Has(TrackingModes.NoLoop) && tracker.Client == CurrentClient;
         if (!isSuppressed)
-            SendOrDefer(session, key);
+            SendOrDefer(tracker, key);
     }
 
-    private void SendOrDefer(TrackingSession session, byte[]? key)
+    private void SendOrDefer(ClientTracker tracker, byte[]? key)
     {
-        if (session.Client == CurrentClient)
-            _deferred.Add((session, key));
+        if (tracker.Client == CurrentClient)
+            _deferred.Add((tracker, key));
         else
-            Send(session, key is null ? null : [key]);
+            Send(tracker, key is null ? null : [key]);
     }
 
-    /// <summary>Sends an invalidation to the session's receiver. Null keys invalidate everything.</summary>
-    private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
+    /// <summary>Sends an invalidation to the tracker's receiver. Null keys invalidate everything.</summary>
+    private void Send(ClientTracker tracker, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
     {
-        ISubscriber? receiver = ReceiverOf(session);
+        ISubscriber? receiver = ReceiverOf(tracker);
         if (receiver is not null)
         {
-            Push(receiver, isRedirected: session.Redirect != 0, keys, session.Client.ProtocolVersion, beforeReply);
+            Push(receiver, isRedirected: tracker.Redirect != 0, keys, tracker.Client.ProtocolVersion, beforeReply);
             return;
         }
 
-        bool isRelayed = session.Relay?.Invoke(keys) ?? false; // to a target at another node
+        bool isRelayed = tracker.Relay?.Invoke(keys) ?? false; // to a target at another node
         if (!isRelayed)
-            BreakRedirect(session);
+            BreakRedirect(tracker);
     }
 
     private void Push(
@@ -338,16 +338,16 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Message.BulkString(key);
     }
 
-    private void SendRedirectBroken(TrackingSession session)
+    private void SendRedirectBroken(ClientTracker tracker)
     {
-        if (session.Client.ProtocolVersion == 3)
+        if (tracker.Client.ProtocolVersion == 3)
         {
             Message.Clear();
             Message.Version = 3;
             Message.PushHeader(2);
             Message.BulkString("tracking-redir-broken"u8);
-            Message.Integer(session.Redirect);
-            session.Client.Push(Message.Written);
+            Message.Integer(tracker.Redirect);
+            tracker.Client.Push(Message.Written);
         }
     }
 }

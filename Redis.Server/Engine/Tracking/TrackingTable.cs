@@ -4,17 +4,17 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Tracking;
 
 /// <summary>
-/// Records which clients (sessions) have read which keys under CLIENT TRACKING, so that they can be notified when a key
+/// Records which clients (trackers) have read which keys under CLIENT TRACKING, so that they can be notified when a key
 /// changes. Each further reader of a key costs about ten bytes.
 /// </summary>
 /// <remarks>
-/// An item is one pair of key and session. There is no index from a session to its keys, because that would take most
-/// of the memory. The items of a session that has left therefore stay in the table as stale items, until
+/// An item is one pair of key and tracker. There is no index from a tracker to its keys, because that would take most
+/// of the memory. The items of a tracker that has left therefore stay in the table as stale items, until
 /// <see cref="Sweep"/> finds them or their keys are removed.
 /// </remarks>
 internal sealed class TrackingTable
 {
-    // When a session leaves, Sweep examines this many items for each one that it had, so stale items cannot pile up.
+    // When a tracker leaves, Sweep examines this many items for each one that it had, so stale items cannot pile up.
     private const int SweptPerItem = 4;
 
     // Orders an array of readers by id. Its unused (null) elements come last.
@@ -37,7 +37,7 @@ internal sealed class TrackingTable
 
     public int KeyCount => _keys.Count;
 
-    /// <summary>The number of (key, session) pairs, without the stale ones.</summary>
+    /// <summary>The number of (key, tracker) pairs, without the stale ones.</summary>
     public long ItemCount { get; private set; }
 
     /// <summary>An estimate of the table's size on the heap.</summary>
@@ -48,10 +48,10 @@ internal sealed class TrackingTable
     /// <summary>The size of a key that has one reader.</summary>
     public static long BytesOf(int keyLength) => HeapSize.Array(keyLength) + Dict<object>.BytesPerEntry;
 
-    public void Add(ReadOnlySpan<byte> key, TrackingSession session)
+    public void Add(ReadOnlySpan<byte> key, ClientTracker tracker)
     {
-        session.Reader ??= new Reader(session, ++_lastReaderId);
-        Reader reader = session.Reader;
+        tracker.Reader ??= new Reader(tracker, ++_lastReaderId);
+        Reader reader = tracker.Reader;
         ref object readers = ref _keys.GetOrAdd(key, out bool existed);
         if (!existed)
         {
@@ -68,28 +68,28 @@ internal sealed class TrackingTable
     }
 
     /// <summary>Removes a key if it is tracked, and passes each of its readers to a callback.</summary>
-    public void Remove(ReadOnlySpan<byte> key, Action<TrackingSession, byte[]> onRemoved)
+    public void Remove(ReadOnlySpan<byte> key, Action<ClientTracker, byte[]> onRemoved)
     {
         if (_keys.IndexOf(key) is >= 0 and int index)
             RemoveAt(index, onRemoved);
     }
 
     /// <summary>Removes an old key, and passes each of its readers to a callback.</summary>
-    public void Evict(Action<TrackingSession, byte[]> onRemoved)
+    public void Evict(Action<ClientTracker, byte[]> onRemoved)
     {
         if (_nextToEvict >= _keys.Count - 1)
             _nextToEvict = 0; // the last key is the newest
         RemoveAt(_nextToEvict++, onRemoved);
     }
 
-    /// <summary>Makes a session's items stale. The table keeps no reference to the session.</summary>
-    public void Remove(TrackingSession session)
+    /// <summary>Makes a tracker's items stale. The table keeps no reference to the tracker.</summary>
+    public void Remove(ClientTracker tracker)
     {
-        if (session.Reader is not { } reader)
+        if (tracker.Reader is not { } reader)
             return;
 
-        session.Reader = null;
-        reader.Session = null;
+        tracker.Reader = null;
+        reader.Tracker = null;
         ItemCount -= reader.Items;
         _staleItems += reader.Items;
         Sweep(SweptPerItem * reader.Items);
@@ -116,11 +116,11 @@ internal sealed class TrackingTable
         }
     }
 
-    /// <summary>Removes everything. The argument must include all sessions that have items.</summary>
-    public void Clear(IEnumerable<TrackingSession> sessions)
+    /// <summary>Removes everything. The argument must include all trackers that have items.</summary>
+    public void Clear(IEnumerable<ClientTracker> trackers)
     {
-        foreach (TrackingSession session in sessions)
-            session.Reader = null;
+        foreach (ClientTracker tracker in trackers)
+            tracker.Reader = null;
 
         _keys.Clear();
         ItemCount = 0;
@@ -142,8 +142,8 @@ internal sealed class TrackingTable
         int live = 0, stale = 0;
         foreach (Reader? reader in readers)
         {
-            live += reader is { Session: not null } ? 1 : 0;
-            stale += reader is { Session: null } ? 1 : 0;
+            live += reader is { Tracker: not null } ? 1 : 0;
+            stale += reader is { Tracker: null } ? 1 : 0;
         }
 
         return (live, stale);
@@ -177,7 +177,7 @@ internal sealed class TrackingTable
         int count = 0;
         foreach (Reader? reader in AsSpan(ref readers))
         {
-            if (reader is { Session: not null })
+            if (reader is { Tracker: not null })
                 kept[count++] = reader;
             else if (reader is not null)
                 _staleItems--;
@@ -188,7 +188,7 @@ internal sealed class TrackingTable
         Bytes += ArrayBytesOf(readers);
     }
 
-    private void RemoveAt(int index, Action<TrackingSession, byte[]> onRemoved)
+    private void RemoveAt(int index, Action<ClientTracker, byte[]> onRemoved)
     {
         byte[] key = _keys.KeyArrayAt(index);
         object readers = _keys.ValueAt(index);
@@ -196,11 +196,11 @@ internal sealed class TrackingTable
         Bytes -= BytesOf(key.Length) + ArrayBytesOf(readers);
         foreach (Reader? reader in AsSpan(ref readers))
         {
-            if (reader is { Session: { } session })
+            if (reader is { Tracker: { } tracker })
             {
                 reader.Items--;
                 ItemCount--;
-                onRemoved(session, key);
+                onRemoved(tracker, key);
             }
             else if (reader is not null)
             {
@@ -209,13 +209,13 @@ internal sealed class TrackingTable
         }
     }
 
-    /// <summary>Stands for a session in the table, so that stale items do not keep its connection alive.</summary>
-    internal sealed class Reader(TrackingSession session, long id)
+    /// <summary>Stands for a tracker in the table, so that stale items do not keep its connection alive.</summary>
+    internal sealed class Reader(ClientTracker tracker, long id)
     {
         public long Id => id;
 
-        /// <summary>Null once the session has left.</summary>
-        public TrackingSession? Session { get; set; } = session;
+        /// <summary>Null once the tracker has left.</summary>
+        public ClientTracker? Tracker { get; set; } = tracker;
 
         /// <summary>The number of keys that name this reader.</summary>
         public long Items { get; set; }

@@ -31,7 +31,7 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
             return false;
 
         bool isObserver = ClientEvents.IsObserver(client);
-        client.Session.Logins.LogIn(user, peerUser, AclPassword.Hash(password), isObserver);
+        client.Info.Logins.LogIn(user, peerUser, AclPassword.Hash(password), isObserver);
         if (isObserver)
             verifier.VerifyAtNextTick(); // its earlier logins
 
@@ -42,9 +42,9 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
     /// If only the leader is configured with a password, this node's clients must give that password too. Returns the
     /// error for the reads and writes of a client that has not done so, and otherwise null.
     /// </summary>
-    public Refusal? CheckLeaderPassword(ClientSession session)
+    public Refusal? CheckLeaderPassword(ClientInfo info)
     {
-        bool isPeer = session.PeerUser is not null;
-        return isPeer ? null : accessComparison.RefusalOf(session.Logins.Current);
+        bool isPeer = info.PeerUser is not null;
+        return isPeer ? null : accessComparison.RefusalOf(info.Logins.Current);
     }
 }

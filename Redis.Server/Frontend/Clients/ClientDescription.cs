@@ -12,7 +12,7 @@ internal static class ClientDescription
     private const int ReplyBuffer = 16 * 1024;
 
     /// <summary>Describes a client, with the last command received from it.</summary>
-    public static string Describe(ClientConnection client) => Describe(client, client.Session.LastCommand);
+    public static string Describe(ClientConnection client) => Describe(client, client.Info.LastCommand);
 
     /// <summary>
     /// Describes a client, with the command that is executing. In a pipeline, that command may differ from the last
@@ -23,7 +23,7 @@ internal static class ClientDescription
 
     private static string Describe(ClientConnection client, string command)
     {
-        ClientSession session = client.Session;
+        ClientInfo info = client.Info;
         Subscriptions subscriptions = client.ApplySide.Subscriptions;
         long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
@@ -32,14 +32,14 @@ internal static class ClientDescription
         long overflow = Math.Max(0, waiting - ReplyBuffer);
         (int multi, long multiBytes) = SizeOfTransaction(client);
         return string.Create(CultureInfo.InvariantCulture,
-            $"id={session.Id} addr={session.Address} laddr={session.LocalAddress} fd={client.Handle} name={session.Name} age={session.AgeSeconds} " +
-            $"idle={(now - session.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
+            $"id={info.Id} addr={info.Address} laddr={info.LocalAddress} fd={client.Handle} name={info.Name} age={info.AgeSeconds} " +
+            $"idle={(now - info.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
             $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
             $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.ApplySide.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
             $"obl={Math.Min(waiting, ReplyBuffer)} oll={(overflow + ReplyBuffer - 1) / ReplyBuffer} omem={overflow} " +
             $"omem-shared=0 omem-unshared={overflow} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
-            $"cmd={command} user={session.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
-            $"resp={client.Requests.ProtocolVersion} lib-name={session.LibraryName} lib-ver={session.LibraryVersion} " +
+            $"cmd={command} user={info.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
+            $"resp={client.Requests.ProtocolVersion} lib-name={info.LibraryName} lib-ver={info.LibraryVersion} " +
             $"io-thread=0 tot-net-in={traffic.BytesIn} tot-net-out={traffic.BytesOut} tot-cmds={traffic.Requests} " +
             $"read-events={traffic.Reads} avg-pipeline-len-sum={traffic.Requests} avg-pipeline-len-cnt={traffic.Reads}");
     }
@@ -69,9 +69,9 @@ internal static class ClientDescription
             client.Requests.Tracking is { IsRedirectBroken: true } ? "R" : "",
             client.Requests.Tracking?.Has(TrackingModes.Broadcast) == true ? "B" : "",
             client.Requests.Watches is { IsDirty: true } ? "d" : "",
-            client.Session.IsOnUnixSocket ? "U" : "",
+            client.Info.IsOnUnixSocket ? "U" : "",
             client.Requests.AllowsFollowerReads ? "r" : "",
-            client.Session.IsExemptFromEviction ? "e" : "",
+            client.Info.IsExemptFromEviction ? "e" : "",
             client.Requests.IsNoTouch ? "T" : "");
         return flags.Length > 0 ? flags : "N";
     }

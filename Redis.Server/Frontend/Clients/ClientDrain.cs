@@ -95,7 +95,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         {
             // A paused client has already sent its next request, so it is too late to warn its pool. ClosePaused or
             // CloseIdle ends its connection later.
-            bool isPausedOrPeer = client.IsPaused || client.Session.PeerUser is not null;
+            bool isPausedOrPeer = client.IsPaused || client.Info.PeerUser is not null;
             if (isPausedOrPeer || client.Requests.IsSubmitting)
                 continue;
 
@@ -138,7 +138,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             return false;
 
         // HasSentReplies checks the output of local clients, but not of those that another group relays.
-        return !queue.Client.IsProxied || queue.Output.QueuedBytes == 0;
+        return !queue.Client.IsRelayed || queue.Output.QueuedBytes == 0;
     }
 
     private static bool HasSentReplies(ClientConnection client) =>

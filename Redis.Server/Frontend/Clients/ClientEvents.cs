@@ -22,7 +22,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private bool _isSweepPosted;
 
     public static bool IsObserver(ClientConnection client) => client.ApplySide.ReceivesPushes
-        || client.Session.Logins.IsSilenced || client.IsReplica || client.Requests.Tracking is not null;
+        || client.Info.Logins.IsSilenced || client.IsReplica || client.Requests.Tracking is not null;
 
     public void Subscribe()
     {
@@ -88,10 +88,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         long? protectedSince = ProtectedSince(user, before);
         foreach (ClientConnection client in clients.All)
         {
-            ConnectionLogins logins = client.Session.Logins;
+            ConnectionLogins logins = client.Info.Logins;
             if (logins.IsEndedBy(user, IsObserver(client), protectedSince))
                 client.End(ConnectionState.Killed);
-            else if (client.Session.User == user && HasForbiddenSubscription(client, user))
+            else if (client.Info.User == user && HasForbiddenSubscription(client, user))
                 logins.Silence();
         }
 
@@ -103,8 +103,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         foreach (ClientConnection client in clients.All)
         {
-            ConnectionLogins logins = client.Session.Logins;
-            bool isCurrent = client.Session.User == user;
+            ConnectionLogins logins = client.Info.Logins;
+            bool isCurrent = client.Info.User == user;
             bool hasObserved = (isCurrent && IsObserver(client)) || logins.Earlier.Any(one => one.User == user);
             if (isCurrent && user.IsDeleted)
                 client.OnUserDeleted();

@@ -44,10 +44,10 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
     public int CloseEncrypted(int count)
     {
         ClientConnection[] chosen = [.. registry.InAnyOrder
-            .Where(client => client.TlsState.IsEncrypted && !client.IsReplica && !client.Session.IsExemptFromEviction)
-            .OrderBy(client => client.Session.PeerUser is not null) // its loss may flush the caches of many clients
+            .Where(client => client.TlsState.IsEncrypted && !client.IsReplica && !client.Info.IsExemptFromEviction)
+            .OrderBy(client => client.Info.PeerUser is not null) // its loss may flush the caches of many clients
             .ThenBy(client => client.Requests.InFlight > 0 || client.ApplySide.ReceivesPushes)
-            .ThenBy(client => client.Session.LastActiveAt)
+            .ThenBy(client => client.Info.LastActiveAt)
             .Take(count)];
         if (chosen.Length > 0)
             logger.LogWarning("{Count} TLS clients closed: this node has no memory left for them", chosen.Length);
@@ -66,7 +66,7 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
         List<(ClientConnection Client, long Bytes)> all =
             [.. registry.InAnyOrder.Select(client => (client, client.MemoryBytes))];
         long total = all.Sum(usage => usage.Bytes);
-        foreach ((ClientConnection client, long bytes) in all.Where(usage => !usage.Client.Session.IsExemptFromEviction)
+        foreach ((ClientConnection client, long bytes) in all.Where(usage => !usage.Client.Info.IsExemptFromEviction)
             .OrderByDescending(usage => usage.Bytes))
         {
             if (total <= limit)
@@ -74,7 +74,7 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
 
             logger.LogWarning(
                 "Client {Id} at {Address} closed: its buffers take {Bytes} bytes, and those of all clients {Reason}",
-                client.Session.Id, client.Session.Address, bytes, reason);
+                client.Info.Id, client.Info.Address, bytes, reason);
             registry.CountEvicted();
             client.End(ConnectionState.Killed);
             total -= bytes;

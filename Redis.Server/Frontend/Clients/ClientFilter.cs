@@ -109,10 +109,10 @@ internal sealed class ClientFilter
 
     public bool Matches(ClientConnection client, ClientConnection caller) =>
         !(_skipsMe && client == caller)
-        && (_id is null || client.Session.Id == _id)
-        && (_address is null || client.Session.Address == _address)
-        && (_localAddress is null || client.Session.LocalAddress == _localAddress)
-        && (_user is null || client.Session.User.Name == _user)
-        && (_minAge is null || client.Session.AgeSeconds >= _minAge)
+        && (_id is null || client.Info.Id == _id)
+        && (_address is null || client.Info.Address == _address)
+        && (_localAddress is null || client.Info.LocalAddress == _localAddress)
+        && (_user is null || client.Info.User.Name == _user)
+        && (_minAge is null || client.Info.AgeSeconds >= _minAge)
         && (_type is null || client.IsOfType(_type));
 }

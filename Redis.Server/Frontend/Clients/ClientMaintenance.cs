@@ -29,7 +29,7 @@ internal sealed class ClientMaintenance(
         eviction.Run();
         checkTlsMemory();
         subscriptions.OnTick();
-        clients.Order.OnTick(options.Raft.ProxyResponseTimeout);
+        clients.Order.OnTick(options.Raft.ForwardingTimeout);
         role.OnTick();
         events.OnTick();
         if (++_ticks % TicksPerSecond == 0)
@@ -48,7 +48,7 @@ internal sealed class ClientMaintenance(
                 client.ApplySide.KillIfTooSlow();
 
             client.Requests.TrimExcess();
-            if (now - client.Session.LastActiveAt > QuietMilliseconds)
+            if (now - client.Info.LastActiveAt > QuietMilliseconds)
                 client.Output.TrimExcess();
         }
     }

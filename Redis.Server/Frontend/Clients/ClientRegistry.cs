@@ -80,7 +80,7 @@ internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause 
     private SampledFigure<BufferUsage> Buffers => field ??= new(MeasureBuffers);
 
     /// <summary>All clients, oldest first.</summary>
-    public IEnumerable<ClientConnection> All => _clients.Values.OrderBy(client => client.Session.Id);
+    public IEnumerable<ClientConnection> All => _clients.Values.OrderBy(client => client.Info.Id);
 
     public IEnumerable<ClientConnection> InAnyOrder => _clients.Values;
 
@@ -111,7 +111,7 @@ internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause 
         if (client.TlsState.IsEncrypted)
             Interlocked.Increment(ref _encrypted);
 
-        _clients[client.Session.Id] = client;
+        _clients[client.Info.Id] = client;
     }
 
     /// <summary>Clients disconnected because of maxmemory-clients.</summary>
@@ -135,7 +135,7 @@ internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause 
         // Two threads may remove a client at once, and neither may return while it is still counted.
         lock (_removing)
         {
-            if (!_clients.TryRemove(client.Session.Id, out _))
+            if (!_clients.TryRemove(client.Info.Id, out _))
                 return;
 
             client.Counted.Withdraw();

@@ -18,7 +18,7 @@ internal sealed class ClientSocket : ISendTarget
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly TransportReader _input;
-    private readonly ClientSession _session;
+    private readonly ClientInfo _info;
     private readonly ClientCounters.Contribution _counted;
     private readonly ServerOptions _options;
     private readonly Func<bool> _readsAfterEnd;
@@ -30,18 +30,18 @@ internal sealed class ClientSocket : ISendTarget
     private bool _hasOutputGrown;
 
     /// <param name="transport">The connection.</param>
-    /// <param name="session">The session whose last-activity time is updated on each read and send.</param>
+    /// <param name="info">The client whose last-activity time is updated on each read and send.</param>
     /// <param name="counted">Counts the traffic for INFO.</param>
     /// <param name="options">The server's options.</param>
     /// <param name="readsAfterEnd">Whether to go on receiving after <see cref="Output"/> has ended the stream.</param>
     /// <param name="onOutOfMemory">Called if a reply cannot be queued. The connection then ends.</param>
-    public ClientSocket(Transport transport, ClientSession session, ClientCounters.Contribution counted,
+    public ClientSocket(Transport transport, ClientInfo info, ClientCounters.Contribution counted,
         ServerOptions options, Func<bool> readsAfterEnd, Action onOutOfMemory)
     {
         _readsAfterEnd = readsAfterEnd;
         Transport = transport;
         _input = transport.Reader;
-        _session = session;
+        _info = info;
         _counted = counted;
         _options = options;
         Output = new SendQueue(this, exception =>
@@ -216,7 +216,7 @@ internal sealed class ClientSocket : ISendTarget
 
     private void OnActive(long now)
     {
-        _session.LastActiveAt = now;
+        _info.LastActiveAt = now;
         _counted.OnActive(now);
     }
 }

@@ -48,11 +48,11 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
     private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;
 
-    /// <summary>Relays the invalidations of a session whose target is a client of the given member.</summary>
-    /// <param name="session">The session.</param>
+    /// <summary>Relays the invalidations of a tracker whose target is a client of the given member.</summary>
+    /// <param name="tracker">The tracker.</param>
     /// <param name="member">The target's node.</param>
     /// <param name="done">Called when that node has learned of the target, or when the feed has ended.</param>
-    public void Attach(TrackingSession session, Member member, Action done)
+    public void Attach(ClientTracker tracker, Member member, Action done)
     {
         Affinity.Require(ThreadRole.Apply);
 
@@ -64,10 +64,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             _outbound[member.Id] = feed;
         }
 
-        feed.Targets.Add(session.Redirect);
-        session.Relay = keys => TryQueue(feed, session, keys);
+        feed.Targets.Add(tracker.Redirect);
+        tracker.Relay = keys => TryQueue(feed, tracker, keys);
         feed.NextCallbacks.Add(_ => done());
-        TryQueue(feed, session, keys: []); // announces the target
+        TryQueue(feed, tracker, keys: []); // announces the target
     }
 
     /// <summary>Handles another member's FLUSH. Replies 0 if the feed is not this node's, or has ended.</summary>
@@ -126,17 +126,17 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     /// Queues an invalidation. Null keys invalidate everything, and an empty list only announces the target. Returns
     /// false if the target is gone. If the queue overflows, the keys are dropped and Send ends the feed.
     /// </summary>
-    private bool TryQueue(OutboundFeed feed, TrackingSession session, IReadOnlyList<byte[]>? keys)
+    private bool TryQueue(OutboundFeed feed, ClientTracker tracker, IReadOnlyList<byte[]>? keys)
     {
-        if (!feed.Targets.Contains(session.Redirect))
+        if (!feed.Targets.Contains(tracker.Redirect))
             return false;
 
         // Two arguments, the target and the count, precede the keys.
         feed.QueuedBytes += (2 * ArgumentOverhead) + (keys?.Sum(static key => key.LongLength + ArgumentOverhead) ?? 0);
         if (feed.QueuedBytes <= MaxQueuedBytes)
         {
-            feed.Queued.Add(GroupClients.Digits(session.Redirect));
-            feed.Queued.Add(GroupClients.Digits(keys?.Count ?? -session.Client.ProtocolVersion));
+            feed.Queued.Add(GroupClients.Digits(tracker.Redirect));
+            feed.Queued.Add(GroupClients.Digits(keys?.Count ?? -tracker.Client.ProtocolVersion));
             feed.Queued.AddRange(keys ?? []);
         }
 
@@ -239,7 +239,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     }
 
     private IEnumerable<ClientConnection> ClientsRedirectedTo(HashSet<long> targets) => targets.Count == 0 ? []
-        : clients.All.Where(client => client.Requests.Tracking is { } session && targets.Contains(session.Redirect));
+        : clients.All.Where(client => client.Requests.Tracking is { } tracker && targets.Contains(tracker.Redirect));
 
     /// <summary>The sending end. While a request is in flight, only its task uses the connection.</summary>
     private sealed class OutboundFeed(long id, Member member)

@@ -13,15 +13,15 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 {
     private readonly OutputLimitTracker _outputLimitTracker = new();
 
-    public string Address => connection.Session.Address;
+    public string Address => connection.Info.Address;
 
-    public string Name => connection.Session.Name;
+    public string Name => connection.Info.Name;
 
-    public string UserName => connection.Session.User.Name;
+    public string UserName => connection.Info.User.Name;
 
-    public ClientLogin? Login => connection.Session.Logins.Current;
+    public ClientLogin? Login => connection.Info.Logins.Current;
 
-    public bool IsProxied => false;
+    public bool IsRelayed => false;
 
     public ISubscriber Subscriber => this;
 
@@ -34,7 +34,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>
     /// The channels that the client can subscribe to. A module that listens on a separate port may have its own.
     /// </summary>
-    public Channels Channels => connection.Session.ModulePort?.Channels ?? node.ApplyLoop.Observers.Channels;
+    public Channels Channels => connection.Info.ModulePort?.Channels ?? node.ApplyLoop.Observers.Channels;
 
     /// <summary>Whether the client has sent MONITOR.</summary>
     public bool IsMonitor { get; set; }
@@ -99,10 +99,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>The error for a command whose barrier has brought a change of its user; otherwise null.</summary>
     private byte[]? RecheckAccess(Command command, CommandArgs args)
     {
-        if (connection.Session.Logins.Refuses(LoginUse.Subscription))
+        if (connection.Info.Logins.Refuses(LoginUse.Subscription))
             return [.. "-NOAUTH Authentication required.\r\n"u8];
 
-        AclDenial denial = connection.Session.CheckRights(command, args);
+        AclDenial denial = connection.Info.CheckRights(command, args);
         if (!denial.IsDenied)
             return null;
 
@@ -171,7 +171,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public string AsTyped(string error)
     {
-        foreach ((string hashed, string typed) in connection.Session.OriginalAclRules)
+        foreach ((string hashed, string typed) in connection.Info.OriginalAclRules)
             error = error.Replace($"'{hashed}'", $"'{typed}'", StringComparison.Ordinal);
 
         return error;
@@ -186,7 +186,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         bool waits = WaitsAndCannotTakeError() && !HasPopThatMayCommit();
 
         // A client of a module's port, such as Sentinel's, subscribes to that module's own channels.
-        if (waits || (ObservesLog && connection.Session.ModulePort is null))
+        if (waits || (ObservesLog && connection.Info.ModulePort is null))
         {
             Requests.Lifecycle.GiveUp();
             CloseAfterPending();
@@ -280,7 +280,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (isError && Requests.Head?.Refusal is { } refusal)
         {
             action = OutageRules.Conclude(
-                Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, ClosesAfterOutageError);
+                Requests, refusal, node.Group, node.Options.Raft.Forwards, ClosesAfterOutageError);
         }
 
         if (action == OutageAction.Close || (isError && Requests.Head is { EndsProxyLink: true }))
@@ -317,7 +317,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     public void Push(ReadOnlySpan<byte> message, bool beforeReply = false)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (connection.Session.Logins.Refuses(LoginUse.Push))
+        if (connection.Info.Logins.Refuses(LoginUse.Push))
             return;
 
         node.ApplyLoop.Responder.Push(Requests, message, beforeReply);

@@ -15,8 +15,8 @@ internal sealed class LoginVerifier(IReadBarrier readBarrier, NodeStatus nodeSta
     /// <summary>Begins the barriers that decide the client's logins, if any are needed.</summary>
     public void Verify(ClientConnection client)
     {
-        Verify(client, client.Session.Logins.Current);
-        foreach (ClientLogin earlier in client.Session.Logins.Earlier)
+        Verify(client, client.Info.Logins.Current);
+        foreach (ClientLogin earlier in client.Info.Logins.Earlier)
             Verify(client, earlier);
     }
 
@@ -50,7 +50,7 @@ internal sealed class LoginVerifier(IReadBarrier readBarrier, NodeStatus nodeSta
                 login.OnBarrierFailed();
                 VerifyAtNextTick();
             }
-            else if (!client.Session.Logins.TryConfirm(login))
+            else if (!client.Info.Logins.TryConfirm(login))
             {
                 client.End(ConnectionState.Killed);
             }

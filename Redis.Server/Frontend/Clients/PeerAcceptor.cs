@@ -67,7 +67,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
             return false;
 
         // A login with raft.cluster-user and raft.cluster-password has a PeerUser, which ACL changes do not affect.
-        AclUser user = client.Session.PeerUser ?? client.Session.User;
+        AclUser user = client.Info.PeerUser ?? client.Info.User;
         peer = new InboundPeer(handshake.From, handshake.Address, handshake.Purpose, user,
             PeerHandshake.Negotiate(handshake.Version), authenticator.UnverifiedLoginOf(client));
         return true;
@@ -142,7 +142,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
     {
         if (args.Count <= PurposePosition)
             return PeerPurpose.Raft;
-        return args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
+        return args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Relay;
     }
 
     private bool MayActAsPeer(AclUser user)
@@ -154,10 +154,10 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
 
     private Task ReceiveAsync(Transport transport, int from, string address, PeerPurpose purpose)
     {
-        if (purpose == PeerPurpose.Proxy)
+        if (purpose == PeerPurpose.Relay)
         {
             return hooks.Router is { } router
-                ? PeerSession.RunAsync(transport, from, router.AcceptProxy(transport, address), logger)
+                ? PeerReader.RunAsync(transport, from, router.AcceptRelay(transport, address), logger)
                 : Task.CompletedTask;
         }
 

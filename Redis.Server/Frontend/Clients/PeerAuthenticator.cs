@@ -36,7 +36,7 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
     {
         // A node sends "AUTH user password" to a regular port. ModulePort is an extra one, such as Sentinel's.
         bool isAuthWithUser = command is LocalCommand { Role: LocalRole.Auth } && args.Count == 3;
-        if (!isAuthWithUser || client.Session.ModulePort is not null)
+        if (!isAuthWithUser || client.Info.ModulePort is not null)
             return false;
 
         ReadOnlySpan<byte> userName = args[1];
@@ -50,7 +50,7 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
         if (!mayLogInHere || !logins.TryLogIn(client, userName, password))
             return false;
 
-        client.Session.LastCommand = command!.FullName;
+        client.Info.LastCommand = command!.FullName;
         RecordLogin(client, command, args.Frame.ToArray());
         client.AnswerAtOnce("+OK\r\n"u8);
         return true;
@@ -62,7 +62,7 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
     /// </summary>
     public ClientLogin? UnverifiedLoginOf(ClientConnection client)
     {
-        if (!users.AreReplicated(nodeStatus) || client.Session.Logins.Current is not { Password.Length: > 0 } login)
+        if (!users.AreReplicated(nodeStatus) || client.Info.Logins.Current is not { Password.Length: > 0 } login)
             return null;
         return IsHashOfOwnPassword(login.Password) ? null : login;
     }

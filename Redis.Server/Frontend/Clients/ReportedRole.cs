@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// answers agree.
 /// </summary>
 /// <remarks>
-/// A client relies on the role until it reconnects. The role is therefore recorded in its session, and the client may
+/// A client relies on the role until it reconnects. The role is therefore recorded for it, and the client may
 /// be disconnected when that role becomes wrong:
 /// <code>
 /// was told   would now be told   is disconnected
@@ -57,7 +57,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     private bool ServesWrites => CanForward && (group.State.Leader != 0 || KnewLeaderRecently);
 
     /// <summary>Whether forwarding is enabled and this node is up. Unlike ServesWrites, it needs no leader.</summary>
-    private bool CanForward => options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;
+    private bool CanForward => options.Raft.Forwards && nodeStatus.State == NodeState.Up;
 
     // Under REPLICAOF, the whole cluster is a replica of an external Redis.
     private bool HasUpstream => context.State.IsReplica;
@@ -65,24 +65,24 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     private bool IsSharded => hooks.Router is { IsEnabled: true } || hooks.Topology is not null;
 
     private bool KnewLeaderRecently =>
-        Platform.TickCount - Volatile.Read(ref _leaderKnownAt) < options.Raft.ProxyResponseTimeout.TotalMilliseconds;
+        Platform.TickCount - Volatile.Read(ref _leaderKnownAt) < options.Raft.ForwardingTimeout.TotalMilliseconds;
 
     /// <summary>
     /// Whether to report this node as a replica of the Raft leader. Under REPLICAOF (HasUpstream), the cluster is
     /// itself a replica, so a follower never poses as a master.
     /// </summary>
-    public bool AppearsAsFollower(ClientSession session, RoleQuery query) =>
-        group.IsFollower && (HasUpstream || !ActsAsMaster(session, query));
+    public bool AppearsAsFollower(ClientInfo info, RoleQuery query) =>
+        group.IsFollower && (HasUpstream || !ActsAsMaster(info, query));
 
     /// <summary>
-    /// Returns the same as <see cref="AppearsAsFollower"/>, and records the result of ActsAsMaster in the session. The
+    /// Returns the same as <see cref="AppearsAsFollower"/>, and records the result of ActsAsMaster for the client. The
     /// record disregards REPLICAOF, because MustReconnect later compares it with ActsAsMaster. Apply thread only.
     /// </summary>
-    public bool RecordWhetherFollower(ClientSession session, RoleQuery query)
+    public bool RecordWhetherFollower(ClientInfo info, RoleQuery query)
     {
         Affinity.Require(ThreadRole.Apply);
-        bool isMaster = ActsAsMaster(session, query);
-        session.ReportedRole = (query, isMaster);
+        bool isMaster = ActsAsMaster(info, query);
+        info.ReportedRole = (query, isMaster);
         if (isMaster)
             return group.IsFollower && HasUpstream;
 
@@ -98,8 +98,8 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// commands to every server. Given an answer, it would connect to the leader instead of its configured address, or
     /// refuse commands whose keys are in different slots.
     /// </summary>
-    public bool HidesTopology(ClientSession session) => session.IsStackExchange
-        && options.Raft is { FollowerProxy: true, FollowerRole: not FollowerRole.Replica }
+    public bool HidesTopology(ClientInfo info) => info.IsStackExchange
+        && options.Raft is { Forwards: true, FollowerRole: not FollowerRole.Replica }
         && !IsSharded;
 
     /// <summary>Detects that this node has begun or ceased to serve writes. Called by one timer.</summary>
@@ -128,11 +128,11 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         bool hasStackExchangeSubscriber = false;
         foreach (ClientConnection client in clients.All)
         {
-            if (!MustReconnect(client.Session))
+            if (!MustReconnect(client.Info))
                 continue;
 
             client.End(ConnectionState.Retiring);
-            hasStackExchangeSubscriber |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
+            hasStackExchangeSubscriber |= client.Info.IsStackExchange && client.ApplySide.ReceivesPushes;
         }
 
         // A Retiring connection ends once it is idle, but a subscribed one never is. So ask StackExchange.Redis to
@@ -141,16 +141,16 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
             channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray());
     }
 
-    private bool MustReconnect(ClientSession session)
+    private bool MustReconnect(ClientInfo info)
     {
-        if (session.ReportedRole is not (RoleQuery query, bool wasToldMaster))
+        if (info.ReportedRole is not (RoleQuery query, bool wasToldMaster))
             return false;
 
-        bool isMasterNow = ActsAsMaster(session, query);
+        bool isMasterNow = ActsAsMaster(info, query);
         if (isMasterNow == wasToldMaster)
             return false;
 
-        return isMasterNow || !MayKeepWritingHere(session);
+        return isMasterNow || !MayKeepWritingHere(info);
     }
 
     /// <summary>
@@ -158,18 +158,18 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// merely lacks a leader, most clients stay, until <see cref="OutageRules"/> closes them. StackExchange.Redis does
     /// not, because it is connected to all nodes, and can move to another at once.
     /// </summary>
-    private bool MayKeepWritingHere(ClientSession session) => session.IsStackExchange ? ServesWrites : CanForward;
+    private bool MayKeepWritingHere(ClientInfo info) => info.IsStackExchange ? ServesWrites : CanForward;
 
     /// <summary>The role for one client, regardless of any upstream Redis.</summary>
-    private bool ActsAsMaster(ClientSession session, RoleQuery query)
+    private bool ActsAsMaster(ClientInfo info, RoleQuery query)
     {
-        if (!group.IsFollower || session.SeesStandalone)
+        if (!group.IsFollower || info.SeesStandalone)
             return true;
-        if (!ServesWrites || session.KnowsTopology)
+        if (!ServesWrites || info.KnowsTopology)
             return false;
 
         // Client libraries route their writes by HELLO and INFO replication. ROLE and the full INFO serve monitoring.
-        bool routesWritesByAnswer = query == RoleQuery.Routing || session.IsStackExchange;
+        bool routesWritesByAnswer = query == RoleQuery.Routing || info.IsStackExchange;
         return options.Raft.FollowerRole switch
         {
             FollowerRole.Auto => routesWritesByAnswer || IsStandalone,

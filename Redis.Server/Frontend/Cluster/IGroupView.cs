@@ -13,7 +13,7 @@ internal enum Need
     Leader,
 
     /// <summary>The node leads, or forwards requests to the leader.</summary>
-    LeaderOrProxy,
+    LeaderOrForwarding,
 }
 
 /// <summary>What this node knows of its Raft group. Read-only and thread-safe.</summary>

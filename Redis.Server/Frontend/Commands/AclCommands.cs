@@ -41,7 +41,7 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
             { AllowsPipelining = true, WaitsAtFollowers = true, NeedsReplayedLogIf = self => self.HasUsersInLog },
             new Local("whoami", 2, NonAdmin, AclCategories.None,
                 _ => (client, _, reply) =>
-                    reply.BulkString(AclText.Bytes(client.Session.User.Name))) { AllowsPipelining = true },
+                    reply.BulkString(AclText.Bytes(client.Info.User.Name))) { AllowsPipelining = true },
             new Local("cat", -2, NonAdmin, AclCategories.None, self => self.Categories) { AllowsPipelining = true },
             new Local("genpass", -2, NonAdmin, AclCategories.None, _ => GeneratePassword) { AllowsPipelining = true },
             new Local("dryrun", -4, Admin, AclCategories.None, self => self.DryRun)

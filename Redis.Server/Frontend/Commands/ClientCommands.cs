@@ -33,7 +33,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         new("client", -2, CommandFlags.None, AclCategories.None,
         [
             new Local("id", 2, NonAdmin, AclCategories.Connection,
-                _ => (client, _, reply) => reply.Integer(client.Session.Id)) { AllowsPipelining = true },
+                _ => (client, _, reply) => reply.Integer(client.Info.Id)) { AllowsPipelining = true },
             new Local("getname", 2, NonAdmin, AclCategories.Connection, _ => GetName) { AllowsPipelining = true },
             new Local("setname", 3, NonAdmin, AclCategories.Connection, _ => SetName) { AllowsPipelining = true },
             new Local("setinfo", 4, NonAdmin, AclCategories.Connection, _ => SetInfo) { AllowsPipelining = true },
@@ -93,10 +93,10 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     private static void GetName(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (client.Session.Name.Length == 0)
+        if (client.Info.Name.Length == 0)
             reply.Null();
         else
-            reply.BulkString(client.Session.Name);
+            reply.BulkString(client.Info.Name);
     }
 
     private static void SetName(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -108,7 +108,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             return;
         }
 
-        client.Session.Name = name;
+        client.Info.Name = name;
         reply.Ok();
     }
 
@@ -122,12 +122,12 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         }
         else if (args.Is(2, "lib-name"u8))
         {
-            client.Session.LibraryName = value;
+            client.Info.LibraryName = value;
             reply.Ok();
         }
         else if (args.Is(2, "lib-ver"u8))
         {
-            client.Session.LibraryVersion = value;
+            client.Info.LibraryVersion = value;
             reply.Ok();
         }
         else
@@ -137,7 +137,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     }
 
     private static void SetNoEvict(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        client.Session.IsExemptFromEviction = ParseOnOffAndReply(args, reply, client.Session.IsExemptFromEviction);
+        client.Info.IsExemptFromEviction = ParseOnOffAndReply(args, reply, client.Info.IsExemptFromEviction);
 
     private static void SetNoTouch(ClientConnection client, CommandArgs args, RespWriter reply) =>
         client.Requests.IsNoTouch = ParseOnOffAndReply(args, reply, client.Requests.IsNoTouch);
@@ -262,7 +262,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     private LocalResult KillByAddress(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         string address = Encoding.Latin1.GetString(args[2]);
-        ClientConnection? found = clients.All.FirstOrDefault(c => c.Session.Address == address);
+        ClientConnection? found = clients.All.FirstOrDefault(c => c.Info.Address == address);
         if (found is null && call == ClientCall.Direct && groupClients.CoversGroup)
         {
             return groupClients.AskForCount(

@@ -53,7 +53,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     public List<(string Name, string Value)> Find(ClientConnection client, List<string> patterns)
     {
         // Passwords are shown only to users who may run CONFIG SET.
-        List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Session.User));
+        List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Info.User));
         if (group.IsReplayingLog && HasOptionsInLog)
             found.RemoveAll(one => options.Table.Find(one.Name)!.Has(OptionFlags.Group));
 

@@ -153,7 +153,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     {
         if (!logins.TryLogIn(client, user, password))
         {
-            logins.RefusalLog.LogLogin(client.Session.Address, AclText.Decode(user));
+            logins.RefusalLog.LogLogin(client.Info.Address, AclText.Decode(user));
             users.Log.Add(
                 new AclLogEntry(AclReason.Auth, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel,
                     AclText.Decode(command), AclText.Decode(user), ClientDescription.Describe(client)));
@@ -178,13 +178,13 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             return;
 
         // A module's own port, such as Sentinel's, may allow HELLO without a login.
-        if (client.Session.Logins.Refuses(LoginUse.Request) && client.Session.ModulePort?.IsPublic("hello") != true)
+        if (client.Info.Logins.Refuses(LoginUse.Request) && client.Info.ModulePort?.IsPublic("hello") != true)
         {
             reply.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"u8);
             return;
         }
 
-        client.Session.Name = clientName ?? client.Session.Name;
+        client.Info.Name = clientName ?? client.Info.Name;
         client.Requests.ProtocolVersion = version;
         WriteHelloReply(client, version, reply);
     }
@@ -248,7 +248,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         reply.Version = version;
 
         // On a module's own port, such as Sentinel's, the reply has that module's mode and no role.
-        IModulePort? port = client.Session.ModulePort;
+        IModulePort? port = client.Info.ModulePort;
         string zone = options.AvailabilityZone;
         int fields = port is null ? 7 : 6;
         reply.MapHeader(zone.Length > 0 ? fields + 1 : fields);
@@ -259,14 +259,14 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         reply.BulkString("proto"u8);
         reply.Integer(version);
         reply.BulkString("id"u8);
-        reply.Integer(client.Session.Id);
+        reply.Integer(client.Info.Id);
         reply.BulkString("mode"u8);
-        reply.BulkString(port?.Mode ?? (client.Session.SeesStandalone ? "standalone" : hooks.Mode));
+        reply.BulkString(port?.Mode ?? (client.Info.SeesStandalone ? "standalone" : hooks.Mode));
         if (port is null)
         {
             reply.BulkString("role"u8);
 
-            bool isReplica = role.AppearsAsFollower(client.Session, RoleQuery.Routing)
+            bool isReplica = role.AppearsAsFollower(client.Info, RoleQuery.Routing)
                 || context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }
@@ -318,10 +318,10 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         client.ApplySide.EndPushes(); // subscriptions, MONITOR and tracking
         client.Requests.ReplyMode = ReplyMode.On;
         reply.IsMuted = !client.Lifecycle.SendsReplies;
-        client.Session.IsExemptFromEviction = false;
+        client.Info.IsExemptFromEviction = false;
         client.Requests.IsNoTouch = false;
-        client.Session.Name = "";
-        client.Session.Logins.Admit(group.ReadTime());
+        client.Info.Name = "";
+        client.Info.Logins.Admit(group.ReadTime());
         client.Requests.AllowsFollowerReads = false;
         client.Requests.Database = 0;
         client.IsAsking = false;

@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
 internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeControl control, ReportedRole role,
-    ServerInfo info, ReplicationInfo replicationInfo, NodeClock clock, Action<bool> requestShutdown)
+    ServerInfo infoText, ReplicationInfo replicationInfo, NodeClock clock, Action<bool> requestShutdown)
 {
     private const CommandFlags Always =
         CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -69,22 +69,22 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     private void Info(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         HashSet<string> sections = SectionsIn(args);
-        ClientSession session = client.Session;
+        ClientInfo info = client.Info;
 
         // The sequence of a client's INFO calls can identify it as StackExchange.Redis, which affects the role below.
-        session.OnInfo(sections);
+        info.OnInfo(sections);
 
         // Client libraries read INFO replication (a Routing query), and send no writes to a replica. So a follower that
         // forwards writes may call itself a master. That answer is recorded, so that the client can be disconnected if
         // it becomes wrong. Any other INFO counts as monitoring (a Topology query), and its answer is not recorded.
         bool isFollower = sections.Contains("replication")
-            ? role.RecordWhetherFollower(session, RoleQuery.Routing)
-            : role.AppearsAsFollower(session, RoleQuery.Topology);
-        WriteText(info.Write(sections, isFollower, session.ModulePort, session.SeesStandalone), reply);
+            ? role.RecordWhetherFollower(info, RoleQuery.Routing)
+            : role.AppearsAsFollower(info, RoleQuery.Topology);
+        WriteText(infoText.Write(sections, isFollower, info.ModulePort, info.SeesStandalone), reply);
     }
 
     private void InfoForScript(CommandArgs args, RespWriter reply) =>
-        WriteText(info.Write(SectionsIn(args), group.IsFollower), reply);
+        WriteText(infoText.Write(SectionsIn(args), group.IsFollower), reply);
 
     private static HashSet<string> SectionsIn(CommandArgs args)
     {
@@ -157,12 +157,12 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     private void Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // A module's port, such as Sentinel's, reports its own role.
-        ClientSession session = client.Session;
-        if (session.ModulePort is { } port)
+        ClientInfo info = client.Info;
+        if (info.ModulePort is { } port)
             port.WriteRole(reply);
         else
-            replicationInfo.WriteRole(reply, IsFollower(), session.SeesStandalone);
+            replicationInfo.WriteRole(reply, IsFollower(), info.SeesStandalone);
 
-        bool IsFollower() => role.RecordWhetherFollower(session, RoleQuery.Topology);
+        bool IsFollower() => role.RecordWhetherFollower(info, RoleQuery.Topology);
     }
 }

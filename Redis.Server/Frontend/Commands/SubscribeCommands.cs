@@ -59,7 +59,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     {
         // A node gets no messages while it is outside a cluster, or held (stuck at an entry that it cannot apply), so
         // it refuses. A module's port, such as Sentinel's, has its own messages.
-        if (group.Is(NodeCondition.Detached) && client.Session.ModulePort is null)
+        if (group.Is(NodeCondition.Detached) && client.Info.ModulePort is null)
         {
             // Client libraries ignore the error of a subscription, and subscribe again only on a new connection. So
             // GiveUp ends the connection, unless replies are muted, as after CLIENT REPLY OFF.
@@ -75,7 +75,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             return reply.Fail(refusal);
         }
 
-        if (client.Session.ModulePort is not null)
+        if (client.Info.ModulePort is not null)
         {
             // Messages on a module's port do not come from the log, so there is no need to catch up.
             SubscribeAndConfirm(client, names, reply, kind);
@@ -118,10 +118,10 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     private static string? RecheckPermissions(ClientConnection client)
     {
         // This node may have admitted the client only because it had not yet applied a change of passwords.
-        if (client.Session.Logins.Refuses(LoginUse.Subscription))
+        if (client.Info.Logins.Refuses(LoginUse.Subscription))
             return "NOAUTH Authentication required.";
 
-        AclRights rights = client.Session.User.Rights;
+        AclRights rights = client.Info.User.Rights;
         if (rights.IsUnrestricted)
             return null;
 
@@ -131,7 +131,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             return null;
 
         client.ApplySide.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(request.Command!, args));
-        return denial.Reply(client.Session.User.Name, request.Command!);
+        return denial.Reply(client.Info.User.Name, request.Command!);
     }
 
     private LocalResult OnUnsubscribe(

@@ -24,7 +24,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         new Local("trackinginfo", 2, Flags, AclCategories.Connection, _ => Describe) { AllowsPipelining = true },
     ];
 
-    private bool ForwardsToOtherGroups => hooks.Topology is { Groups.Count: > 1 } && options.Raft.FollowerProxy;
+    private bool ForwardsToOtherGroups => hooks.Topology is { Groups.Count: > 1 } && options.Raft.Forwards;
 
     private LocalResult Track(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
@@ -76,15 +76,15 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     private static void MakePingWaitForInvalidations(ClientConnection target) =>
         target.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
 
-    private TrackingSession Enable(ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
+    private ClientTracker Enable(ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {
-        TrackingSession session = client.Requests.Tracking ??= new TrackingSession(client.ApplySide);
-        session.Modes = modes;
-        session.Redirect = redirect;
-        session.Relay = null;
-        session.IsRedirectBroken = false;
-        invalidations.Enable(session, prefixes);
-        return session;
+        ClientTracker tracker = client.Requests.Tracking ??= new ClientTracker(client.ApplySide);
+        tracker.Modes = modes;
+        tracker.Redirect = redirect;
+        tracker.Relay = null;
+        tracker.IsRedirectBroken = false;
+        invalidations.Enable(tracker, prefixes);
+        return tracker;
     }
 
     /// <summary>Asks the other members which of them has the REDIRECT target, and then enables tracking.</summary>
@@ -97,8 +97,8 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
             // If a member has the target, Ask passes only its reply. Otherwise it passes all replies.
             if (replies is [{ Reply.Text.Length: > 0 } owner])
             {
-                TrackingSession session = Enable(client, modes, redirect, prefixes);
-                relay.Attach(session, owner.Member, Confirm);
+                ClientTracker tracker = Enable(client, modes, redirect, prefixes);
+                relay.Attach(tracker, owner.Member, Confirm);
             }
             else
             {
@@ -170,7 +170,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     /// <summary>
     /// The error if the options conflict with each other or with the client's current ones; else null.
     /// </summary>
-    private static string? FindConflict(TrackingSession? before, TrackingModes modes, List<byte[]> prefixes)
+    private static string? FindConflict(ClientTracker? before, TrackingModes modes, List<byte[]> prefixes)
     {
         const TrackingModes optInAndOut = TrackingModes.OptIn | TrackingModes.OptOut;
         bool broadcasts = (modes & TrackingModes.Broadcast) != 0;
@@ -197,7 +197,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         return broadcasts ? FindOverlap(before, prefixes) : null;
     }
 
-    private static string? FindOverlap(TrackingSession? before, List<byte[]> prefixes)
+    private static string? FindOverlap(ClientTracker? before, List<byte[]> prefixes)
     {
         for (int i = 0; i < prefixes.Count; i++)
         {
@@ -223,7 +223,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     private static void SetCaching(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         bool isYes = args.Is(2, "yes"u8);
-        if (client.Requests.Tracking is not { } session)
+        if (client.Requests.Tracking is not { } tracker)
         {
             reply.Error("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"u8);
         }
@@ -231,17 +231,17 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         {
             reply.Error(Errors.Syntax);
         }
-        else if (isYes && !session.Has(TrackingModes.OptIn))
+        else if (isYes && !tracker.Has(TrackingModes.OptIn))
         {
             reply.Error("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."u8);
         }
-        else if (!isYes && !session.Has(TrackingModes.OptOut))
+        else if (!isYes && !tracker.Has(TrackingModes.OptOut))
         {
             reply.Error("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."u8);
         }
         else
         {
-            session.HasCachingCommand = true;
+            tracker.HasCachingCommand = true;
             reply.Ok();
         }
     }
@@ -249,15 +249,15 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     private static void Describe(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         List<string> flags = [client.Requests.Tracking is null ? "off" : "on"];
-        if (client.Requests.Tracking is { } session)
+        if (client.Requests.Tracking is { } tracker)
         {
-            AddIf(flags, session.Has(TrackingModes.Broadcast), "bcast");
-            AddIf(flags, session.Has(TrackingModes.OptIn), "optin");
-            AddIf(flags, session.Has(TrackingModes.OptIn) && session.HasCachingCommand, "caching-yes");
-            AddIf(flags, session.Has(TrackingModes.OptOut), "optout");
-            AddIf(flags, session.Has(TrackingModes.OptOut) && session.HasCachingCommand, "caching-no");
-            AddIf(flags, session.Has(TrackingModes.NoLoop), "noloop");
-            AddIf(flags, session.IsRedirectBroken, "broken_redirect");
+            AddIf(flags, tracker.Has(TrackingModes.Broadcast), "bcast");
+            AddIf(flags, tracker.Has(TrackingModes.OptIn), "optin");
+            AddIf(flags, tracker.Has(TrackingModes.OptIn) && tracker.HasCachingCommand, "caching-yes");
+            AddIf(flags, tracker.Has(TrackingModes.OptOut), "optout");
+            AddIf(flags, tracker.Has(TrackingModes.OptOut) && tracker.HasCachingCommand, "caching-no");
+            AddIf(flags, tracker.Has(TrackingModes.NoLoop), "noloop");
+            AddIf(flags, tracker.IsRedirectBroken, "broken_redirect");
         }
 
         reply.MapHeader(3);

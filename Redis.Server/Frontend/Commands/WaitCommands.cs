@@ -167,7 +167,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
     private bool TryAccept(ClientConnection client, CommandArgs args, RespWriter reply, out WaitCondition wanted)
     {
         wanted = default;
-        if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
+        if (group.RefusalFor(Need.LeaderOrForwarding) is { } refusal)
         {
             reply.Raw(refusal);
             return false;

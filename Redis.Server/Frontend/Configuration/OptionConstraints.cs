@@ -32,7 +32,7 @@ internal static class OptionConstraints
         }
 
         yield return new OptionConstraint("raft.standalone", "raft.follower-proxy", () =>
-            raft is { IsStandalone: true, FollowerProxy: false }
+            raft is { IsStandalone: true, Forwards: false }
                 ? "raft.standalone needs raft.follower-proxy yes: a standalone Redis does not redirect" : null);
         yield return DistinctPorts(options.Table, "port", "tls-port");
         foreach ((string one, string other) in Combinations(Files))

@@ -137,7 +137,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
 
     private void StartClient(Transport transport, bool isTcp, bool isOverLimit)
     {
-        ClientConnection client = new(node, transport, new ClientSession
+        ClientConnection client = new(node, transport, new ClientInfo
         {
             Id = node.Clients.NextId(),
             Address = isTcp ? $"{transport.Remote}" : $"{node.Options.UnixSocket}:0",
@@ -149,7 +149,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
         if (transport.IsEncrypted && memory is not null && !isOverLimit)
             client.Socket.MayGrow = () => AllowGrowthOrCountEviction(client, memory);
 
-        client.Session.Logins.Admit(node.Group.ReadTime());
+        client.Info.Logins.Admit(node.Group.ReadTime());
         node.Clients.Add(client);
         _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
     }
@@ -157,7 +157,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
     /// <summary>Called before a client's TLS buffers grow. If it returns false, the connection ends.</summary>
     private bool AllowGrowthOrCountEviction(ClientConnection client, TlsMemory limit)
     {
-        if (limit.MayGrow() || client.IsReplica || client.Session.IsExemptFromEviction)
+        if (limit.MayGrow() || client.IsReplica || client.Info.IsExemptFromEviction)
             return true;
 
         client.LogOutOfMemory("TLS buffers");

@@ -36,11 +36,11 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
     private void WriteClients(StringBuilder text)
     {
         Section(text, "clients");
-        ProxyCounters proxied = meter.Proxy;
-        Field(text, "proxy_reqs", proxied.Requests);
-        Field(text, "proxy_failed_reqs", proxied.FailedRequests);
-        Field(text, "proxy_failed_responses", proxied.FailedResponses);
-        Field(text, "proxy_outstanding_reqs", proxied.Outstanding);
+        ForwardingCounters forwarded = meter.Forwarding;
+        Field(text, "proxy_reqs", forwarded.Requests);
+        Field(text, "proxy_failed_reqs", forwarded.FailedRequests);
+        Field(text, "proxy_failed_responses", forwarded.FailedResponses);
+        Field(text, "proxy_outstanding_reqs", forwarded.Outstanding);
         if (nodeStatus.Held is { } held)
         {
             Field(text, "held_index", held.Index);

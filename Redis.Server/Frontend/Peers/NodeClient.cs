@@ -77,7 +77,7 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
         try
         {
             PeerConnection connection = await PeerHandshake.ConnectAsync(
-                dial, address, self, nodeId, PeerPurpose.Proxy, cancellation).ConfigureAwait(false);
+                dial, address, self, nodeId, PeerPurpose.Relay, cancellation).ConfigureAwait(false);
             connection.Transport.Close();
         }
         catch (Exception exception) when (IsConnectionFailure(exception))

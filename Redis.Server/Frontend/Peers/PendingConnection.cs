@@ -39,7 +39,7 @@ internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarge
     public async Task ReceiveFramesAsync(int from, IPeerReceiver receiver, ILogger logger)
     {
         if (await TryOpenAsync().ConfigureAwait(false) is { } transport)
-            await PeerSession.RunAsync(transport, from, receiver, logger).ConfigureAwait(false);
+            await PeerReader.RunAsync(transport, from, receiver, logger).ConfigureAwait(false);
         else
             receiver.Disconnected(from);
     }

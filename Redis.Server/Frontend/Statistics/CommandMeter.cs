@@ -37,7 +37,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     public ServerSampler Sampler { get; } = new();
 
     /// <summary>Counts the requests that were forwarded to the leader.</summary>
-    public ProxyCounters Proxy { get; } = new();
+    public ForwardingCounters Forwarding { get; } = new();
 
     /// <summary>Called with the duration of each sync of the log.</summary>
     public Action<TimeSpan>? SyncMeasured { get; set; }

@@ -34,7 +34,7 @@ internal sealed class DebugPopulate
         if (!TryParse(proposer, client, args, reply, out DebugPopulate? populate))
             return LocalResult.Replied;
 
-        if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
+        if (group.RefusalFor(Need.LeaderOrForwarding) is { } refusal)
             return reply.Refuse(refusal);
 
         populate!.Continue(ProposalFate.Committed); // proposes the first entry

@@ -70,9 +70,9 @@ internal static class NodeMetrics
         metrics.Counter("raft.leader.changes", "Leader changes seen by this node", () => counters.LeaderChanges);
         metrics.Counter("raft.apply.throttled", "Times that applying moved from a network thread to the apply thread",
             () => applyLoop.HandOverCount);
-        metrics.Counter("raft.proxy.requests", "Requests forwarded to the leader", () => node.Meter.Proxy.Requests);
+        metrics.Counter("raft.proxy.requests", "Requests forwarded to the leader", () => node.Meter.Forwarding.Requests);
         metrics.Counter("raft.proxy.failures", "Requests that could not be forwarded or got no reply",
-            () => node.Meter.Proxy.FailedRequests + node.Meter.Proxy.FailedResponses);
+            () => node.Meter.Forwarding.FailedRequests + node.Meter.Forwarding.FailedResponses);
 
         RaftStatus? Status() => node.Group.Status;
     }

@@ -2,7 +2,7 @@ namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
 /// Extension properties for the objects that the Redis replication module attaches to a node's options, services
-/// and client sessions. Each object is created on first use.
+/// and clients. Each object is created on first use.
 /// </summary>
 internal static class ReplicationParts
 {
@@ -12,9 +12,9 @@ internal static class ReplicationParts
             options.Parts.Get(static ownerOptions => new ReplicationOptions(ownerOptions.Table));
     }
 
-    extension(ClientSession session)
+    extension(ClientInfo info)
     {
         /// <summary>What the client has announced with REPLCONF, and its progress as a replica.</summary>
-        public ReplicaDescription Replica => session.Parts.Get(static _ => new ReplicaDescription());
+        public ReplicaDescription Replica => info.Parts.Get(static _ => new ReplicaDescription());
     }
 }

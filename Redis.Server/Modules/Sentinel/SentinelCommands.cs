@@ -152,7 +152,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         foreach (Raft.Core.Member other in others)
         {
             // A client that asks on sentinel-port gets the other members' sentinel ports, not their client ports.
-            (string, int) address = client.Session.ModulePort is SentinelPort
+            (string, int) address = client.Info.ModulePort is SentinelPort
                 ? view.SentinelOf(other) : ClientPorts.EndpointOf(other.Address, client);
             Write(reply,
             [

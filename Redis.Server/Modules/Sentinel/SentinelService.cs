@@ -52,7 +52,7 @@ internal sealed class SentinelService : IModuleService
     /// </summary>
     private void OnMoved(ClientConnection client)
     {
-        if (!_node.Options.Raft.FollowerProxy && _node.Hooks.Topology is null)
+        if (!_node.Options.Raft.Forwards && _node.Hooks.Topology is null)
             client.End(ConnectionState.Retiring);
     }
 
@@ -64,8 +64,8 @@ internal sealed class SentinelService : IModuleService
     {
         foreach (ClientConnection client in _node.Clients.All)
         {
-            bool stays = client.Session.ModulePort is not null || client.ApplySide.ReceivesPushes
-                || client.Session.LastCommand.StartsWith("raft", StringComparison.Ordinal);
+            bool stays = client.Info.ModulePort is not null || client.ApplySide.ReceivesPushes
+                || client.Info.LastCommand.StartsWith("raft", StringComparison.Ordinal);
             if (!stays)
                 client.ApplySide.CloseAfterPending();
         }

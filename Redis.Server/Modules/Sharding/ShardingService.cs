@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class ShardingService : IShardRouter, IModuleService
 {
     private readonly ModuleContext _node;
-    private readonly GroupProxy _proxy;
+    private readonly GroupRelay _relay;
     private readonly Redirections _redirections;
     private readonly RelayedReplies _replies;
     private readonly SlotQueryBarrier _slotQueries;
@@ -25,12 +25,12 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         Migration = new KeyMigration(node.ApplyLoop, node.NodeClient, Proposals, State,
             node.Engine.Databases[0], Clocks,
             node.Options, node.Loggers.CreateLogger<ShardingService>());
-        _proxy = new GroupProxy(node.NodeClient.Dial, node.Group.Self.ForPeers, node.Options, State,
+        _relay = new GroupRelay(node.NodeClient.Dial, node.Group.Self.ForPeers, node.Options, State,
             node.ApplyLoop,
-            node.Meter.Proxy, logger);
+            node.Meter.Forwarding, logger);
         Finder = new GroupFinder(node.NodeClient, node.Options.Raft, State, Proposals);
         Metadata = new MetadataService(node, Proposals, Finder, logger);
-        _redirections = new Redirections(_proxy, State, node.Engine.Table, node.Options.Raft, node.ApplyLoop,
+        _redirections = new Redirections(_relay, State, node.Engine.Table, node.Options.Raft, node.ApplyLoop,
             () => node.Group.Members.Leader?.Address);
         _slotQueries = new SlotQueryBarrier(node.ReadBarrier);
         _replies = new RelayedReplies(node.Engine, node.ApplyLoop.Observers.Invalidations);
@@ -61,7 +61,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public void Tick()
     {
-        _proxy.Tick();
+        _relay.Tick();
         Metadata.Tick();
         SingleGroup.WarnIfIneffective();
     }
@@ -75,13 +75,13 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public IConnectionRoute? RouteOf(ClientConnection client)
     {
-        if (!_proxy.IsEnabled || _node.Status.State != NodeState.Up)
+        if (!_relay.IsEnabled || _node.Status.State != NodeState.Up)
             return null;
 
-        return client.Requests.Routing.Route ??= new ClientRoute(_node.Commands, State, _proxy, client);
+        return client.Requests.Routing.Route ??= new ClientRoute(_node.Commands, State, _relay, client);
     }
 
-    public Task WaitForCapacityAsync() => _proxy.WaitForCapacityAsync();
+    public Task WaitForCapacityAsync() => _relay.WaitForCapacityAsync();
 
     public bool TryRedirect(RequestQueue queue, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>
         _redirections.TryFollow(queue, refusal, payload);
@@ -91,14 +91,14 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public bool TryHoldReply(RequestQueue queue, RespWriter reply) => Metadata.TryHoldReply(queue, reply);
 
-    public bool Unblock(RequestQueue queue, UnblockReason reason) => _proxy.Notify(queue, reason switch
+    public bool Unblock(RequestQueue queue, UnblockReason reason) => _relay.Notify(queue, reason switch
     {
-        UnblockReason.Disconnected => ProxyNote.End,
-        UnblockReason.Error => ProxyNote.Unblock,
-        _ => ProxyNote.TimeOut,
+        UnblockReason.Disconnected => RelayNote.End,
+        UnblockReason.Error => RelayNote.Unblock,
+        _ => RelayNote.TimeOut,
     });
 
-    public IPeerReceiver AcceptProxy(Transport transport, string address) => new ProxyInlet(transport, address, _node);
+    public IPeerReceiver AcceptRelay(Transport transport, string address) => new RelayInlet(transport, address, _node);
 
     public void WriteInfo(StringBuilder text) => text.Append(CultureInfo.InvariantCulture,
         $"raft_migrated_keys:{Migration.Moved}\r\n"
@@ -107,6 +107,6 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     public void Dispose()
     {
         Metadata.Dispose();
-        _proxy.Dispose();
+        _relay.Dispose();
     }
 }

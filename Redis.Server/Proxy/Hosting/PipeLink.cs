@@ -29,7 +29,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 
     private static readonly StreamPipeReaderOptions InputOptions = new(bufferSize: InputSegmentSize, leaveOpen: true);
 
-    // The session bounds the output. With the inline scheduler, a flush sends on the calling thread.
+    // The client bounds the output. With the inline scheduler, a flush sends on the calling thread.
     private static readonly PipeOptions OutputOptions = new(readerScheduler: PipeScheduler.Inline,
         pauseWriterThreshold: 0, resumeWriterThreshold: 0, minimumSegmentSize: MinSegmentSize,
         useSynchronizationContext: false);

@@ -142,7 +142,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
 
         try
         {
-            await PeerSession.RunAsync(connection.Transport, peer.From, host, logger).ConfigureAwait(false);
+            await PeerReader.RunAsync(connection.Transport, peer.From, host, logger).ConfigureAwait(false);
         }
         finally
         {

@@ -59,14 +59,14 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private void ConfirmAsking(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // The flag was set on arrival. It has no effect at a standalone node.
-        if (!RefuseIfStandalone(client.Session, reply))
+        if (!RefuseIfStandalone(client.Info, reply))
             reply.Ok();
     }
 
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
     private void SetFollowerReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
-        if (RefuseIfStandalone(client.Session, reply))
+        if (RefuseIfStandalone(client.Info, reply))
             return;
 
         client.Requests.AllowsFollowerReads = takesFollowerReads;
@@ -76,7 +76,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
     private LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
-        if (!RefuseIfNoCluster(client.Session, reply))
+        if (!RefuseIfNoCluster(client.Info, reply))
             handler(client, group.Members, args, reply);
     };
 
@@ -85,7 +85,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     /// </summary>
     private NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (args, reply) =>
     {
-        if (!RefuseIfNoCluster(session: null, reply))
+        if (!RefuseIfNoCluster(info: null, reply))
             handler(group.Members, args, reply);
     };
 
@@ -95,14 +95,14 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     /// </summary>
     private GroupHandler UnlessTopologyHidden(GroupHandler handler) => (client, members, args, reply) =>
     {
-        if (role.HidesTopology(client.Session))
+        if (role.HidesTopology(client.Info))
         {
             reply.Error(ReportedRole.NoClusterSupport);
             return;
         }
 
         // From now on, a follower must not present itself to this client as a master.
-        client.Session.KnowsTopology = true;
+        client.Info.KnowsTopology = true;
         handler(client, members, args, reply);
     };
 
@@ -118,7 +118,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private LocalHandler WhenCaughtUp(GroupHandler handler) => (client, _, reply) =>
     {
-        if (RefuseIfNoCluster(client.Session, reply))
+        if (RefuseIfNoCluster(client.Info, reply))
             return LocalResult.Replied;
 
         void Answer(RespWriter writer) => handler(client, group.Members, args: default, writer);
@@ -146,7 +146,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private LocalHandler WhenIndexed(LocalReplyHandler answer) => (client, args, reply) =>
     {
-        if (RefuseIfStandalone(client.Session, reply))
+        if (RefuseIfStandalone(client.Info, reply))
             return LocalResult.Replied;
 
         if (slotIndexer.GetOrCreate().IsComplete)
@@ -189,9 +189,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     }
 
     /// <summary>Like RefuseIfStandalone, but also refuses while this node is not a member of a cluster yet.</summary>
-    private bool RefuseIfNoCluster(ClientSession? session, RespWriter reply)
+    private bool RefuseIfNoCluster(ClientInfo? info, RespWriter reply)
     {
-        if (RefuseIfStandalone(session, reply))
+        if (RefuseIfStandalone(info, reply))
             return true;
 
         if (nodeStatus.State is not (NodeState.Uninitialized or NodeState.Joining))
@@ -202,10 +202,10 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     }
 
     /// <summary>With raft.standalone, only this server's own tools get replies to cluster commands.</summary>
-    private bool RefuseIfStandalone(ClientSession? session, RespWriter reply)
+    private bool RefuseIfStandalone(ClientInfo? info, RespWriter reply)
     {
-        bool isStandalone = role.IsStandalone || session is { SeesStandalone: true };
-        if (!isStandalone || session?.Name == ReportedRole.ToolName)
+        bool isStandalone = role.IsStandalone || info is { SeesStandalone: true };
+        if (!isStandalone || info?.Name == ReportedRole.ToolName)
             return false;
 
         reply.Error(ReportedRole.NoClusterSupport);

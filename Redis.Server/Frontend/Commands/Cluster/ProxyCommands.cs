@@ -41,15 +41,15 @@ internal sealed class ProxyCommands(
 
     private byte[] Switch(ClientConnection client)
     {
-        client.Lifecycle.IsBehindProxy = client.Session.SeesStandalone = true;
+        client.Lifecycle.IsBehindProxy = client.Info.SeesStandalone = true;
         client.Requests.RepeatsScriptReplies = true;
         NodeReadiness readiness = membership.Readiness;
         if (clients.IsStopping)
             readiness = readiness with { NotReadyReason = ProxyProtocol.Stopping };
-        else if (!options.FollowerProxy && readiness.Role is not (RaftRole.Leader or null))
+        else if (!options.Forwards && readiness.Role is not (RaftRole.Leader or null))
             readiness = readiness with { NotReadyReason = ProxyProtocol.Redirecting };
 
-        string login = client.Session.Logins.Refuses(LoginUse.Request) ? ProxyProtocol.Locked : ProxyProtocol.Open;
+        string login = client.Info.Logins.Refuses(LoginUse.Request) ? ProxyProtocol.Locked : ProxyProtocol.Open;
         return Encoding.ASCII.GetBytes($"+{_processId} {login} {HealthCommand.Describe(readiness)}\r\n");
     }
 

@@ -124,11 +124,11 @@ internal sealed class RaftSection(OptionTable table)
 
     public TimeSpan ResponseTimeout => TimeSpan.FromMilliseconds(_responseTimeout.Value);
 
-    private readonly IntegerOption _proxyResponseTimeout = table.Add(Milliseconds(
+    private readonly IntegerOption _forwardingTimeout = table.Add(Milliseconds(
         "raft.proxy-response-timeout", 10000,
         "How long a plain request waits in an outage. After twice this time, waiting clients are disconnected."));
 
-    public TimeSpan ProxyResponseTimeout => TimeSpan.FromMilliseconds(_proxyResponseTimeout.Value);
+    public TimeSpan ForwardingTimeout => TimeSpan.FromMilliseconds(_forwardingTimeout.Value);
 
     /// <summary>Replaces the sizes at which the queues of entries are full. Only the simulator sets it.</summary>
     public long? QueueBytes { get; set; }
@@ -147,17 +147,17 @@ internal sealed class RaftSection(OptionTable table)
 
     public TimeSpan DigestInterval => TimeSpan.FromMilliseconds(_digestInterval.Value);
 
-    private readonly YesNoOption _followerProxy = table.Add(new YesNoOption(
+    private readonly YesNoOption _forwards = table.Add(new YesNoOption(
         "raft.follower-proxy", true, OptionFlags.None,
         "Every node serves all requests. With no, followers answer MOVED. The default is no with raft.sharding yes, unless raft.standalone is set."));
 
-    public bool FollowerProxy => _followerProxy.Value;
+    public bool Forwards => _forwards.Value;
 
     /// <summary>
     /// Changes the default of raft.follower-proxy. Clients of a sharded deployment expect MOVED redirects, as from
     /// Redis Cluster.
     /// </summary>
-    public void SetDefaultFollowerProxy(bool value) => _followerProxy.SetDefault(value);
+    public void SetDefaultForwarding(bool value) => _forwards.SetDefault(value);
 
     private readonly ChoiceOption _clientScope = table.Add(new ChoiceOption(
         "raft.client-scope", "node", ["node", "group"], OptionFlags.NotInRedis | OptionFlags.Group,

@@ -176,7 +176,7 @@ internal sealed class ArrivalPlaceKeeper(
         if (mayWaitLong || (awaitsOtherBarrier && group.Is(NodeCondition.Overdue)))
             return false;
 
-        return client.Session.ModulePort is null && !pipeline.IsRoutedToOtherGroup;
+        return client.Info.ModulePort is null && !pipeline.IsRoutedToOtherGroup;
     }
 
     /// <summary>

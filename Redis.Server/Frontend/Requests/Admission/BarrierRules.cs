@@ -77,7 +77,7 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
         if (access == AccessVerdict.Allowed)
         {
             return command is LocalCommand local && !IsQueuedTime(local)
-                && barrier.NeedsCurrentUsers(local, args, client.Session);
+                && barrier.NeedsCurrentUsers(local, args, client.Info);
         }
 
         // The handshake of another node never waits.
@@ -118,7 +118,7 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
     /// </summary>
     private bool IsPingOfSubscriber(Command command) =>
         command is LocalCommand { Role: LocalRole.Ping }
-        && client.Session.ModulePort is null // a module's own port, such as Sentinel's, has no such messages
+        && client.Info.ModulePort is null // a module's own port, such as Sentinel's, has no such messages
         && !client.Transaction.IsOpen // inside MULTI, the reply is only QUEUED
         && ReceivesMessagesOfWrites;
 

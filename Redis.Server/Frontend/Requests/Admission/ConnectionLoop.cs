@@ -72,7 +72,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         catch (Exception exception)
         {
             node.Logger.LogError(
-                exception, "Closing client {Id} at {Address}", client.Session.Id, client.Session.Address);
+                exception, "Closing client {Id} at {Address}", client.Info.Id, client.Info.Address);
         }
         finally
         {

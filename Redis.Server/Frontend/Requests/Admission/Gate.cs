@@ -62,7 +62,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private BarrierRules BarrierRules => new(node, client, Barrier, this);
 
-    public bool IsLoggedIn => !client.Session.Logins.Refuses(LoginUse.Request);
+    public bool IsLoggedIn => !client.Info.Logins.Refuses(LoginUse.Request);
 
     // This node's memory does not matter for a request that goes to another shard group.
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
@@ -86,7 +86,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         node.Group.Is(NodeCondition.Loading) && !(node.Status.HasStarted && node.Group.Is(NodeCondition.Paused));
 
     /// <summary>Whether only permissions can keep a plain command from being staged as it is.</summary>
-    private bool AllowsFastPath => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
+    private bool AllowsFastPath => IsLoggedIn && !client.Info.User.IsDeleted && client.Lifecycle.MayBeginRequest
         && !MayRefuseDataCommands && !_classifier.ChangesPlainCommands && !LoginGuard.IsActive;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
@@ -120,14 +120,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         if (!_hasCachedChecks)
         {
-            _fastPathRights = AllowsFastPath ? client.Session.User.Rights : null;
+            _fastPathRights = AllowsFastPath ? client.Info.User.Rights : null;
             _hasCachedChecks = true;
         }
 
         if (_fastPathRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
             return false;
 
-        client.Session.LastCommand = command.FullName;
+        client.Info.LastCommand = command.FullName;
         ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
         staged.KeepArguments(args);
 
@@ -171,7 +171,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return WaitReason.None;
         }
 
-        client.Session.LastCommand = command.FullName;
+        client.Info.LastCommand = command.FullName;
         AccessVerdict access = CheckAccess(command, args, out AclDenial denial);
         bool waitsForLogin = access == AccessVerdict.Allowed && LoginGuard.TryBeginWait(command, args);
         bool needsReadIndex = waitsForLogin || BarrierRules.MustWait(command, args, access);
@@ -212,7 +212,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // connection before the request's body can run as commands.
         if (args.Is(0, "post"u8) || args.Is(0, "host:"u8))
         {
-            node.Logins.RefusalLog.LogHttpRequest(client.Session.Address);
+            node.Logins.RefusalLog.LogHttpRequest(client.Info.Address);
             client.End(ConnectionState.Killed);
             return;
         }
@@ -228,7 +228,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             LogRefusedPeer(needsAuth);
 
         byte[] error = needsAuth ? NoAuth : _access.Deny(denial, command, args);
-        bool mayBeGrantedInLog = !needsAuth && command is not LocalCommand && client.Session.PeerUser is null
+        bool mayBeGrantedInLog = !needsAuth && command is not LocalCommand && client.Info.PeerUser is null
             && node.Logins.MayLackUsers;
         Refuse(command, mayBeGrantedInLog ? Refusal.LogNotReplayed.Reply : error);
     }
@@ -240,7 +240,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private AccessVerdict CheckAccess(Command command, CommandArgs args, out AclDenial denial)
     {
         denial = default;
-        if (client.Session.ModulePort?.IsPublic(command.FullName) == true)
+        if (client.Info.ModulePort?.IsPublic(command.FullName) == true)
             return AccessVerdict.Allowed;
 
         if (NeedsAuth(command))
@@ -248,10 +248,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // The handshake is exempt, because the node needs that link to catch up.
         bool isAdministrative = command.Has(CommandFlags.Admin) && command != PeerHandshake.Row;
-        if (isAdministrative && client.Session.Logins.MayEvadeRequirePass(node.Group.HasPassedBarrier))
+        if (isAdministrative && client.Info.Logins.MayEvadeRequirePass(node.Group.HasPassedBarrier))
             return AccessVerdict.NeedsAuth;
 
-        denial = client.Session.CheckRights(command, args);
+        denial = client.Info.CheckRights(command, args);
         return denial.IsDenied ? AccessVerdict.Denied : AccessVerdict.Allowed;
     }
 
@@ -277,7 +277,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         int at = (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) ?? 0;
         if (at <= 0 || at >= args.Count || !Numbers.TryParseInteger(args[at], out long id))
             return null;
-        return id == client.Session.Id ? null : node.Clients.Find(id);
+        return id == client.Info.Id ? null : node.Clients.Find(id);
     }
 
     /// <summary>
@@ -310,7 +310,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
 
         // Health checks rely on PING failing during a load. A module's port, such as Sentinel's, has no data to load.
-        if (command is LocalCommand { Role: LocalRole.Ping } && IsLoading && client.Session.ModulePort is null)
+        if (command is LocalCommand { Role: LocalRole.Ping } && IsLoading && client.Info.ModulePort is null)
             return Refusal.Loading.Reply;
 
         if (node.Handlers.Find(command)?.Refusal?.Invoke(client) is { } refusal)
@@ -455,7 +455,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             if (!node.Peers.IsRoutine(refusal))
             {
                 string announcedAddress = AclText.Decode(args[5]);
-                node.Logins.RefusalLog.LogHandshake(client.Session.Address, refusal, node: announcedAddress);
+                node.Logins.RefusalLog.LogHandshake(client.Info.Address, refusal, node: announcedAddress);
             }
 
             AnswerPeer($"-ERR {refusal}\r\n");
@@ -477,7 +477,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     private void LogRefusedPeer(bool needsAuth) =>
-        node.Logins.RefusalLog.LogHandshake(client.Session.Address, needsAuth
+        node.Logins.RefusalLog.LogHandshake(client.Info.Address, needsAuth
             ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
-            : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
+            : $"its user '{client.Info.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
 }

@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Requests;
 /// because it runs only when all earlier requests are answered.
 /// <code>
 /// unanswered request                          what waits                 because it may
-/// a local command without AllowsPipelining    everything                 change the session, or defer its reply
+/// a local command without AllowsPipelining    everything                 change the client, or defer its reply
 /// a WAIT that a commit does not satisfy       everything                 defer its reply
 /// a change of users                           everything                 change permissions
 /// a change of metadata, with several groups   everything                 wait for the other groups
@@ -51,7 +51,7 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
     {
         if (command is not LocalCommand local || !AllowsPipelining(command, args))
             return false;
-        if (!client.Session.Logins.IsLoggedIn)
+        if (!client.Info.Logins.IsLoggedIn)
             return false;
 
         // Only a barrier ends the replay early, and fetches other nodes' invalidations.

@@ -54,15 +54,15 @@ internal sealed class RequestBarrier(ServerOptions options, IGroupView group, IR
     public long PassedBytes { get; private set; } = -1;
 
     /// <summary>Whether an accepted local command must be checked against the latest users.</summary>
-    public bool NeedsCurrentUsers(LocalCommand command, CommandArgs args, ClientSession session)
+    public bool NeedsCurrentUsers(LocalCommand command, CommandArgs args, ClientInfo info)
     {
         Affinity.Require(ThreadRole.Network);
         if (command.Role is LocalRole.Auth or LocalRole.Hello)
             return IsClientLogin(args, isHello: command.Role == LocalRole.Hello);
 
         // Requests from other nodes are exempt.
-        return ReachesBeyondConnection(command) && session.PeerUser is null
-            && command != PeerHandshake.Row && !IsClusterUser(session.User);
+        return ReachesBeyondConnection(command) && info.PeerUser is null
+            && command != PeerHandshake.Row && !IsClusterUser(info.User);
     }
 
     /// <summary>
@@ -80,7 +80,7 @@ internal sealed class RequestBarrier(ServerOptions options, IGroupView group, IR
             return true;
 
         SurvivesElection = false;
-        Task<bool> passed = ended.Task.WaitAsync(options.Raft.ProxyResponseTimeout, Platform.Time);
+        Task<bool> passed = ended.Task.WaitAsync(options.Raft.ForwardingTimeout, Platform.Time);
         await ((Task)passed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (passed is not { IsCompletedSuccessfully: true, Result: true })
             return false;

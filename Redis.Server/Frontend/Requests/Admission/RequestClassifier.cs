@@ -95,7 +95,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         }
 
         // The entry has only the hashes of passwords, but an error must quote a rule as the client typed it.
-        client.Session.OriginalAclRules = isSetUser ? UserEntries.TypedRulesByHash(args) : [];
+        client.Info.OriginalAclRules = isSetUser ? UserEntries.TypedRulesByHash(args) : [];
         (Command logCommand, ReadOnlyMemory<byte> frame) = node.UserEntries.Rewrite(args, node.Group.Version);
         if (token.AclChangeToken is { } userToken)
             frame = OnceRules.WithToken(client, userToken, frame);
@@ -210,7 +210,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         }
 
         if (!queue.HasQueueError)
-            queue.Add(command, frame.Span, client.Session.User.Rights); // after an error, EXEC aborts anyway
+            queue.Add(command, frame.Span, client.Info.User.Rights); // after an error, EXEC aborts anyway
 
         pipeline.Stage(RequestKind.Reply, command: null, Queued);
     }

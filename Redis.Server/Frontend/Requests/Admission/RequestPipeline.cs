@@ -169,7 +169,7 @@ internal sealed class RequestPipeline
         ClientRequest request = _requests.Stage(kind, command, bytes, _client.NextDatabase);
 
         // The nodes' own commands need no permission of the ACL user.
-        if (command is not null && _client.Session.PeerUser?.Rights.Selectors[0].Commands.Has(command) == true)
+        if (command is not null && _client.Info.PeerUser?.Rights.Selectors[0].Commands.Has(command) == true)
             request.Header = null;
 
         return request;
@@ -297,7 +297,7 @@ internal sealed class RequestPipeline
             _client.BeginTiming(_requests[_requests.LastStaged]);
 
         // Reads and writes get this error if the leader would not accept the client's credentials; normally null.
-        _requests.LoginRefusal = _node.Logins.CheckLeaderPassword(_client.Session);
+        _requests.LoginRefusal = _node.Logins.CheckLeaderPassword(_client.Info);
         bool pipelinesSubscription = _lastSubscription > _requests.LastPublished && _requests.InFlight > 0;
         if (_route is { IsRemote: true })
             _route.Submit();
@@ -305,7 +305,7 @@ internal sealed class RequestPipeline
             _node.Submitter.Submit(_requests);
 
         // Later writes wait for its report, so that must not wait for the replies before it.
-        if (pipelinesSubscription && _client.Session.ModulePort is null)
+        if (pipelinesSubscription && _client.Info.ModulePort is null)
             _node.ApplyLoop.Post(() => _node.Subscriptions.AddPipelined(_client));
 
         IGroupView group = _node.Group;
@@ -317,7 +317,7 @@ internal sealed class RequestPipeline
     {
         _gate.LoginGuard.OnBatchStarting(_bytesParsed);
         SetUserHeader();
-        _client.Session.Logins.LogOutIfLockedOut();
+        _client.Info.Logins.LogOutIfLockedOut();
         _parser.IsAuthenticated = _gate.IsLoggedIn;
         _route = _node.Hooks.Router?.RouteOf(_client);
         _gate.ForgetCachedChecks();
@@ -387,7 +387,7 @@ internal sealed class RequestPipeline
     /// <summary>Later requests would otherwise run with the deleted user's rights, or as the default user.</summary>
     private void CloseIfUserIsDeleted()
     {
-        if (_client.Session.User.IsDeleted)
+        if (_client.Info.User.IsDeleted)
             _client.Lifecycle.TryBecome(ConnectionState.Closing);
     }
 
@@ -532,14 +532,14 @@ internal sealed class RequestPipeline
     /// </summary>
     private void SetUserHeader()
     {
-        ClientSession session = _client.Session;
-        if (session.User == session.PeerUser) // the nodes' credentials, which match no ACL user
+        ClientInfo info = _client.Info;
+        if (info.User == info.PeerUser) // the nodes' credentials, which match no ACL user
         {
             _requests.UserHeader = null;
             return;
         }
 
-        _requests.UserHeader = _userHeaders.ForClient(session.User.Name, session.Logins.AdmissionTime,
-            _gate.LoginGuard.PasswordForHeader, session.Logins.Current.Needs);
+        _requests.UserHeader = _userHeaders.ForClient(info.User.Name, info.Logins.AdmissionTime,
+            _gate.LoginGuard.PasswordForHeader, info.Logins.Current.Needs);
     }
 }

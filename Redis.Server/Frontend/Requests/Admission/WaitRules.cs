@@ -44,7 +44,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     /// </summary>
     public Ordering OrderingOf(Command? command)
     {
-        if (command is null || client.Session.ModulePort is not null || gate.NeedsAuth(command))
+        if (command is null || client.Info.ModulePort is not null || gate.NeedsAuth(command))
             return Ordering.None;
 
         // RESET runs at once even inside MULTI, and ends subscriptions, tracking and MONITOR.
@@ -110,7 +110,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
         _ when client.Transaction.IsOpen => TransactionControl.IsExec(command)
             && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1),
-        LocalCommand local => client.Session.ModulePort is null && (local.Subscription is not null
+        LocalCommand local => client.Info.ModulePort is null && (local.Subscription is not null
             || (local.Role == LocalRole.Reset && client.ApplySide.Subscriptions.Total > 0)),
         _ => command.EntersLog || !client.Requests.AllowsFollowerReads,
     };

@@ -196,7 +196,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// </summary>
     private ReadOutcome ConvertToWrite(RequestQueue queue, ClientRequest read)
     {
-        if (group.RefusalFor(Need.LeaderOrProxy) is { } refusal)
+        if (group.RefusalFor(Need.LeaderOrForwarding) is { } refusal)
             read.Resolve(refusal);
         else
             ProposeAsWrite(queue, read);

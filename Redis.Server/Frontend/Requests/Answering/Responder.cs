@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 /// <remarks>
 /// To save a thread switch, a network thread may act as the apply thread for quick requests ("inline"). A request's
-/// Command is null if it is a whole transaction (EXEC) or comes from a proxied client. It is also null for some replies
+/// Command is null if it is a whole transaction (EXEC) or comes from a relayed client. It is also null for some replies
 /// that are known in advance, such as QUEUED or a protocol error.
 /// </remarks>
 internal sealed class Responder
@@ -266,7 +266,7 @@ internal sealed class Responder
     private static void ReplaceFalseTimeout(RequestQueue queue, RespWriter reply)
     {
         reply.Clear();
-        if (queue.Client.IsProxied)
+        if (queue.Client.IsRelayed)
         {
             reply.Raw(Refusal.NoLeader.Reply);
             return;
@@ -281,15 +281,15 @@ internal sealed class Responder
     /// client has stopped sending.
     /// </summary>
     private static bool IsWaitCancelled(RequestQueue queue) =>
-        queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied);
+        queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsRelayed);
 
     /// <summary>
     /// Only ACL SETUSER and an EXEC with it can set a password. Their replies can be deferred, because the connection
-    /// submits nothing more until they are answered. That does not hold for a proxied client.
+    /// submits nothing more until they are answered. That does not hold for a relayed client.
     /// </summary>
     private static bool MayDeferForPassword(ClientRequest write)
     {
-        // Command is null for an EXEC, and for every request of a proxied client.
+        // Command is null for an EXEC, and for every request of a relayed client.
         if (write.Command is null)
             return write.IsFollowedByDrain;
 
@@ -369,7 +369,7 @@ internal sealed class Responder
     }
 
     /// <summary>A client that caches takes the reply as proof that it has missed no invalidation.</summary>
-    private void SendInvalidationsOfBarrier(TrackingSession tracking, BarrierInFlight barrier)
+    private void SendInvalidationsOfBarrier(ClientTracker tracking, BarrierInFlight barrier)
     {
         if (barrier == BarrierInFlight.Failed)
             Invalidations.InvalidateAllOf(tracking.Client);

@@ -54,20 +54,20 @@ internal sealed class ClientConnection
     private long _timedSince;
     private long _timedRequest;
 
-    public ClientConnection(ConnectionContext node, Transport transport, ClientSession session)
+    public ClientConnection(ConnectionContext node, Transport transport, ClientInfo info)
     {
         _node = node;
         Counted = new ClientCounters.Contribution(node.Clients.Counters);
-        Socket = new ClientSocket(transport, session, Counted, node.Options, () => Lifecycle.ReadsAfterEnd,
+        Socket = new ClientSocket(transport, info, Counted, node.Options, () => Lifecycle.ReadsAfterEnd,
             () => LogOutOfMemory("reply"));
-        Session = session;
+        Info = info;
         ApplySide = new LocalClient(node, this);
         Requests = new RequestQueue(ApplySide, Output);
         Place = new ArrivalOrder.Place(Requests);
         Transaction = new TransactionQueue(node.Clients.CountQueued);
     }
 
-    public ClientSession Session { get; }
+    public ClientInfo Info { get; }
 
     /// <summary>The client's unanswered requests.</summary>
     public RequestQueue Requests { get; }
@@ -124,7 +124,7 @@ internal sealed class ClientConnection
     public TransactionQueue Transaction { get; }
 
     /// <summary>The commands that the client can call. A port opened by a server module has its own table.</summary>
-    public CommandTable Commands => Session.ModulePort?.Commands ?? _node.Commands;
+    public CommandTable Commands => Info.ModulePort?.Commands ?? _node.Commands;
 
     /// <summary>Set by ASKING: another shard group has redirected the client's next request here.</summary>
     public bool IsAsking { get; set; }
@@ -204,7 +204,7 @@ internal sealed class ClientConnection
             _mayTimeOutSince ??= now;
         else
             _mayTimeOutSince = null;
-        long idleSince = Math.Max(_mayTimeOutSince ?? now, Session.LastActiveAt);
+        long idleSince = Math.Max(_mayTimeOutSince ?? now, Info.LastActiveAt);
         return now - idleSince;
     }
 
@@ -338,7 +338,7 @@ internal sealed class ClientConnection
     {
         if (Lifecycle.TryBecome(ConnectionState.Killed))
         {
-            _node.Logger.LogWarning("Client {Id} at {Address} closed: {Cause}", Session.Id, Session.Address, cause);
+            _node.Logger.LogWarning("Client {Id} at {Address} closed: {Cause}", Info.Id, Info.Address, cause);
             _node.Clients.CountLimitDisconnect(isOutput);
         }
 
@@ -350,8 +350,8 @@ internal sealed class ClientConnection
     {
         Affinity.Require(ThreadRole.Apply);
         Lifecycle.TryBecome(ConnectionState.Closing); // first, or a request could begin as the default user
-        Session.Logins.Silence();
-        Session.Logins.LogOut();
+        Info.Logins.Silence();
+        Info.Logins.LogOut();
         _ = KillAfterGraceAsync(Task.CompletedTask);
         Lifecycle.EndStream(ConnectionState.Closing);
     }
@@ -417,11 +417,11 @@ internal sealed class ClientConnection
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string purpose) => _node.Logger.LogWarning(
         "Client {Id} at {Address} closed: this node has no memory left for its {Purpose}. INFO memory shows what it may use as total_system_memory",
-        Session.Id, Session.Address, purpose);
+        Info.Id, Info.Address, purpose);
 
     /// <summary>Reports a bug in a deferred command that is not completed yet. Thread-safe.</summary>
     public void ReportInternalError(Exception exception) => _node.ApplyLoop.Post(() =>
-        _node.Engine.Observers.OnInternalError(exception, Requests.Head?.Command?.FullName ?? Session.LastCommand));
+        _node.Engine.Observers.OnInternalError(exception, Requests.Head?.Command?.FullName ?? Info.LastCommand));
 
     /// <summary>
     /// Called when the client has closed its sending side. The client may still read its replies, but its blocked

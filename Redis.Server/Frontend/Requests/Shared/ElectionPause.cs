@@ -15,7 +15,7 @@ internal sealed class ElectionPause(RaftSection options)
     private int _catchUps;
 
     /// <summary>Whether requests are currently held back.</summary>
-    public bool IsActive => _period is { } period && options.FollowerProxy && Platform.TickCount < period.Until;
+    public bool IsActive => _period is { } period && options.Forwards && Platform.TickCount < period.Until;
 
     /// <summary>Whether this node is between <see cref="BeginCatchUp"/> and <see cref="EndCatchUp"/>.</summary>
     public bool IsCatchingUp => Volatile.Read(ref _catchUps) > 0;
@@ -62,7 +62,7 @@ internal sealed class ElectionPause(RaftSection options)
         }
     }
 
-    private void Begin() => Interlocked.Exchange(ref _period, new Period(options.ProxyResponseTimeout))?.End();
+    private void Begin() => Interlocked.Exchange(ref _period, new Period(options.ForwardingTimeout))?.End();
 
     private void End() => Interlocked.Exchange(ref _period, null)?.End();
 

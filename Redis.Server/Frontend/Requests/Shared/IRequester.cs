@@ -41,7 +41,7 @@ internal interface IRequester : IDenialObserver
     ClientLogin? Login { get; }
 
     /// <summary>Whether the client is connected to another node, which relays its requests.</summary>
-    bool IsProxied { get; }
+    bool IsRelayed { get; }
 
     /// <summary>Receives push messages; null for a relayed session, whose own node sends them.</summary>
     ISubscriber? Subscriber { get; }

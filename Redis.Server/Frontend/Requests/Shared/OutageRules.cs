@@ -102,11 +102,11 @@ internal static class OutageRules
 
     /// <summary>
     /// Decides what a client of this node gets for its oldest request, which was refused, by the present state of the
-    /// node and the connection. It may set that request's Action. isFollowerProxy is the option raft.follower-proxy. If
+    /// node and the connection. It may set that request's Action. forwards is the option raft.follower-proxy. If
     /// endsOnError is set, an error that an outage has caused also ends the connection. Apply thread only.
     /// </summary>
     public static OutageAction Conclude(
-        RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool endsOnError)
+        RequestQueue queue, Refusal refusal, IGroupView group, bool forwards, bool endsOnError)
     {
         ClientRequest request = queue.Head!;
 
@@ -120,7 +120,7 @@ internal static class OutageRules
         // A refused request cannot wait for the Expiry event, so in these cases the event is applied now. WasRelayed
         // means that it was refused by another shard group, or by the link to that group. Unless an earlier event has
         // decided, GiveUp sets Action to Error for a Plain request, and to Close for any other.
-        bool countsAsExpired = isLastToRun || request.WasRelayed || NodeGivesUp(group, isFollowerProxy);
+        bool countsAsExpired = isLastToRun || request.WasRelayed || NodeGivesUp(group, forwards);
         if (countsAsExpired)
             request.GiveUp(OutageEvent.Expiry);
 
@@ -216,8 +216,8 @@ internal static class OutageRules
     /// a known leader. Any other node returns errors at first, so that its clients look for the leader. It gives up
     /// once the outage has lasted for raft.proxy-response-timeout.
     /// </summary>
-    private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
-        group.Is(isFollowerProxy ? NodeCondition.CannotCommit : NodeCondition.Overdue);
+    private static bool NodeGivesUp(IGroupView group, bool forwards) =>
+        group.Is(forwards ? NodeCondition.CannotCommit : NodeCondition.Overdue);
 
     /// <summary>
     /// Whether the command takes a lock: "SET key value NX PX time", where NX may also come last. Celery takes one

@@ -287,7 +287,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         for (int i = 0; i < count; i++)
             hasToken |= this[first + i].HasToken;
 
-        return hasToken || Client.IsProxied;
+        return hasToken || Client.IsRelayed;
     }
 
     public bool HasReadOrWrite(long first, long last)

@@ -27,7 +27,7 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
 
     private void ReplConf(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        ReplicaDescription replica = client.Session.Replica;
+        ReplicaDescription replica = client.Info.Replica;
         if (args.Count % 2 == 0)
         {
             reply.Error(Errors.Syntax);

@@ -29,7 +29,7 @@ internal sealed class ReplicaOfFilter(
         if (state.AwaitsWithdrawal)
             return "-TRYAGAIN the cluster is discarding a copy that does not fit in memory\r\n"u8.ToArray();
 
-        bool isSentinel = client.Session.Name.StartsWith(SentinelNamePrefix, StringComparison.Ordinal);
+        bool isSentinel = client.Info.Name.StartsWith(SentinelNamePrefix, StringComparison.Ordinal);
         if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
         {
             if (isSentinel)
@@ -55,7 +55,7 @@ internal sealed class ReplicaOfFilter(
             logger.LogWarning(
                 "The Sentinel at {Address} takes this cluster for a replica of {Master}, and was refused: "
                 + "remove that master from the Sentinels (SENTINEL REMOVE)",
-                client.Session.Address, master);
+                client.Info.Address, master);
         }
 
         return "-ERR only an operator can make this cluster follow another Redis, not a Sentinel\r\n"u8.ToArray();
@@ -71,7 +71,7 @@ internal sealed class ReplicaOfFilter(
 
     private async Task RequestTransferAsync(string leader, int self)
     {
-        using CancellationTokenSource timeout = Platform.NewTimeout(options.Raft.ProxyResponseTimeout);
+        using CancellationTokenSource timeout = Platform.NewTimeout(options.Raft.ForwardingTimeout);
         try
         {
             await nodes.CallAsync(leader, ["RAFT.TRANSFER_LEADER", $"{self}"], timeout.Token)

@@ -19,7 +19,7 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
     public async Task<(TimeShift Shift, string? Failure)> CompareAsync(ImportLink link, ShardGroup target)
     {
         long sent = clusterTime();
-        ImportOutcome outcome = await link.SendAsync(target, TimeRequest, options.ProxyResponseTimeout)
+        ImportOutcome outcome = await link.SendAsync(target, TimeRequest, options.ForwardingTimeout)
             .ConfigureAwait(false);
         if (outcome.HasTimedOut)
             return (default, outcome.Reason);

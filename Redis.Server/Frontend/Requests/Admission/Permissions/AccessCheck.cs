@@ -13,7 +13,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     public static ReadOnlyMemory<byte> WithCallerRights(ClientConnection client, int groupVersion,
         ReadOnlyMemory<byte> payload)
     {
-        AclUser user = client.Session.User;
+        AclUser user = client.Info.User;
         return user.Rights.IsUnrestricted ? payload
             : CallerPayload.Build(CallerCache.Serialize(user, groupVersion), payload.Span);
     }
@@ -23,7 +23,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     {
         Affinity.Require(ThreadRole.Network);
         Log(denial, command, args, client.Transaction.IsOpen ? AclContext.Multi : AclContext.TopLevel);
-        return AclText.Bytes($"-{denial.Reply(client.Session.User.Name, command)}\r\n");
+        return AclText.Bytes($"-{denial.Reply(client.Info.User.Name, command)}\r\n");
     }
 
     /// <summary>
@@ -33,7 +33,7 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     public void RecheckQueued()
     {
         Affinity.Require(ThreadRole.Network);
-        AclRights rights = client.Session.User.Rights;
+        AclRights rights = client.Info.User.Rights;
         TransactionQueue queue = client.Transaction;
         if (queue.Rights is null || queue.Rights == rights)
             return;
@@ -53,6 +53,6 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
     }
 
     private void Log(AclDenial denial, Command command, CommandArgs args, AclContext context) => log.Add(
-        new AclLogEntry(denial.Reason, context, denial.Object(command, args), client.Session.User.Name,
+        new AclLogEntry(denial.Reason, context, denial.Object(command, args), client.Info.User.Name,
             ClientDescription.Describe(client)));
 }

@@ -52,7 +52,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
 
     public void OnBatchStarting(long bytesParsed)
     {
-        ConnectionLogins logins = client.Session.Logins;
+        ConnectionLogins logins = client.Info.Logins;
         if (!logins.TryBeginBatch(bytesParsed, barrier.PassedBytes))
             client.End(ConnectionState.Killed);
 
@@ -146,7 +146,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     private bool MayWaitThroughOutage()
     {
         TimeSpan waited = TimeSpan.FromMilliseconds((Platform.TickCount - _waitingSince) ?? 0);
-        return waited < OutageRules.TimeoutsUntilExpiry * node.Options.Raft.ProxyResponseTimeout
+        return waited < OutageRules.TimeoutsUntilExpiry * node.Options.Raft.ForwardingTimeout
             && OutageRules.MayRepeatRead(client.Requests, node.Group);
     }
 

@@ -401,7 +401,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
             // A barrier fails after one timeout, but a blocked command waits longer in an outage, so try again. A
             // command that another node has relayed fails now, because that node can try another member.
-            if (!queue.Client.IsProxied && OutageRules.MayRepeatRead(queue, _group))
+            if (!queue.Client.IsRelayed && OutageRules.MayRepeatRead(queue, _group))
             {
                 _readBarrier.BeginAcrossElections(OnBarrierEnded);
                 return;

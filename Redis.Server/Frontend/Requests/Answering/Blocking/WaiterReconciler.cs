@@ -215,7 +215,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     {
         foreach ((EntryPosition id, RequestQueue queue) in Requests.Clients.ToArray())
         {
-            bool isExpired = queue.Client.IsProxied && group.Is(NodeCondition.Expired);
+            bool isExpired = queue.Client.IsRelayed && group.Is(NodeCondition.Expired);
 
             // OutageRules still lets a command wait if it was served, and its claim may commit.
             if (queue.Lifecycle.IsGone || (isExpired && !OutageRules.AnyWaits(OutageEvent.Expiry, queue)))

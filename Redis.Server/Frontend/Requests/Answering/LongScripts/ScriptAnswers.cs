@@ -113,7 +113,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             // A StallTimer tells waits apart by an id. This one sees a single wait, so the id is always 1. It starts
             // again after each timeout.
             timer ??= new StallTimer(Platform.Time);
-            bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
+            bool isOverdue = timer.HasExpired(1, options.ForwardingTimeout);
             bool hasExpired = timeouts >= OutageRules.TimeoutsUntilExpiry;
             IsStalledByOutage = (IsStalledByOutage || group.Is(NodeCondition.CannotCommit)) && !hasExpired;
             scriptMonitor.ServeOtherClients(isOverdue);

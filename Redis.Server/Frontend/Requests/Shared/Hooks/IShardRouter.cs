@@ -40,7 +40,7 @@ internal interface IShardRouter : IReplyRouter
     bool Unblock(RequestQueue queue, UnblockReason reason);
 
     /// <summary>Serves a connection on which another node relays its clients' requests.</summary>
-    IPeerReceiver AcceptProxy(Transport transport, string address);
+    IPeerReceiver AcceptRelay(Transport transport, string address);
 }
 
 /// <summary>

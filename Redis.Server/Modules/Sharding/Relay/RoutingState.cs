@@ -19,7 +19,7 @@ internal sealed class RoutingState
     /// The link to which the client's WATCH was redirected, or null. Set on the apply thread before the WATCH is
     /// answered, and reset when the first WATCH of the next transaction is routed.
     /// </summary>
-    public ProxyLink? WatchedAt { get; set; }
+    public RelayLink? WatchedAt { get; set; }
 
     /// <summary>Whether the WATCH in flight is the first of its transaction.</summary>
     public bool IsFirstWatch { get; set; }

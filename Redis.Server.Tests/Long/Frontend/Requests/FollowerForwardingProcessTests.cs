@@ -6,7 +6,7 @@ namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>raft.follower-proxy with real processes. These tests hold whichever node leads.</summary>
 [Category("Long")]
-internal sealed class FollowerProxyProcessTests()
+internal sealed class FollowerForwardingProcessTests()
     : SharedCluster(3, [.. TestCluster.ProductTiming, "--raft.follower-proxy", "yes"])
 {
     /// <summary>

@@ -4,11 +4,11 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Stands in for a client that is connected to a node of another shard group. That node relays the requests of many
-/// clients here over one proxy connection, on which a session id identifies each client.
+/// clients here over one relay connection, on which a circuit id identifies each client.
 /// </summary>
-internal sealed class ProxiedClient : IRequester
+internal sealed class RelayedClient : IRequester
 {
-    private readonly long _session;
+    private readonly long _circuit;
     private readonly ModuleContext _node;
     private readonly CrossGroupRequests _crossGroup;
 
@@ -18,10 +18,10 @@ internal sealed class ProxiedClient : IRequester
     // The last probe: the blocked command's entry, the tick count of its timeout, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
 
-    public ProxiedClient(
-        long session, string address, SendQueue output, ModuleContext node, CrossGroupRequests crossGroup)
+    public RelayedClient(
+        long circuit, string address, SendQueue output, ModuleContext node, CrossGroupRequests crossGroup)
     {
-        _session = session;
+        _circuit = circuit;
         _node = node;
         _crossGroup = crossGroup;
         Address = address;
@@ -39,8 +39,8 @@ internal sealed class ProxiedClient : IRequester
 
     public ClientLogin? Login => null;
 
-    /// <summary>A proxied request is never relayed a second time.</summary>
-    public bool IsProxied => true;
+    /// <summary>A relayed request is never relayed a second time.</summary>
+    public bool IsRelayed => true;
 
     public ISubscriber? Subscriber => null;
 
@@ -49,9 +49,9 @@ internal sealed class ProxiedClient : IRequester
     /// just before the request is added to Requests: it records the number that a change will get there, so that
     /// Respond can check the group again.
     /// </summary>
-    public bool TryAdmit(in ProxiedRequest request)
+    public bool TryAdmit(in RelayedRequest request)
     {
-        if ((request.Traits & ProxyTraits.Writes) == 0 || !_crossGroup.ChangesMetadata(request.Bytes.Span))
+        if ((request.Traits & RelayTraits.Writes) == 0 || !_crossGroup.ChangesMetadata(request.Bytes.Span))
             return true;
 
         Volatile.Write(ref _lastChange, Requests.LastStaged + 1);
@@ -69,11 +69,11 @@ internal sealed class ProxiedClient : IRequester
         {
             using RespWriter error = new();
             error.Error(CrossGroupRequests.RemovedError);
-            ProxyCodec.WriteReply(Requests.Output, _session, number, error);
+            RelayCodec.WriteReply(Requests.Output, _circuit, number, error);
             return;
         }
 
-        ProxyCodec.WriteReply(Requests.Output, _session, number, reply);
+        RelayCodec.WriteReply(Requests.Output, _circuit, number, reply);
     }
 
     /// <summary>
@@ -91,7 +91,7 @@ internal sealed class ProxiedClient : IRequester
         {
             long timeout = (long)_node.Options.Raft.ElectionTimeout.TotalMilliseconds;
             _probe = (waiter, Deadline: Platform.TickCount + timeout, IsAnswered: false);
-            ProxyCodec.WriteProbe(Requests.Output, _session);
+            RelayCodec.WriteProbe(Requests.Output, _circuit);
             Requests.Output.Flush();
         }
 

@@ -9,24 +9,24 @@ using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Modules.Sharding;
 
-internal sealed class ProxyLinkTests : FreshSimulation
+internal sealed class RelayLinkTests : FreshSimulation
 {
     [Test]
     public void AnEndedSession_IsForgottenAtItsLastReply_EvenIfItsClientHasANewOne()
     {
         Cluster[1].Connect().Call("CLIENT SETNAME relayed");
         ModuleContext node = Cluster[1].Server.Parts;
-        RequestQueue queue = node.Clients.All.Single(client => client.Session.Name == "relayed").Requests;
-        ProxyCandidate[] blocking = [new(ProxyTraits.Writes, "request"u8.ToArray(), 1, MayBlock: true, null, null)];
+        RequestQueue queue = node.Clients.All.Single(client => client.Info.Name == "relayed").Requests;
+        RelayCandidate[] blocking = [new(RelayTraits.Writes, "request"u8.ToArray(), 1, MayBlock: true, null, null)];
         long first = 0;
         long[] left = [];
 
         Cluster[1].Post(() =>
         {
-            ProxyCounters counters = new();
-            using GroupProxy owner =
+            ForwardingCounters counters = new();
+            using GroupRelay owner =
                 new(null!, null!, node.Options, null!, node.ApplyLoop, counters, NullLogger.Instance);
-            ProxyLink link = new("other:6379", new TaskCompletionSource<Transport>().Task, node.ApplyLoop, counters,
+            RelayLink link = new("other:6379", new TaskCompletionSource<Transport>().Task, node.ApplyLoop, counters,
                 owner, NullLogger.Instance);
             link.Send(queue, blocking);
             first = SessionsOf(link).Single();
@@ -35,7 +35,7 @@ internal sealed class ProxyLinkTests : FreshSimulation
 
             byte[] reply =
             [
-                0, 0, 0, 0, (byte)ProxyFrame.Reply, .. BitConverter.GetBytes(first), .. BitConverter.GetBytes(1L),
+                0, 0, 0, 0, (byte)RelayFrame.Reply, .. BitConverter.GetBytes(first), .. BitConverter.GetBytes(1L),
                 .. "*-1\r\n"u8,
             ];
             ((IPeerReceiver)link).Receive(0, reply, new PeerFrameContext());
@@ -46,9 +46,9 @@ internal sealed class ProxyLinkTests : FreshSimulation
         Assert.That(left, Has.Length.EqualTo(1).And.No.Member(first));
     }
 
-    private static long[] SessionsOf(ProxyLink link) =>
+    private static long[] SessionsOf(RelayLink link) =>
     [
-        .. ((Dictionary<long, ProxySession>)typeof(ProxyLink)
+        .. ((Dictionary<long, RelayCircuit>)typeof(RelayLink)
             .GetField("_byId", BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(link)!).Keys,
     ];
 }

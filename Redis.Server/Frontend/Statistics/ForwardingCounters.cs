@@ -1,7 +1,7 @@
 namespace Redis.Server.Frontend.Statistics;
 
 /// <summary>The counters of forwarded requests in INFO raft. Thread-safe.</summary>
-internal sealed class ProxyCounters
+internal sealed class ForwardingCounters
 {
     private long _requests;
     private long _failedRequests;

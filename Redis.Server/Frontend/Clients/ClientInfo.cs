@@ -17,7 +17,7 @@ internal enum RoleQuery
 }
 
 /// <summary>The identity, authentication and settings of a client connection.</summary>
-internal sealed class ClientSession
+internal sealed class ClientInfo
 {
     private bool _lastInfoWasReplication;
     private bool _hasStackExchangeHandshake;
@@ -83,7 +83,7 @@ internal sealed class ClientSession
     public IModulePort? ModulePort { get; init; }
 
     /// <summary>The state that modules attach to this connection. Apply thread only.</summary>
-    public AttachedParts<ClientSession> Parts => field ??= new AttachedParts<ClientSession>(this);
+    public AttachedParts<ClientInfo> Parts => field ??= new AttachedParts<ClientInfo>(this);
 
     /// <summary>Whether the client connected over the Unix socket.</summary>
     public bool IsOnUnixSocket { get; init; }

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Sharding;
 /// flight all go to one group. A request for another group waits until they are answered, so that requests take effect
 /// in order. Network thread only.
 /// </summary>
-internal sealed class ClientRoute(CommandTable commands, ShardState shards, GroupProxy groups, ClientConnection client)
+internal sealed class ClientRoute(CommandTable commands, ShardState shards, GroupRelay groups, ClientConnection client)
     : IConnectionRoute
 {
     private readonly PayloadCommands _commands = new(commands);
@@ -18,7 +18,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     private int? _watchedSlot;
 
     /// <summary>The link that carries the requests; null while they go to this group.</summary>
-    public ProxyLink? Link { get; private set; }
+    public RelayLink? Link { get; private set; }
 
     public bool IsRemote => Link is not null;
 
@@ -64,7 +64,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
         // A slot has no stable owner while it migrates, or if it is unassigned.
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
-        ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
+        RelayLink? link = group == table.Own ? null : groups.LinkTo(group);
 
         TrackWatches(command, isExec, slot, table);
 

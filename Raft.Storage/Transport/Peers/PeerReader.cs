@@ -55,7 +55,7 @@ public sealed class PeerFrameContext
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
-public static class PeerSession
+public static class PeerReader
 {
     private const int MinCapacity = 64 * 1024;
 

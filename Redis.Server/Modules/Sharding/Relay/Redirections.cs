@@ -14,7 +14,7 @@ namespace Redis.Server.Modules.Sharding;
 /// any refusal after the deadline                     the client gets an error
 /// </code>
 /// </remarks>
-internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
+internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandTable table, RaftSection options,
     ServerApplyLoop applyLoop, Func<string?> ownLeader)
 {
     // Up to this many consecutive redirects are followed without a delay. A longer chain means that the groups' slot
@@ -34,8 +34,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     {
         Affinity.Require(ThreadRole.Apply);
 
-        // If another node has relayed the request here (IsProxied), that node gets the refusal and follows it.
-        if (queue.Client.IsProxied)
+        // If another node has relayed the request here (IsRelayed), that node gets the refusal and follows it.
+        if (queue.Client.IsRelayed)
             return false;
 
         if (queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
@@ -115,7 +115,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return request.Watches is null;
 
         bool isLaterWatch = IsWatch(request) && !routing.IsFirstWatch;
-        return proxy.IsEnabled && !isLaterWatch;
+        return relay.IsEnabled && !isLaterWatch;
     }
 
     /// <summary>Makes a request wait for another reply, and strips the last attempt's headers and ASKING.</summary>
@@ -150,7 +150,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     }
 
     private TimeSpan RetryTimeout(bool isForCoordinator) =>
-        isForCoordinator ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout;
+        isForCoordinator ? options.ConnectionTimeout + options.ResponseTimeout : options.ForwardingTimeout;
 
     /// <summary>The deadline that replaces the usual one once the client seems to have left.</summary>
     private static long DeadlineIfGone(ClientRequest request, RoutingState routing, long now, long timeout)
@@ -179,7 +179,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             InjectReply(queue, Refusal.NoLeader.Reply);
     }
 
-    private ProxyLink? LinkFor(RequestQueue queue, ClientRequest head, RedirectState state, string? address)
+    private RelayLink? LinkFor(RequestQueue queue, ClientRequest head, RedirectState state, string? address)
     {
         if (shards.Table is not { } groups || TargetOf(head, state, address, groups) is not { } group)
             return null;
@@ -189,19 +189,19 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (group == groups.Own)
             address ??= ownLeader();
 
-        return proxy.LinkTo(group, address);
+        return relay.LinkTo(group, address);
     }
 
-    private static void Relay(RequestQueue queue, ClientRequest head, ProxyLink link)
+    private static void Relay(RequestQueue queue, ClientRequest head, RelayLink link)
     {
-        ProxyTraits traits = head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch;
+        RelayTraits traits = head.Watches is null ? RelayTraits.None : RelayTraits.EndsWatch;
         WatchSet? watchesToExtend = null;
         if (IsWatch(head))
             watchesToExtend = RestartWatchAt(queue, link);
         else
-            traits |= ProxyTraits.Writes; // the target runs it through its log, which is correct for a read too
+            traits |= RelayTraits.Writes; // the target runs it through its log, which is correct for a read too
 
-        link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
+        link.Send(queue, [new RelayCandidate(traits, head.Payload, head.Number, head.MayBlock,
             WatchesToExtend: watchesToExtend, WatchesOfExec: head.Watches)]);
         link.Flush();
 
@@ -211,7 +211,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     }
 
     /// <summary>Records where a WATCH is resent, so that EXEC can follow it. Returns the client's new set.</summary>
-    private static WatchSet RestartWatchAt(RequestQueue queue, ProxyLink link)
+    private static WatchSet RestartWatchAt(RequestQueue queue, RelayLink link)
     {
         queue.Routing.WatchedAt = link;
         queue.Watches = new WatchSet(); // the first attempt has marked the old set dirty

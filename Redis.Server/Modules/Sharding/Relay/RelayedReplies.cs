@@ -24,8 +24,8 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         else
             reply.Raw(remote);
 
-        if (queue.Tracking is { } session)
-            InvalidateReads(session, request.Payload.Span);
+        if (queue.Tracking is { } tracker)
+            InvalidateReads(tracker, request.Payload.Span);
     }
 
     /// <summary>
@@ -73,14 +73,14 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     /// Client-side caching: immediately tells the client to drop the keys that the request has read. The other group
     /// does not track keys for this client, so the client would otherwise never learn that a cached value has changed.
     /// </summary>
-    private void InvalidateReads(TrackingSession session, ReadOnlySpan<byte> payload)
+    private void InvalidateReads(ClientTracker tracker, ReadOnlySpan<byte> payload)
     {
         // CLIENT CACHING applied to this request, so the next one must not inherit it.
-        session.HasCachingCommand = false;
+        tracker.HasCachingCommand = false;
         _commands.ForEach(payload, (command, args) =>
         {
             if (command is ScriptCommand || (command.Has(CommandFlags.ReadOnly) && !command.Has(CommandFlags.PubSub)))
-                invalidations.OnRemoteCommand(session, command, args);
+                invalidations.OnRemoteCommand(tracker, command, args);
         });
     }
 }

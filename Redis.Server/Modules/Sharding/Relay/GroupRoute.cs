@@ -2,16 +2,16 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Finds the leader of another group, and keeps the link to it. It follows redirects; without a redirect, it tries the
-/// group's nodes in turn. Used under the lock of <see cref="GroupProxy"/>.
+/// group's nodes in turn. Used under the lock of <see cref="GroupRelay"/>.
 /// </summary>
-internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection options)
+internal sealed class GroupRoute(Func<string, RelayLink> open, RaftSection options)
 {
-    private ProxyLink? _link;
+    private RelayLink? _link;
     private string? _redirectedTo;
     private int _skipped;
 
     /// <summary>The current link; null if no node of the group is known.</summary>
-    public ProxyLink? LinkTo(ShardGroup group)
+    public RelayLink? LinkTo(ShardGroup group)
     {
         if (_link is { IsBroken: false })
             return _link;
@@ -35,7 +35,7 @@ internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection optio
     }
 
     /// <summary>Switches to the next node, if this link is still the current one.</summary>
-    public void Skip(ProxyLink link)
+    public void Skip(RelayLink link)
     {
         if (link == _link)
         {

@@ -6,7 +6,7 @@ namespace Redis.Server.Proxy;
 /// One client's connection, and the link to a node that currently serves it. It replaces that link when it fails or the
 /// proxy moves, decides when the client's connection ends, and bounds the buffers.
 /// </summary>
-internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INodeLinkOwner
+internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler, INodeLinkOwner
 {
     private const long MaxWaitingInput = 1024 * 1024;
     private const long MaxUnsentReplies = 256 * 1024;
@@ -51,7 +51,7 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
     private bool _hasInputEnded;
     private bool _hasEndedOutput;
     private bool _wasKilled;
-    private NodeLink? _witness; // the probe's link when a node without RAFT.PROXY closed this session's
+    private NodeLink? _witness; // the probe's link when a node without RAFT.PROXY closed this client's
 
     public bool IsClosed { get; private set; }
 
@@ -96,7 +96,7 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         Connect();
     }
 
-    /// <summary>Begins a link if the session needs one, and a node serves.</summary>
+    /// <summary>Begins a link if the client needs one, and a node serves.</summary>
     public void Connect()
     {
         if (IsClosed || core.IsClosed || _link is not null || core.Now < _retryAt)
@@ -494,6 +494,6 @@ internal sealed class Session(ProxyCore core, ILink client) : ILinkHandler, INod
         _probe = null;
         client.Close();
         core.Dials.Leave(this);
-        core.OnSessionClosed();
+        core.OnClientClosed();
     }
 }

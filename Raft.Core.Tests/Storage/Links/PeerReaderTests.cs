@@ -9,7 +9,7 @@ namespace Raft.Core.Tests.Storage.Links;
 
 /// <summary>How the frames of another node are received.</summary>
 [Category("Threads")]
-internal sealed class PeerSessionTests
+internal sealed class PeerReaderTests
 {
     private const int Megabyte = 1024 * 1024;
 
@@ -19,7 +19,7 @@ internal sealed class PeerSessionTests
     {
         FrameSource source = new(announced: 200 * Megabyte, sent: 3 * Megabyte);
         FrameCounter frames = new();
-        await PeerSession.RunAsync(source, 2, frames, NullLogger.Instance);
+        await PeerReader.RunAsync(source, 2, frames, NullLogger.Instance);
         Assert.That(source.CapacityAtEnd, Is.InRange(3 * Megabyte, 16 * Megabyte));
         Assert.That(frames.Lengths, Is.Empty);
     }
@@ -29,7 +29,7 @@ internal sealed class PeerSessionTests
     public async Task FramesOfAnyLength_ArriveWhole([Values(5, 70_000, 20 * Megabyte)] int length)
     {
         FrameCounter frames = new();
-        await PeerSession.RunAsync(new FrameSource(length, 3 * length), 2, frames, NullLogger.Instance);
+        await PeerReader.RunAsync(new FrameSource(length, 3 * length), 2, frames, NullLogger.Instance);
         Assert.That(frames.Lengths, Is.EqualTo(new[] { length, length, length }));
         Assert.That(frames.Kept, Has.Count.EqualTo(length > 4 * Megabyte ? 3 : 0), "only large frames are handed over");
         foreach (ReadOnlyMemory<byte> kept in frames.Kept)

@@ -5,7 +5,7 @@ using Redis.Server.Tools;
 namespace Redis.Server.Tests.Frontend.Requests;
 
 /// <summary>raft.follower-proxy: a follower's client sees the same behaviour as the leader's.</summary>
-internal sealed class FollowerProxyTests() : FreshSimulation("--raft.follower-proxy yes")
+internal sealed class FollowerForwardingTests() : FreshSimulation("--raft.follower-proxy yes")
 {
     [Test]
     public void APipeline_IsAnsweredInItsOrder_ErrorsAndLocalCommandsIncluded()

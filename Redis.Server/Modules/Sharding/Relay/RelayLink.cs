@@ -4,34 +4,34 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// A connection that relays clients' requests to another group's leader, with one session per client. It is never
+/// A connection that relays clients' requests to another group's leader, with one circuit per client. It is never
 /// reopened. When it ends, outstanding requests fail: with NOTLEADER if nothing was ever sent, and otherwise with an
 /// error that leaves their outcome unknown. Thread-safe.
 /// </summary>
-internal sealed class ProxyLink : IPeerReceiver
+internal sealed class RelayLink : IPeerReceiver
 {
-    // A random start keeps a restarted process from reusing session ids that a leader still has.
-    private static long _lastSession = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
+    // A random start keeps a restarted process from reusing circuit ids that a leader still has.
+    private static long _lastCircuit = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
     private readonly Lock _lock = new();
     private readonly ServerApplyLoop _applyLoop;
-    private readonly ProxyCounters _counters;
-    private readonly GroupProxy _owner;
+    private readonly ForwardingCounters _counters;
+    private readonly GroupRelay _owner;
     private readonly PendingConnection _transport;
     private readonly SendQueue _output;
-    private readonly List<ProxiedRequest> _sending = [];
+    private readonly List<RelayedRequest> _sending = [];
 
-    // When a client leaves, its session is removed from _byClient at once, and from _byId after its last reply.
-    private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
-    private readonly Dictionary<long, ProxySession> _byId = [];
+    // When a client leaves, its circuit is removed from _byClient at once, and from _byId after its last reply.
+    private readonly Dictionary<RequestQueue, RelayCircuit> _byClient = [];
+    private readonly Dictionary<long, RelayCircuit> _byId = [];
     private bool _isBroken;
 
     // Both times are tick counts.
     private long? _graceEndsAt; // null until the link is retired
     private long _lastReplyAt = long.MinValue;
 
-    public ProxyLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ProxyCounters counters,
-        GroupProxy owner, ILogger logger)
+    public RelayLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ForwardingCounters counters,
+        GroupRelay owner, ILogger logger)
     {
         Address = address;
         _applyLoop = applyLoop;
@@ -54,14 +54,14 @@ internal sealed class ProxyLink : IPeerReceiver
     public void Flush() => _output.Flush();
 
     /// <summary>Queues requests until <see cref="Flush"/>. They must already be in the client's queue.</summary>
-    public void Send(RequestQueue queue, ReadOnlySpan<ProxyCandidate> candidates)
+    public void Send(RequestQueue queue, ReadOnlySpan<RelayCandidate> candidates)
     {
         lock (_lock)
         {
             _counters.OnSent(candidates.Length);
             if (_isBroken)
             {
-                foreach (ref readonly ProxyCandidate candidate in candidates)
+                foreach (ref readonly RelayCandidate candidate in candidates)
                 {
                     _counters.OnSendFailed();
                     _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, Refusal.NotRelayed.Reply));
@@ -70,19 +70,19 @@ internal sealed class ProxyLink : IPeerReceiver
                 return;
             }
 
-            ProxySession session = GetOrAddSession(queue);
+            RelayCircuit circuit = GetOrAddCircuit(queue);
             _sending.Clear();
-            foreach (ref readonly ProxyCandidate candidate in candidates)
-                AddToSession(session, candidate);
+            foreach (ref readonly RelayCandidate candidate in candidates)
+                AddToCircuit(circuit, candidate);
 
             if (_sending.Count > 0)
-                WriteRequests(session);
+                WriteRequests(circuit);
         }
     }
 
     /// <summary>
-    /// Tells the other group that a client's input has ended, and ends its session. If the client still needs the
-    /// session, nothing happens, so callers repeat this after each later Send. Returns true if it has ended a session
+    /// Tells the other group that a client's input has ended, and ends its circuit. If the client still needs the
+    /// circuit, nothing happens, so callers repeat this after each later Send. Returns true if it has ended a circuit
     /// that waits in a blocking command.
     /// </summary>
     public bool OnInputEnded(RequestQueue queue)
@@ -90,13 +90,13 @@ internal sealed class ProxyLink : IPeerReceiver
         bool isBlocked;
         lock (_lock)
         {
-            if (!_byClient.TryGetValue(queue, out ProxySession? session) || IsNeededAfterInputEnded(session))
+            if (!_byClient.TryGetValue(queue, out RelayCircuit? circuit) || IsNeededAfterInputEnded(circuit))
                 return false;
 
-            isBlocked = session.IsBlocked;
-            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End);
+            isBlocked = circuit.IsBlocked;
+            RelayCodec.WriteNote(_output, circuit.Id, RelayNote.End);
             _byClient.Remove(queue);
-            ForgetIfDone(session);
+            ForgetIfDone(circuit);
         }
 
         _output.Flush();
@@ -104,16 +104,16 @@ internal sealed class ProxyLink : IPeerReceiver
     }
 
     /// <summary>Relays CLIENT UNBLOCK. Returns whether the client waits in a blocking command on this link.</summary>
-    public bool Unblock(RequestQueue queue, ProxyNote note)
+    public bool Unblock(RequestQueue queue, RelayNote note)
     {
         bool isBlocked;
         lock (_lock)
         {
-            if (!_byClient.TryGetValue(queue, out ProxySession? session))
+            if (!_byClient.TryGetValue(queue, out RelayCircuit? circuit))
                 return false;
 
-            isBlocked = session.IsBlocked;
-            ProxyCodec.WriteNote(_output, session.Id, note);
+            isBlocked = circuit.IsBlocked;
+            RelayCodec.WriteNote(_output, circuit.Id, note);
         }
 
         _output.Flush();
@@ -132,16 +132,16 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         long now = Platform.TickCount;
         bool shouldClose, hasStoppedReplying;
-        ProxySession[] timedOut;
+        RelayCircuit[] timedOut;
         lock (_lock)
         {
-            ProxySession[] overdue = [.. _byId.Values.Where(session => IsOverdue(session, now, timeout))];
+            RelayCircuit[] overdue = [.. _byId.Values.Where(circuit => IsOverdue(circuit, now, timeout))];
             hasStoppedReplying = overdue.Length > 0 && _lastReplyAt < now - timeout.TotalMilliseconds;
 
-            // An overdue session times out, unless OutageRules lets one of its requests, such as a pop, wait longer.
-            timedOut = Array.FindAll(overdue, session => !session.WaitsPastTimeout(timeout, _lastReplyAt));
-            foreach (ProxySession session in timedOut)
-                TimeOut(session);
+            // An overdue circuit times out, unless OutageRules lets one of its requests, such as a pop, wait longer.
+            timedOut = Array.FindAll(overdue, circuit => !circuit.WaitsPastTimeout(timeout, _lastReplyAt));
+            foreach (RelayCircuit circuit in timedOut)
+                TimeOut(circuit);
 
             shouldClose = _isBroken || HasFinishedRetiring(now, timeout);
         }
@@ -169,13 +169,13 @@ internal sealed class ProxyLink : IPeerReceiver
 
     void IPeerReceiver.Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        ProxyFrame kind = ProxyCodec.KindOf(frame);
-        if (kind == ProxyFrame.Probe)
-            AnswerProbe(ProxyCodec.ReadProbe(frame));
-        else if (kind == ProxyFrame.Reply)
+        RelayFrame kind = RelayCodec.KindOf(frame);
+        if (kind == RelayFrame.Probe)
+            AnswerProbe(RelayCodec.ReadProbe(frame));
+        else if (kind == RelayFrame.Reply)
             OnReply(frame, scratch);
         else
-            throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
+            throw new FormatException($"A frame of kind {(byte)kind} from the leader on a relay connection.");
     }
 
     void IPeerReceiver.Disconnected(int from)
@@ -187,47 +187,47 @@ internal sealed class ProxyLink : IPeerReceiver
     }
 
     /// <summary>Records a request as in flight and adds it to _sending, unless it is an EXEC that must abort.</summary>
-    private void AddToSession(ProxySession session, in ProxyCandidate candidate)
+    private void AddToCircuit(RelayCircuit circuit, in RelayCandidate candidate)
     {
         // The other group's leader checks the watched keys.
         if (candidate.WatchesOfExec is { } watchedByClient)
         {
-            // That leader could miss a conflict if a WATCH has failed, or was sent in another session. The EXEC is then
+            // That leader could miss a conflict if a WATCH has failed, or was sent in another circuit. The EXEC is then
             // answered here with null, as if a watched key had changed.
-            WatchSet? watchedByOtherGroup = session.EndWatch();
+            WatchSet? watchedByOtherGroup = circuit.EndWatch();
             if (watchedByClient != watchedByOtherGroup || watchedByClient.HasUnconfirmedWatch)
             {
                 _counters.OnReplied();
-                _applyLoop.Add(Work.Resolve(session.Queue, candidate.QueueNumber, session.Queue.NullReply));
+                _applyLoop.Add(Work.Resolve(circuit.Queue, candidate.QueueNumber, circuit.Queue.NullReply));
                 return;
             }
         }
 
-        ProxyTraits traits = candidate.Traits;
+        RelayTraits traits = candidate.Traits;
         if (candidate.MayBlock)
-            traits |= ProxyTraits.MayBlock;
+            traits |= RelayTraits.MayBlock;
 
-        // For a WATCH, the session remembers the set for the check above, and flags a transaction's first WATCH.
+        // For a WATCH, the circuit remembers the set for the check above, and flags a transaction's first WATCH.
         if (candidate.WatchesToExtend is { } watching)
-            traits |= session.Watch(watching);
+            traits |= circuit.Watch(watching);
 
-        session.AddCall(candidate.QueueNumber, candidate.MayBlock);
-        _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
+        circuit.AddCall(candidate.QueueNumber, candidate.MayBlock);
+        _sending.Add(new RelayedRequest(traits, candidate.Bytes));
     }
 
-    private void WriteRequests(ProxySession session)
+    private void WriteRequests(RelayCircuit circuit)
     {
-        // A login is sent once in a session, and again if it or its permissions change.
-        RequestQueue queue = session.Queue;
-        if (queue.Client.Login is { } login && session.TryRecordNewLogin(login))
-            ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
+        // A login is sent once in a circuit, and again if it or its permissions change.
+        RequestQueue queue = circuit.Queue;
+        if (queue.Client.Login is { } login && circuit.TryRecordNewLogin(login))
+            RelayCodec.WriteLogin(_output, circuit.Id, login.Describe());
 
-        ProxyCodec.WriteRequests(_output, session.Id, queue.ProtocolVersion, queue.Client.UserName, _sending);
+        RelayCodec.WriteRequests(_output, circuit.Id, queue.ProtocolVersion, queue.Client.UserName, _sending);
     }
 
     private void OnReply(ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(frame);
+        (long id, long number, ReadOnlyMemory<byte> reply) = RelayCodec.ReadReply(frame);
 
         // A refusal is an error such as MOVED or LOADING. It may make the owner use another node for later requests.
         Refusal? refusal = Refusal.Parse(reply.Span);
@@ -235,24 +235,24 @@ internal sealed class ProxyLink : IPeerReceiver
         lock (_lock)
         {
             _lastReplyAt = Platform.TickCount;
-            if (!_byId.TryGetValue(id, out ProxySession? session))
-                return; // the session has timed out
+            if (!_byId.TryGetValue(id, out RelayCircuit? circuit))
+                return; // the circuit has timed out
 
             // A reply out of order is a bug at the other end, and must not reach a client.
-            if (!session.Calls.TryPeek(out ProxiedCall call) || call.SessionNumber != number)
+            if (!circuit.Calls.TryPeek(out RelayedCall call) || call.CircuitNumber != number)
             {
                 throw new FormatException(
-                    $"A reply to request {number} of a session where {call.SessionNumber} is the oldest.");
+                    $"A reply to request {number} of a circuit where {call.CircuitNumber} is the oldest.");
             }
 
-            session.Calls.Dequeue();
+            circuit.Calls.Dequeue();
             _counters.OnReplied();
             _applyLoop.Add(
-                Work.Resolve(session.Queue, call.QueueNumber, scratch.MayKeepFrame ? reply : reply.ToArray()));
+                Work.Resolve(circuit.Queue, call.QueueNumber, scratch.MayKeepFrame ? reply : reply.ToArray()));
 
             // WholeNode marks a refusal that may apply to later requests too, whatever their keys.
-            session.IsRefused |= refusal?.Has(RefusalTraits.WholeNode) == true;
-            ForgetIfDone(session);
+            circuit.IsRefused |= refusal?.Has(RefusalTraits.WholeNode) == true;
+            ForgetIfDone(circuit);
         }
 
         _applyLoop.Signal();
@@ -266,23 +266,23 @@ internal sealed class ProxyLink : IPeerReceiver
     {
         lock (_lock)
         {
-            if (_byId.TryGetValue(id, out ProxySession? session) && !session.Queue.Lifecycle.IsGone)
-                ProxyCodec.WriteNote(_output, id, ProxyNote.Waiting);
+            if (_byId.TryGetValue(id, out RelayCircuit? circuit) && !circuit.Queue.Lifecycle.IsGone)
+                RelayCodec.WriteNote(_output, id, RelayNote.Waiting);
         }
 
         _output.Flush();
     }
 
     /// <summary>
-    /// A client that has closed just its sending side may have more requests in its input buffer. They need the session
+    /// A client that has closed just its sending side may have more requests in its input buffer. They need the circuit
     /// for its watched keys and their order. But a blocking command must not wait for such a client.
     /// </summary>
-    private static bool IsNeededAfterInputEnded(ProxySession session) =>
-        session.Queue.Lifecycle.MayBeginRequest && !session.Calls.Any(static call => call.MayBlock);
+    private static bool IsNeededAfterInputEnded(RelayCircuit circuit) =>
+        circuit.Queue.Lifecycle.MayBeginRequest && !circuit.Calls.Any(static call => call.MayBlock);
 
     /// <summary>Whether the oldest request has exceeded the timeout. A blocking command has no timeout.</summary>
-    private static bool IsOverdue(ProxySession session, long now, TimeSpan timeout) =>
-        session.Calls.TryPeek(out ProxiedCall call) && !call.MayBlock && now - call.SentAt > timeout.TotalMilliseconds;
+    private static bool IsOverdue(RelayCircuit circuit, long now, TimeSpan timeout) =>
+        circuit.Calls.TryPeek(out RelayedCall call) && !call.MayBlock && now - call.SentAt > timeout.TotalMilliseconds;
 
     private bool HasFinishedRetiring(long now, TimeSpan timeout)
     {
@@ -293,20 +293,20 @@ internal sealed class ProxyLink : IPeerReceiver
         // beyond its timeout.
         bool isGraceOver = now > graceEndsAt;
         return isGraceOver
-            ? !_byId.Values.Any(session => session.WaitsPastTimeout(timeout, _lastReplyAt))
-            : _byId.Values.All(session => session.Calls.Count == 0);
+            ? !_byId.Values.Any(circuit => circuit.WaitsPastTimeout(timeout, _lastReplyAt))
+            : _byId.Values.All(circuit => circuit.Calls.Count == 0);
     }
 
-    private ProxySession GetOrAddSession(RequestQueue queue)
+    private RelayCircuit GetOrAddCircuit(RequestQueue queue)
     {
-        if (!_byClient.TryGetValue(queue, out ProxySession? session))
+        if (!_byClient.TryGetValue(queue, out RelayCircuit? circuit))
         {
-            session = new ProxySession(Interlocked.Increment(ref _lastSession), queue);
-            _byClient.Add(queue, session);
-            _byId.Add(session.Id, session);
+            circuit = new RelayCircuit(Interlocked.Increment(ref _lastCircuit), queue);
+            _byClient.Add(queue, circuit);
+            _byId.Add(circuit.Id, circuit);
         }
 
-        return session;
+        return circuit;
     }
 
     private void MarkBrokenAndFailAll()
@@ -322,12 +322,12 @@ internal sealed class ProxyLink : IPeerReceiver
             bool hasSent = !_transport.TryAbandon();
             bool mayHaveRun = !_transport.WasRefused && hasSent;
             Refusal refusal = hasSent ? Refusal.NoReply : Refusal.NotRelayed;
-            foreach (ProxySession session in _byId.Values)
+            foreach (RelayCircuit circuit in _byId.Values)
             {
-                if (mayHaveRun && session.Calls.Count > 0)
-                    _applyLoop.Add(Work.Run(session.DisconnectUnlessSubscribed));
+                if (mayHaveRun && circuit.Calls.Count > 0)
+                    _applyLoop.Add(Work.Run(circuit.DisconnectUnlessSubscribed));
 
-                FailAll(session, refusal);
+                FailAll(circuit, refusal);
             }
 
             _byId.Clear();
@@ -335,52 +335,52 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
-    private void TimeOut(ProxySession session)
+    private void TimeOut(RelayCircuit circuit)
     {
-        ProxyCodec.WriteAbandonment(_output, session.Id);
-        FailAll(session, Refusal.NoReply);
-        Forget(session);
+        RelayCodec.WriteAbandonment(_output, circuit.Id);
+        FailAll(circuit, Refusal.NoReply);
+        Forget(circuit);
     }
 
-    private void FailAll(ProxySession session, Refusal refusal)
+    private void FailAll(RelayCircuit circuit, Refusal refusal)
     {
-        while (session.Calls.TryDequeue(out ProxiedCall call))
+        while (circuit.Calls.TryDequeue(out RelayedCall call))
         {
             if (refusal == Refusal.NotRelayed)
                 _counters.OnSendFailed();
             else
                 _counters.OnReplyLost();
 
-            _applyLoop.Add(Work.Resolve(session.Queue, call.QueueNumber, refusal.Reply));
+            _applyLoop.Add(Work.Resolve(circuit.Queue, call.QueueNumber, refusal.Reply));
         }
     }
 
     /// <summary>
-    /// Removes a session with no requests in flight, if its client has left or it was refused. The leader would refuse
-    /// all later requests of a refused session, so retries need a new one.
+    /// Removes a circuit with no requests in flight, if its client has left or it was refused. The leader would refuse
+    /// all later requests of a refused circuit, so retries need a new one.
     /// </summary>
-    private void ForgetIfDone(ProxySession session)
+    private void ForgetIfDone(RelayCircuit circuit)
     {
-        if (session.Calls.Count > 0)
+        if (circuit.Calls.Count > 0)
             return;
 
-        if (session.IsRefused)
+        if (circuit.IsRefused)
         {
-            ProxyCodec.WriteNote(_output, session.Id, ProxyNote.End); // flushed with the next request
-            Forget(session);
+            RelayCodec.WriteNote(_output, circuit.Id, RelayNote.End); // flushed with the next request
+            Forget(circuit);
         }
-        else if (!IsCurrent(session))
+        else if (!IsCurrent(circuit))
         {
-            Forget(session);
+            Forget(circuit);
         }
     }
 
-    private bool IsCurrent(ProxySession session) => _byClient.GetValueOrDefault(session.Queue) == session;
+    private bool IsCurrent(RelayCircuit circuit) => _byClient.GetValueOrDefault(circuit.Queue) == circuit;
 
-    private void Forget(ProxySession session)
+    private void Forget(RelayCircuit circuit)
     {
-        _byId.Remove(session.Id);
-        if (IsCurrent(session))
-            _byClient.Remove(session.Queue);
+        _byId.Remove(circuit.Id);
+        if (IsCurrent(circuit))
+            _byClient.Remove(circuit.Queue);
     }
 }

@@ -1,45 +1,45 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The leader's end of a proxy connection: it submits the requests that another node relays for its clients. That node
-/// belongs to another shard group. Each client has a session, and all sessions end with the connection.
+/// The leader's end of a relay connection: it submits the requests that another node relays for its clients. That node
+/// belongs to another shard group. Each client has a circuit, and all circuits end with the connection.
 /// </summary>
-internal sealed class ProxyInlet(Transport transport, string address, ModuleContext node) : IPeerReceiver
+internal sealed class RelayInlet(Transport transport, string address, ModuleContext node) : IPeerReceiver
 {
     private readonly CrossGroupRequests _crossGroup =
         new(node.Engine.Table, ShardState.Of(node.Engine), address, () => node.Capacity.RefusesBeforeLog);
     private readonly SendQueue _output = new(transport, _ => transport.Close());
-    private readonly Dictionary<long, ProxiedClient> _clients = [];
+    private readonly Dictionary<long, RelayedClient> _clients = [];
 
-    // By session, the credentials that the client's node has sent and that this node has not accepted yet. They are
+    // By circuit, the credentials that the client's node has sent and that this node has not accepted yet. They are
     // checked again with each batch of requests, which is refused while they are invalid.
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
 
-    // By session, the last credentials that this node has accepted.
+    // By circuit, the last credentials that this node has accepted.
     private readonly Dictionary<long, RemoteLogin> _acceptedLogins = [];
 
     private readonly UserHeaders _userHeaders = new(node.Group, node.ApplyLoop, node.Status, node.Users);
     private readonly PayloadCommands _commands = new(node.Engine.Table);
-    private readonly List<ProxiedRequest> _requests = [];
+    private readonly List<RelayedRequest> _requests = [];
 
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        ProxyFrame kind = ProxyCodec.KindOf(frame);
+        RelayFrame kind = RelayCodec.KindOf(frame);
         switch (kind)
         {
-            case ProxyFrame.Requests:
+            case RelayFrame.Requests:
                 Submit(frame);
                 break;
-            case ProxyFrame.Note:
-                (long session, ProxyNote note) = ProxyCodec.ReadNote(frame);
-                if (note == ProxyNote.Login)
-                    LogIn(ProxyCodec.ReadLogin(frame));
+            case RelayFrame.Note:
+                (long circuit, RelayNote note) = RelayCodec.ReadNote(frame);
+                if (note == RelayNote.Login)
+                    LogIn(RelayCodec.ReadLogin(frame));
                 else
-                    OnNote(session, note, ProxyCodec.IsAbandonment(frame));
+                    OnNote(circuit, note, RelayCodec.IsAbandonment(frame));
 
                 break;
             default:
-                throw new FormatException($"A frame of kind {(byte)kind} on a proxy connection.");
+                throw new FormatException($"A frame of kind {(byte)kind} on a relay connection.");
         }
     }
 
@@ -51,7 +51,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     public void Disconnected(int from)
     {
         _output.Close();
-        foreach (ProxiedClient client in _clients.Values)
+        foreach (RelayedClient client in _clients.Values)
             End(client.Requests, isAbandoned: true);
 
         _clients.Clear();
@@ -59,8 +59,8 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
     private void Submit(ReadOnlyMemory<byte> frame)
     {
-        (long session, int version, string user) = ProxyCodec.ReadRequests(frame, _requests);
-        ProxiedClient client = GetOrAddClient(session);
+        (long circuit, int version, string user) = RelayCodec.ReadRequests(frame, _requests);
+        RelayedClient client = GetOrAddClient(circuit);
 
         // Set before IsDraining is read, so that a drain either sees these requests or has them refused.
         client.Requests.IsSubmitting = true;
@@ -69,8 +69,8 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
         client.Identify(user, version);
         client.Requests.UserHeader = _userHeaders.ForForwardedRequest(user);
-        byte[]? loginError = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
-        foreach (ProxiedRequest request in _requests)
+        byte[]? loginError = _unverifiedLogins.Count > 0 ? VerifyLogin(circuit) : null;
+        foreach (RelayedRequest request in _requests)
         {
             // A refused request is staged as its error reply, which keeps the replies in order. TryAdmit fails only for
             // a change of users, functions or scripts from a group that was removed from the cluster.
@@ -86,12 +86,12 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         client.Requests.IsSubmitting = false;
     }
 
-    private ProxiedClient GetOrAddClient(long session)
+    private RelayedClient GetOrAddClient(long circuit)
     {
-        if (!_clients.TryGetValue(session, out ProxiedClient? client))
+        if (!_clients.TryGetValue(circuit, out RelayedClient? client))
         {
-            client = new ProxiedClient(session, $"{transport.Remote}", _output, node, _crossGroup);
-            _clients.Add(session, client);
+            client = new RelayedClient(circuit, $"{transport.Remote}", _output, node, _crossGroup);
+            _clients.Add(circuit, client);
             node.Clients.AddRelayed(client.Requests);
         }
 
@@ -99,25 +99,25 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     }
 
     /// <summary>Checks a login at once, so that the client stays logged in if passwords change later.</summary>
-    private void LogIn((long Session, RemoteLogin Login) note)
+    private void LogIn((long Circuit, RemoteLogin Login) note)
     {
-        _unverifiedLogins[note.Session] = note.Login;
-        _ = VerifyLogin(note.Session);
+        _unverifiedLogins[note.Circuit] = note.Login;
+        _ = VerifyLogin(note.Circuit);
     }
 
     /// <summary>Returns an error reply if the login is invalid here. A valid login is not checked again.</summary>
-    private byte[]? VerifyLogin(long session)
+    private byte[]? VerifyLogin(long circuit)
     {
-        if (!_unverifiedLogins.TryGetValue(session, out RemoteLogin? login))
+        if (!_unverifiedLogins.TryGetValue(circuit, out RemoteLogin? login))
             return null;
 
         // The client's node sends its present password, which it may have changed before this node.
-        bool staysLoggedIn = _acceptedLogins.GetValueOrDefault(session)?.DiffersOnlyInPassword(login) == true;
+        bool staysLoggedIn = _acceptedLogins.GetValueOrDefault(circuit)?.DiffersOnlyInPassword(login) == true;
         string? refusal = staysLoggedIn ? null : login.Validate(node.Users);
         if (refusal is null)
         {
-            _acceptedLogins[session] = login;
-            _unverifiedLogins.Remove(session);
+            _acceptedLogins[circuit] = login;
+            _unverifiedLogins.Remove(circuit);
             return null;
         }
 
@@ -128,21 +128,21 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     /// Adds a request to its client's next batch. The kind Reply stands for a refused request, whose payload is the
     /// error to send.
     /// </summary>
-    private void Stage(RequestQueue queue, ProxiedRequest request)
+    private void Stage(RequestQueue queue, RelayedRequest request)
     {
         WatchSet? execWatches = null;
-        if ((request.Traits & ProxyTraits.BeginsWatch) != 0)
+        if ((request.Traits & RelayTraits.BeginsWatch) != 0)
         {
             Unwatch(queue);
             queue.Watches = new WatchSet();
         }
-        else if ((request.Traits & ProxyTraits.EndsWatch) != 0)
+        else if ((request.Traits & RelayTraits.EndsWatch) != 0)
         {
             execWatches = queue.Watches;
             queue.Watches = null;
         }
 
-        RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
+        RequestKind kind = (request.Traits & RelayTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
 
         // This checks the memory, and sets the payload's out-of-memory flag to this node's state.
@@ -154,7 +154,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
         ClientRequest staged = queue.Stage(kind, command: null, payload);
         staged.Watches = execWatches;
-        staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
+        staged.MayBlock = (request.Traits & RelayTraits.MayBlock) != 0;
         if (kind != RequestKind.Reply)
             ClassifyForOutage(staged, kind, payload);
     }
@@ -178,33 +178,33 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
     /// <summary>
     /// Handles news about a client: it has left, it still waits in a blocking command, or CLIENT UNBLOCK has named it.
     /// </summary>
-    private void OnNote(long session, ProxyNote note, bool isAbandoned)
+    private void OnNote(long circuit, RelayNote note, bool isAbandoned)
     {
-        if (!_clients.TryGetValue(session, out ProxiedClient? client))
-            return; // the session has ended
+        if (!_clients.TryGetValue(circuit, out RelayedClient? client))
+            return; // the circuit has ended
 
         switch (note)
         {
-            case ProxyNote.End:
-                _clients.Remove(session);
-                _acceptedLogins.Remove(session);
-                _unverifiedLogins.Remove(session);
+            case RelayNote.End:
+                _clients.Remove(circuit);
+                _acceptedLogins.Remove(circuit);
+                _unverifiedLogins.Remove(circuit);
                 End(client.Requests, isAbandoned);
                 break;
-            case ProxyNote.Waiting:
+            case RelayNote.Waiting:
                 node.ApplyLoop.Post(client.OnProbeAnswered);
                 break;
-            case ProxyNote.TimeOut or ProxyNote.Unblock:
-                UnblockReason reason = note == ProxyNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
+            case RelayNote.TimeOut or RelayNote.Unblock:
+                UnblockReason reason = note == RelayNote.TimeOut ? UnblockReason.TimedOut : UnblockReason.Error;
                 node.ApplyLoop.Post(() => node.ApplyLoop.Blocked.Unblock(client.Requests, reason));
                 break;
             default:
-                throw new FormatException($"A note of kind {(byte)note} on a proxy connection.");
+                throw new FormatException($"A note of kind {(byte)note} on a relay connection.");
         }
     }
 
     /// <summary>
-    /// Ends a session. If it is abandoned, its client has already received an error or been disconnected, so its
+    /// Ends a circuit. If it is abandoned, its client has already received an error or been disconnected, so its
     /// pending writes are not resent to a new leader.
     /// </summary>
     private void End(RequestQueue queue, bool isAbandoned)

@@ -7,15 +7,15 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="MayBlock">Whether it may block, so that its reply has no timeout.</param>
 /// <param name="WatchesToExtend">For WATCH, the set of watched keys to which the command adds.</param>
 /// <param name="WatchesOfExec">For EXEC, the set of watched keys on which the transaction depends.</param>
-internal readonly record struct ProxyCandidate(
-    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long QueueNumber, bool MayBlock, WatchSet? WatchesToExtend,
+internal readonly record struct RelayCandidate(
+    RelayTraits Traits, ReadOnlyMemory<byte> Bytes, long QueueNumber, bool MayBlock, WatchSet? WatchesToExtend,
     WatchSet? WatchesOfExec)
 {
-    public static ProxyCandidate Create(RequestQueue queue, ClientRequest request)
+    public static RelayCandidate Create(RequestQueue queue, ClientRequest request)
     {
-        ProxyTraits traits = request.Kind == RequestKind.Write ? ProxyTraits.Writes : ProxyTraits.None;
-        return new ProxyCandidate(
-            request.Watches is null ? traits : traits | ProxyTraits.EndsWatch,
+        RelayTraits traits = request.Kind == RequestKind.Write ? RelayTraits.Writes : RelayTraits.None;
+        return new RelayCandidate(
+            request.Watches is null ? traits : traits | RelayTraits.EndsWatch,
             Envelope.AsMemory(Envelope.WithoutLogHeaders(request.Payload.Span), request.Payload),
             request.Number,
             request.MayBlock,
@@ -25,17 +25,17 @@ internal readonly record struct ProxyCandidate(
 }
 
 /// <summary>
-/// A relayed request in flight. It has one sequence number in the session, and another among all requests of its
+/// A relayed request in flight. It has one sequence number in the circuit, and another among all requests of its
 /// client. <c>SentAt</c> is a tick count, and <c>MayBlock</c> marks a blocking command.
 /// </summary>
-internal readonly record struct ProxiedCall(
-    long SessionNumber, long QueueNumber, long SentAt, bool MayBlock, OutagePolicy Policy);
+internal readonly record struct RelayedCall(
+    long CircuitNumber, long QueueNumber, long SentAt, bool MayBlock, OutagePolicy Policy);
 
 /// <summary>
-/// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
+/// One client's requests on one link. A circuit ends with its link and its id is never reused, so a late reply cannot
 /// reach the wrong request.
 /// </summary>
-internal sealed class ProxySession(long id, RequestQueue queue)
+internal sealed class RelayCircuit(long id, RequestQueue queue)
 {
     private long _sent;
     private (ClientLogin? Login, AclRights? Rights) _sentLogin;
@@ -46,14 +46,14 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     public RequestQueue Queue => queue;
 
     /// <summary>The requests in flight, in order.</summary>
-    public Queue<ProxiedCall> Calls { get; } = [];
+    public Queue<RelayedCall> Calls { get; } = [];
 
     /// <summary>Whether the oldest request in flight is a blocking command.</summary>
-    public bool IsBlocked => Calls.TryPeek(out ProxiedCall call) && call.MayBlock;
+    public bool IsBlocked => Calls.TryPeek(out RelayedCall call) && call.MayBlock;
 
     /// <summary>
-    /// Set once the leader has refused a request. The leader then refuses all later requests of this session, so
-    /// retries use a new session.
+    /// Set once the leader has refused a request. The leader then refuses all later requests of this circuit, so
+    /// retries use a new circuit.
     /// </summary>
     public bool IsRefused { get; set; }
 
@@ -70,9 +70,9 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     /// <summary>
-    /// Records a relayed WATCH, and returns <see cref="ProxyTraits.BeginsWatch"/> if it is the transaction's first.
+    /// Records a relayed WATCH, and returns <see cref="RelayTraits.BeginsWatch"/> if it is the transaction's first.
     /// </summary>
-    public ProxyTraits Watch(WatchSet watches)
+    public RelayTraits Watch(WatchSet watches)
     {
         // An earlier WATCH has either added keys to the set, or was relayed and has marked it dirty below.
         bool isFirst = watches.Count == 0 && !watches.IsDirty;
@@ -83,11 +83,11 @@ internal sealed class ProxySession(long id, RequestQueue queue)
         if (isFirst)
             _watchedAtLeader = watches;
 
-        return isFirst ? ProxyTraits.BeginsWatch : ProxyTraits.None;
+        return isFirst ? RelayTraits.BeginsWatch : RelayTraits.None;
     }
 
     /// <summary>
-    /// Ends the watch for an EXEC. Returns the set whose first WATCH was relayed in this session, or null. The caller
+    /// Ends the watch for an EXEC. Returns the set whose first WATCH was relayed in this circuit, or null. The caller
     /// aborts an EXEC that depends on any other set, because the leader has not watched all of that set's keys.
     /// </summary>
     public WatchSet? EndWatch()
@@ -98,11 +98,11 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     public void AddCall(long queueNumber, bool mayBlock) =>
-        Calls.Enqueue(new ProxiedCall(++_sent, queueNumber, Platform.TickCount, mayBlock, Queue[queueNumber].Policy));
+        Calls.Enqueue(new RelayedCall(++_sent, queueNumber, Platform.TickCount, mayBlock, Queue[queueNumber].Policy));
 
     /// <summary>
     /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays
-    /// connected, and gets the errors with which the caller, <c>ProxyLink</c>, fails all requests in flight.
+    /// connected, and gets the errors with which the caller, <c>RelayLink</c>, fails all requests in flight.
     /// </summary>
     public void DisconnectUnlessSubscribed()
     {
@@ -115,12 +115,12 @@ internal sealed class ProxySession(long id, RequestQueue queue)
 
     /// <summary>
     /// Whether <see cref="OutageRules"/> lets any request wait beyond its timeout. If so, the link does not time this
-    /// session out, and stays open for the reply even if another link has replaced it.
+    /// circuit out, and stays open for the reply even if another link has replaced it.
     /// </summary>
     public bool WaitsPastTimeout(TimeSpan timeout, long lastReplyAt) =>
         !Queue.Lifecycle.IsGone && Calls.Any(call => KeepsWaiting(call, timeout, lastReplyAt));
 
-    private static bool KeepsWaiting(ProxiedCall call, TimeSpan timeout, long lastReplyAt)
+    private static bool KeepsWaiting(RelayedCall call, TimeSpan timeout, long lastReplyAt)
     {
         if (call.MayBlock)
             return false; // the leader ends blocking commands

@@ -21,7 +21,7 @@ internal enum TrackingModes
 }
 
 /// <summary>The tracking state of one client. Apply thread only.</summary>
-internal sealed class TrackingSession(ISubscriber client)
+internal sealed class ClientTracker(ISubscriber client)
 {
     public ISubscriber Client => client;
 
@@ -42,7 +42,7 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>Whether the client has sent CLIENT CACHING, which applies to its next command.</summary>
     public bool HasCachingCommand { get; set; }
 
-    /// <summary>The handle by which the tracking table refers to this session; null before the first read.</summary>
+    /// <summary>The handle by which the tracking table refers to this tracker; null before the first read.</summary>
     public TrackingTable.Reader? Reader { get; set; }
 
     /// <summary>The key prefixes registered with BCAST.</summary>

@@ -7,8 +7,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// Relays clients' requests to the leaders of other groups, over one connection for each group. Thread-safe.
 /// </summary>
-internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identity, ServerOptions options,
-    ShardState shards, ServerApplyLoop applyLoop, ProxyCounters counters, ILogger logger) : IDisposable
+internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identity, ServerOptions options,
+    ShardState shards, ServerApplyLoop applyLoop, ForwardingCounters counters, ILogger logger) : IDisposable
 {
     // Reading from clients pauses while the bytes waiting to be sent to a group exceed this limit.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
@@ -17,21 +17,21 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     private readonly Dictionary<string, GroupRoute> _routes = [];
 
     // The requests that Submit is about to send. The list is reused under the lock.
-    private readonly List<ProxyCandidate> _candidates = [];
+    private readonly List<RelayCandidate> _candidates = [];
 
     // A link is a connection to one node. A group's route holds the link to its presumed leader. This array also has
     // the links that routes have replaced, which stay open for their outstanding replies.
-    private volatile ProxyLink[] _links = [];
+    private volatile RelayLink[] _links = [];
     private string _lastDialFailure = "";
 
     /// <summary>Whether requests are routed to the groups that own their keys.</summary>
-    public bool IsEnabled => shards.Table is not null && options.Raft.FollowerProxy;
+    public bool IsEnabled => shards.Table is not null && options.Raft.Forwards;
 
     /// <summary>
     /// The link to a group's leader; null if no node of the group is known. If an address is given, the group's route
     /// is first redirected there, which affects later requests too.
     /// </summary>
-    public ProxyLink? LinkTo(ShardGroup group, string? address = null)
+    public RelayLink? LinkTo(ShardGroup group, string? address = null)
     {
         lock (_lock)
         {
@@ -52,7 +52,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// Submits a client's staged requests. Reads and writes are relayed over the link. This node answers the other
     /// requests itself.
     /// </summary>
-    public void Submit(RequestQueue queue, ProxyLink link)
+    public void Submit(RequestQueue queue, RelayLink link)
     {
         queue.Routing.RelayedAt = Platform.TickCount;
 
@@ -77,7 +77,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
             {
                 ClientRequest request = queue[number];
                 if (request.State == RequestState.Relayed)
-                    _candidates.Add(ProxyCandidate.Create(queue, request));
+                    _candidates.Add(RelayCandidate.Create(queue, request));
 
                 queue.Publish(request);
             }
@@ -99,7 +99,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>Backpressure: completes when all links can take more requests.</summary>
     public Task WaitForCapacityAsync()
     {
-        foreach (ProxyLink link in _links)
+        foreach (RelayLink link in _links)
         {
             if (link.QueuedBytes > MaxWaitingBytes)
                 return link.WaitUntilEmptyAsync();
@@ -111,11 +111,11 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>
     /// Tells the other groups about a disconnect or CLIENT UNBLOCK. Returns true if the client is blocked in any group.
     /// </summary>
-    public bool Notify(RequestQueue queue, ProxyNote note)
+    public bool Notify(RequestQueue queue, RelayNote note)
     {
         bool isWaiting = false;
-        foreach (ProxyLink link in _links)
-            isWaiting |= note == ProxyNote.End ? link.OnInputEnded(queue) : link.Unblock(queue, note);
+        foreach (RelayLink link in _links)
+            isWaiting |= note == RelayNote.End ? link.OnInputEnded(queue) : link.Unblock(queue, note);
 
         return isWaiting;
     }
@@ -123,23 +123,23 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>Fails requests that have timed out, and forgets closed links.</summary>
     public void Tick()
     {
-        foreach (ProxyLink link in _links)
+        foreach (RelayLink link in _links)
         {
-            if (!link.Tick(options.Raft.ProxyResponseTimeout))
+            if (!link.Tick(options.Raft.ForwardingTimeout))
                 Forget(link);
         }
     }
 
     public void Dispose()
     {
-        foreach (ProxyLink link in _links)
+        foreach (RelayLink link in _links)
             link.Close();
     }
 
     /// <summary>
     /// Routes later requests to another node if a refusal shows that the link's node is not the leader.
     /// </summary>
-    public void OnReply(ProxyLink link, Refusal? refusal)
+    public void OnReply(RelayLink link, Refusal? refusal)
     {
         // Keep the link after TRYAGAIN: a leader that is transferring leadership is the first to know its successor.
         if (refusal?.Has(RefusalTraits.NodeUnavailable) == true)
@@ -153,14 +153,14 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         }
     }
 
-    public void OnEnded(ProxyLink link)
+    public void OnEnded(RelayLink link)
     {
         SwitchToNextNode(link);
         Forget(link);
     }
 
     /// <summary>Makes the next request try another node of the link's group.</summary>
-    public void SwitchToNextNode(ProxyLink link)
+    public void SwitchToNextNode(RelayLink link)
     {
         lock (_lock)
         {
@@ -169,7 +169,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         }
     }
 
-    private void Forget(ProxyLink link)
+    private void Forget(RelayLink link)
     {
         lock (_lock)
             _links = [.. _links.Where(one => one != link)];
@@ -178,9 +178,9 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     private GroupRoute NewRoute(string groupId) => new(address => Open(groupId, address), options.Raft);
 
     /// <summary>Called by a route from within LinkTo, which holds the lock.</summary>
-    private ProxyLink Open(string groupId, string address)
+    private RelayLink Open(string groupId, string address)
     {
-        ProxyLink link = new(address, DialAsync(groupId, address), applyLoop, counters, this, logger);
+        RelayLink link = new(address, DialAsync(groupId, address), applyLoop, counters, this, logger);
         _links = [.. _links, link];
         return link;
     }
@@ -200,7 +200,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
                     NodeId = PeerHandshake.OtherGroup,
                     Address = CrossGroupRequests.AddressOf(identity()),
                 },
-                PeerHandshake.OtherGroup, PeerPurpose.Proxy, CancellationToken.None).ConfigureAwait(false);
+                PeerHandshake.OtherGroup, PeerPurpose.Relay, CancellationToken.None).ConfigureAwait(false);
             _lastDialFailure = "";
             return connection.Transport;
         }
