@@ -2,7 +2,6 @@ using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Replica;
-using Redis.Server.Tests.Engine.Rdb;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Releases;
@@ -16,24 +15,20 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [Test]
     public void TheLimit_OutlastsElectionsAndRestarts_UntilItIsLifted()
     {
-        Form(GroupVersion.ChangeStream - 1);
+        Form(Previous);
         Cluster.Leader.Restart();
-        AssertVersion(GroupVersion.ChangeStream - 1);
-        Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Does.Contain(Option));
+        AssertVersion(Previous);
 
         Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
 
         AssertVersion(GroupVersion.Newest);
-        Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Is.EqualTo("OK"));
     }
 
     /// <summary>Node 2 replays the raise after a restart, and node 3 receives a later snapshot.</summary>
     [Test]
-    public void TheRaise_KeepsDataUsersAndTokens_AndTurnsTheNewRulesOn([Range(9, Previous)] int former)
+    public void TheRaise_KeepsDataUsersAndTokens()
     {
         const string once = "RAFT.ONCE token INCR count";
-        string payload = FuturePayloadTests.Stamp([0, 1, (byte)'v', .. new byte[RdbFormat.DumpFooterLength]], 81);
-        string restore = new Request("RESTORE", "restored", "0", payload).ToString();
         string[] writes =
         [
             once, "HSETEX hash EX 9000 FIELDS 2 a 1 b 2", "XADD jobs 1-0 f v", "XADD jobs 2-0 f v",
@@ -41,11 +36,10 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
             "ACL SETUSER app on >secret ~* +@read",
         ];
         string[] reads = [once, "HGETALL hash", "HEXPIRETIME hash FIELDS 1 a", "XPENDING jobs g", "ACL GETUSER app"];
-        Form(former);
+        Form(Previous);
         foreach (string write in writes)
             Assert.That(Cluster[2].Call(write), Does.Not.Contain("ERR"), write);
 
-        Assert.That(Cluster[2].Call(restore), Does.Contain("payload version"));
         string[] expected = [.. reads.Select(Cluster[2].Call)];
         Cluster.Converge();
         Cluster[2].Compact();
@@ -53,7 +47,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         Cluster.VersionLimit = GroupVersion.Newest;
         Cluster.RunUntil(() => Cluster[2].Server.Host.GroupVersion == GroupVersion.Newest);
         Cluster[3].Crash();
-        Assert.That(Cluster[2].Call(restore), Is.EqualTo("OK"));
+        Assert.That(Cluster[2].Call("SET later v"), Is.EqualTo("OK"));
         Cluster[1].Compact();
         Cluster[2].Restart();
         Cluster[3].Start();
@@ -63,7 +57,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         foreach (SimulatedNode node in Cluster.Nodes)
         {
             Assert.That(reads.Select(node.Call), Is.EqualTo(expected));
-            Assert.That(node.Call("MGET count restored"), Is.EqualTo("[1, v]"));
+            Assert.That(node.Call("MGET count later"), Is.EqualTo("[1, v]"));
         }
     }
 
@@ -84,18 +78,6 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     }
 
     [Test]
-    public void ALimitBelowTheGroupsVersion_IsReportedToo()
-    {
-        Form(Previous);
-        Assert.That(Cluster[2].Call($"CONFIG SET {Option} {Previous - 1}"), Is.EqualTo("OK"));
-        Assert.That(Cluster[3].Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
-        AssertVersion(Previous);
-
-        Assert.That(Cluster[2].Call("INFO raft"), Does.Contain("raft_upgrade_warning"));
-        Assert.That(Cluster[3].Call("INFO raft"), Does.Not.Contain("raft_upgrade_warning"));
-    }
-
-    [Test]
     public void ANodeWithoutTheLimit_RaisesTheVersion_OnlyOnceItLeads()
     {
         Form(Previous);
@@ -108,21 +90,15 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     }
 
     [Test]
-    public void AnUpgradeThatAFullDiskRefuses_IsProposedAgain()
+    public void AFullDisk_DoesNotStopTheRaise()
     {
         Form(Previous);
         foreach (SimulatedNode node in Cluster.Nodes)
-            node.FillDisk(190_000); // too little even for entries that add no data
+            node.FillDisk(190_000); // too little even for a client's entries that add no data
 
         Cluster.RunFor(1500);
         Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
-        AssertVersion(Previous);
-        long before = SettledIndex();
 
-        foreach (SimulatedNode node in Cluster.Nodes)
-            node.FreeDisk();
-
-        Cluster.RunUntil(() => Cluster.Leader.AppliedIndex > before);
         AssertVersion(GroupVersion.Newest);
     }
 
@@ -153,32 +129,49 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         }
     }
 
-    [TestCase(1, Previous - 1)]
-    [TestCase(Previous, Previous)]
-    [TestCase(GroupVersion.Newest + 1, GroupVersion.Newest)]
-    public void AChangedLimit_NeverLowersTheVersion_OrExceedsTheRelease(int limit, int expected)
+    [TestCase(GroupVersion.Newest, Previous)]
+    [TestCase(Previous, GroupVersion.Newest + 1)]
+    public void AChangedLimit_NeverLowersTheVersion_OrExceedsTheRelease(int before, int limit)
     {
-        Form(Previous - 1);
+        Form(before);
 
         Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Is.EqualTo("OK"));
 
-        AssertVersion(expected);
+        AssertVersion(GroupVersion.Newest);
     }
 
     [Test]
-    public void ANewCluster_ForwardsWrites_WhateverItsLimit()
+    public void ALimitBelowTheOldestPeer_IsRefused([Values(1, GroupVersion.OldestPeer - 1)] int limit)
     {
-        Form(GroupVersion.OldestPeer, $"--{Option} 1");
+        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Does.StartWith("-ERR").And.Contain("0.13.0"));
+        Assert.That(() => CommandLine.Parse(ModuleList.All, [$"--{Option}", $"{limit}"], TextReader.Null),
+            Throws.TypeOf<ConfigurationException>().With.Property("Report").Contains("lift the limit"));
+    }
 
-        Assert.That(Cluster[2].Call("INCR count"), Is.EqualTo("1"));
+    /// <summary>Node 2 has proposed no version, so it leads like a node that has opened old data.</summary>
+    [Test]
+    public void OlderData_TakesNoWrite_BeforeItsVersionIsRaised(
+        [Values(Previous, GroupVersion.Newest)] int limit, [Values("yes", "no")] string forwards)
+    {
+        Form(limit, $"--raft.follower-proxy {forwards}");
+        Cluster.ApplyAsOf(GroupVersion.ScriptMicroseconds - 1);
+        SimulatedClient client = Cluster[2].Connect();
+        Cluster[2].Connect().Send("RAFT.TIMEOUT_NOW");
+        Cluster.RunUntil(() => Cluster[2].IsLeader);
+
+        // By the old rules, TIME would end with three zeros.
+        string time = client.Call("EVAL \"redis.call('INCR', 'n') return redis.call('TIME')[2] % 1000\" 0");
+
+        Assert.That(time, Does.Match("^[1-9][0-9]*$"));
+        AssertVersion(limit);
     }
 
     [Test]
     public void ConfigRewrite_StoresALimit_AndLeavesNoLineOfALiftedOne()
     {
-        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "8"], TextReader.Null).Table;
+        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "12"], TextReader.Null).Table;
         string file = ConfigRewrite.Rewrite("port 6379\n", table);
-        Assert.That(file, Does.Contain($"{Option} 8"));
+        Assert.That(file, Does.Contain($"{Option} 12"));
 
         table.Set([(Option, "0")]);
 

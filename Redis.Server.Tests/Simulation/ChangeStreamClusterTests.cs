@@ -1,6 +1,5 @@
 using System.Text;
 using NUnit.Framework;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
@@ -72,39 +71,6 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
     }
 
     [Test]
-    public void WithSharding_TheStreamWaitsUntilNoLeaderCanStopIt()
-    {
-        const string options = $"{Sharding} --change-stream changes";
-        Cluster = new SimulatedCluster(new ClusterSettings { Options = options }) { VersionLimit = 9 };
-        Cluster.Form();
-        Cluster[1].Call("SET a 1");
-        Assert.That(Cluster[2].Call("CONFIG SET change-stream other"), Does.Contain("upgraded to version 10"));
-        Assert.That(Cluster[2].Call("EXISTS changes"), Is.EqualTo("0"));
-
-        Cluster.VersionLimit = GroupVersion.Newest;
-        Poll("the stream", () => Events(Cluster[2]) == "start");
-    }
-
-    [Test]
-    public void AtVersion9_ARunningStream_RefusesSharding_AndOutlastsAnEditedConfiguration()
-    {
-        ClusterSettings settings = new() { Options = "--change-stream changes" };
-        Cluster = new SimulatedCluster(settings) { VersionLimit = 9 };
-        Cluster.Form();
-        Assert.That(Cluster[1].Call("CONFIG SET raft.sharding yes"), Does.Contain("upgraded to version 10"));
-
-        foreach (SimulatedNode node in Cluster.Nodes)
-        {
-            node.Arguments = Sharding.Split(' ');
-            node.Restart();
-            Cluster.RunFor(5000);
-        }
-
-        Cluster[1].Call("SET a 1");
-        Assert.That(Events(Cluster[1]), Is.EqualTo("start, a set"));
-    }
-
-    [Test]
     [LongInGate]
     public void AGroupWithAPartOfTheSlots_RefusesTheOption_AlsoWithoutTheOptionsOfSharding()
     {
@@ -117,22 +83,6 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
 
         Assert.That(node.Call("CONFIG GET raft.sharding"), Is.EqualTo("[raft.sharding, no]"));
         Assert.That(node.Call("CONFIG SET change-stream changes"), Does.Contain("is for a single group"));
-    }
-
-    [Test]
-    public void BeforeTheGroupVersion_ConfigSetIsRefused_AndAConfiguredStreamWaits()
-    {
-        Cluster = new SimulatedCluster(new ClusterSettings { Options = "--change-stream changes" })
-        {
-            VersionLimit = GroupVersion.ChangeStream - 1,
-        };
-        Cluster.Form();
-        Cluster[1].Call("SET a 1");
-        Assert.That(Cluster[2].Call("CONFIG SET change-stream other"), Does.Contain("must first be upgraded"));
-        Assert.That(Cluster[2].Call("EXISTS changes"), Is.EqualTo("0"));
-
-        Cluster.VersionLimit = GroupVersion.Newest;
-        Poll("the stream", () => Events(Cluster[2]) == "start");
     }
 
     [Test]

@@ -94,6 +94,17 @@ internal sealed class SimulatedCluster : SimulatedWorld
         RunFor(Settings.ElectionTimeout / 2);
     }
 
+    /// <summary>
+    /// Makes the running nodes apply the next entries by the rules of an earlier version, as in the replay of an old
+    /// log. Only the leader that has raised the version keeps serving, and no node may restart.
+    /// </summary>
+    public void ApplyAsOf(int version)
+    {
+        RunFor(100); // the entries in flight are applied by the present rules
+        foreach (SimulatedNode node in _nodes.Where(node => node.IsUp))
+            node.Server.Context.Version = version;
+    }
+
     /// <summary>Adds a node with an empty disk, which joins by itself once it is started.</summary>
     public SimulatedNode AddNode()
     {

@@ -72,9 +72,6 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>A container's limit, from which the next start derives defaults; 0 for none.</summary>
     public long HeapLimit { get; set; }
 
-    /// <summary>The smaller heap that earlier releases would have in its place, if any.</summary>
-    public long? EarlierMemory { get; set; }
-
     /// <summary>Whether the node may stop because of its disk. Any other stop fails the simulation.</summary>
     public bool MayFailOnDisk { get; set; }
 
@@ -150,7 +147,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             HeapBudget.Apply(_options, new NodeHeap(HeapLimit, IsLimited: HeapLimit > 0));
             _options.Raft.QueueBytes = Cluster.Settings.QueueBytes;
             _options.Sharding.LargeValueBytes = Cluster.Settings.LargeValueBytes;
-            _options.Heap = _options.Heap with { Bytes = Memory, EarlierBytes = EarlierMemory };
+            _options.Heap = _options.Heap with { Bytes = Memory };
             _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
             long receivedSnapshots = ReceivedSnapshots;

@@ -53,7 +53,7 @@ internal sealed class SimulatedRecovery
 
     private IsolatedNode Create(ServerOptions options)
     {
-        options.Heap = options.Heap with { Bytes = _survivor.Memory, EarlierBytes = _survivor.EarlierMemory };
+        options.Heap = options.Heap with { Bytes = _survivor.Memory };
         return _latest = new IsolatedNode(options);
     }
 

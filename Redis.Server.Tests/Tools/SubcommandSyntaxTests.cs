@@ -10,13 +10,20 @@ internal sealed class SubcommandSyntaxTests
 {
     private const string Connection = "--user --password --tls --cacert --cacertdir --cert --key --insecure";
 
+    [TestCase("backup", "node1:6379 --to /backups --patience 5")]
+    [TestCase("restore", "--from /backups --patience=5 node1:6379")]
+    public void ARemovedOption_IsRefused_WithItsReplacement(string name, string line) =>
+        Assert.That(
+            Assert.Throws<ConfigurationException>(() => Tool.Run(name, line.Split(' '), TextWriter.Null))!.Report,
+            Does.Contain("use --timeout"));
+
     [TestCase("status", $"--watch --json --can-stop {Connection}")]
     [TestCase("local-cluster --nodes 3", "--nodes --groups --port --dir")]
     [TestCase("reshard", $"--slots --to --back --keys-a-second --dry-run {Connection}")]
     [TestCase("rebalance", $"--weight --keys-a-second --dry-run {Connection}")]
-    [TestCase("backup node1:6379", $"--to --keep --timeout --patience {Connection}")]
+    [TestCase("backup node1:6379", $"--to --keep --timeout {Connection}")]
     [TestCase("backup list", "--from --timeout")]
-    [TestCase("restore", $"--from --name --cluster --replace --dry-run --timeout --patience {Connection}")]
+    [TestCase("restore", $"--from --name --cluster --replace --dry-run --timeout {Connection}")]
     [TestCase("recover", "--dir --yes")]
     [TestCase("log show", "--command --grep")]
     [TestCase("log verify", "--dbfilename")]

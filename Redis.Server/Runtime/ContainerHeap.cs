@@ -8,8 +8,7 @@ namespace Redis.Server.Runtime;
 /// set stays as it is.
 /// </summary>
 /// <remarks>
-/// The limit is raised in the running process if possible, and otherwise by re-executing the program. The default limit
-/// is remembered as the "earlier" one: releases up to 0.6.0 keep it, so it counts during an upgrade from them.
+/// The limit is raised in the running process if possible, and otherwise by re-executing the program.
 /// </remarks>
 internal static class ContainerHeap
 {

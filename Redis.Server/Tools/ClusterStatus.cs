@@ -295,13 +295,9 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             Array.ForEach(NodeWarnings, field => ShowNodeWarning(output, member, field));
         foreach (string field in GroupWarnings)
         {
-            // Members may report different warnings, so print each distinct one. The comparison ignores the link to the
-            // docs, which releases before 0.8.0 omit.
-            foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "")
-                .DistinctBy(text => text.Split(". See docs/")[0]))
-            {
+            // Members may report different warnings, so print each distinct one.
+            foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "").Distinct())
                 ShowGroupWarning(output, warning);
-            }
         }
     }
 

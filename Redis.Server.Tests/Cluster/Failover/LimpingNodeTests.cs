@@ -1,7 +1,6 @@
 using System.Globalization;
 using NUnit.Framework;
 using Raft.Storage.Limping;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.Failover;
@@ -472,17 +471,6 @@ internal sealed class LimpingNodeTests : IDisposable
     }
 
     [Test]
-    public void WhileAMemberRunsAnEarlierRelease_NoEchoIsSent()
-    {
-        Start(version: GroupVersion.Echoes - 1);
-        _cluster.Limp(_cluster[1], "delay 100");
-        Assert.That((EchoesWithin(8000), Elections), Is.EqualTo((0, 0)));
-
-        _cluster.VersionLimit = GroupVersion.Newest;
-        Assert.That(EchoesWithin(1000), Is.Positive);
-    }
-
-    [Test]
     [Category(Long)]
     public void AFollowerWhoseRequestsWait_IsNotReady_UntilItHasCaughtUp()
     {
@@ -545,12 +533,9 @@ internal sealed class LimpingNodeTests : IDisposable
         }
     }
 
-    private void Start(
-        string options = "", int nodes = 3, int version = GroupVersion.Newest, (int, int, int)[]? distances = null,
-        int seed = 1)
+    private void Start(string options = "", int nodes = 3, (int, int, int)[]? distances = null, int seed = 1)
     {
         _cluster = new SimulatedCluster(new ClusterSettings { Nodes = nodes, Options = options, Seed = seed });
-        _cluster.VersionLimit = version;
         foreach ((int one, int other, int roundTrip) in distances ?? [])
             _cluster.SetDistance(one, other, roundTrip);
 

@@ -115,7 +115,7 @@ public sealed class SimulatedMembershipTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         Assert.That(cluster[1].Call("RAFT.NODE ADD 9 10.0.0.4:6379"), Does.Not.StartWith("-"));
         cluster.AddNode(); // never started
-        SetVersion(cluster, GroupVersion.OldestPeer);
+        cluster.ApplyAsOf(GroupVersion.OldestPeer);
         cluster[2].Call("RAFT.TIMEOUT_NOW");
         cluster.RunFor(3000);
         Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.OldestPeer));
@@ -133,7 +133,7 @@ public sealed class SimulatedMembershipTests
         cluster[1].Call("ACL SETUSER ann on");
         cluster.Converge();
         ReplicatedUsers.Of(cluster[2].Server.Context).Revision = 0;
-        SetVersion(cluster, GroupVersion.ProposalIds);
+        cluster.ApplyAsOf(GroupVersion.ProposalIds);
 
         cluster[1].Post(() => cluster[1].Server.Host.Consensus.ProposeAsLeader(
             [EntryPayload.Version, GroupVersion.OrderedRights], _ => { }));
@@ -190,13 +190,5 @@ public sealed class SimulatedMembershipTests
         cluster.Converge();
 
         Assert.That(cluster.Nodes.Select(node => node.Server.Context.Version), Has.All.EqualTo(version));
-    }
-
-    /// <summary>Puts the running nodes back into the state before the rise of the version.</summary>
-    private static void SetVersion(SimulatedCluster cluster, int version)
-    {
-        cluster.Converge();
-        foreach (SimulatedNode node in cluster.Nodes.Where(node => node.IsUp))
-            node.Server.Context.Version = version;
     }
 }

@@ -143,8 +143,8 @@ internal sealed class TokensAtMemoryLimitsTests
     private static SimulatedCluster StartFull(bool isAtHardLimit, int version, int nodes = 1, int jobs = 20)
     {
         SimulatedCluster cluster = new(new ClusterSettings { Nodes = nodes, Memory = 8 << 20 });
-        cluster.VersionLimit = version;
         cluster.Form();
+        cluster.ApplyAsOf(version);
         using SimulatedClient client = cluster[1].Connect();
         client.Pipeline(["SET k v", "ZADD z 1 a 2 b", .. Enumerable.Repeat($"RPUSH jobs {Job}", jobs)]);
         if (!isAtHardLimit)

@@ -156,28 +156,6 @@ internal sealed class SubscriberCountTests
     }
 
     [Test]
-    public void DuringAnUpgrade_ScriptsAndTokensCountNobody_AndAfterItEverybody()
-    {
-        _cluster.Converge();
-        foreach (SimulatedNode node in _cluster.Nodes)
-            node.Server.Context.Version = GroupVersion.SubscriberCounts - 1;
-
-        long before = _cluster[1].LastIndex;
-        Subscribe(1);
-        Subscribe(2);
-        _cluster.RunFor(500);
-        Assert.That(_cluster[1].LastIndex, Is.EqualTo(before), "older members would stop at a report");
-        Assert.That(_cluster[2].Connect().Pipeline(StoreUnlessHeard, "RAFT.ONCE t PUBLISH news m", "PUBLISH news m"),
-            Is.EqualTo((string[])["stored", "0", "1"]));
-
-        _cluster[1].Post(() => _cluster[1].Server.Host.Consensus.ProposeAsLeader(
-            [EntryPayload.Version, GroupVersion.SubscriberCounts], _ => { }));
-        _cluster.RunFor(20);
-        AssertCount(2);
-        AssertEqualStates();
-    }
-
-    [Test]
     public void ANodeThatIsCutOff_DisconnectsItsSubscribers([Values(1, 2)] int node)
     {
         SimulatedClient cutOff = Subscribe(node), other = Subscribe(3), plain = _cluster[node].Connect();

@@ -150,15 +150,6 @@ internal sealed class ShortcutTests
     }
 
     [Test]
-    public void ASnapshot_AnnouncesTheShortcuts_OnlyToRelease040([Range(4, 6)] int version)
-    {
-        CommandTable table = new(Array.Empty<Command>());
-        RdbExtras extras = new();
-        new GroupVersionPart(new CommandContext { Table = table, Version = version }).Save(extras);
-        Assert.That(extras.Find("raft-script-shortcuts") is not null, Is.EqualTo(version == 5));
-    }
-
-    [Test]
     [LongInGate(DefaultCases = 1)]
     public void AFunctionLibrary_ThatNeedsTheShortcuts_IsRestoredBeforeTheVersion([Values(5, 6)] int version)
     {

@@ -254,25 +254,6 @@ internal sealed class PopInSnapshotTests
         Assert.That(SavedBytes(), Is.Zero);
     }
 
-    [Test]
-    public void AGroupOfAnEarlierVersion_GetsNoNewForm()
-    {
-        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.PopReplies - 1 };
-        _cluster.Form();
-        SimulatedClient worker = _cluster[1].Connect();
-        worker.Pipeline("HELLO 3", "RPUSH jobs a");
-        long last = _cluster[1].LastIndex;
-        _cluster[2].Call("GETDEL other");
-        worker.Call("LPOP jobs");
-
-        List<byte[]> payloads = [];
-        _cluster[1].Server.Host.ReadLog(last + 1, 10, long.MaxValue, entry => payloads.Add(entry.Payload.ToArray()));
-        Assert.That(payloads, Has.Count.EqualTo(2));
-        Assert.That(payloads.Select(payload => new Envelope(ProposalIdPayload.Header.Unwrap(payload)).IsResp3),
-            Has.All.False);
-        Assert.That(SavedBytes(), Is.Zero);
-    }
-
     private static string[] Lines(string text, int i) =>
         text.Replace("#", $"{i}", StringComparison.Ordinal).Split("; ");
 

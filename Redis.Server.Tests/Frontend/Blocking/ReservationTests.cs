@@ -204,11 +204,12 @@ internal sealed class ReservationTests
     }
 
     [Test]
-    public void AGroupOfAnEarlierVersion_PutsBackUnderTheOldName()
+    public void InOlderLogs_AnElementIsPutBackUnderTheOldName()
     {
-        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.Reservations };
+        _cluster = new SimulatedCluster(new ClusterSettings());
         _cluster.Form();
         ReserveAtSilentNode(Pop, "RPUSH jobs a");
+        _cluster.ApplyAsOf(GroupVersion.Reservations);
         _cluster[1].Connect().Pipeline("DEL jobs", "SWAPDB 0 1");
         AwaitNoWaiters();
         Assert.That(_cluster[1].Call(Range), Is.EqualTo("[a]"));

@@ -1,20 +1,20 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Commands;
 
-/// <summary>Valkey's names for what this server does, and what members of release 0.9.0 must not see of them.</summary>
+/// <summary>Valkey's names for what this server does, and what older logs must not see of them.</summary>
 internal sealed class ValkeyNameTests : FreshSimulation
 {
     private const int VersionWithoutThem = 9;
 
     [Test]
-    public void Primary_MeansMaster([Values] bool isUpgraded)
+    public void Primary_MeansMaster()
     {
-        Start(isUpgraded);
         string[] requests =
         [
             "SENTINEL GET-MASTER-ADDR-BY-NAME m", "SENTINEL MASTER m", "SENTINEL MASTERS", "CLIENT LIST TYPE MASTER",
@@ -42,7 +42,7 @@ internal sealed class ValkeyNameTests : FreshSimulation
     }
 
     [Test]
-    public void Scripts_SeeTheNames_OnceAllMembersKnowThem([Values] bool isUpgraded)
+    public void Scripts_SeeTheNames_ExceptInOlderLogs([Values] bool isUpgraded)
     {
         Start(isUpgraded);
         string[] calls =
@@ -64,35 +64,19 @@ internal sealed class ValkeyNameTests : FreshSimulation
     }
 
     [Test]
-    public void Rules_NameThem_OnceAllMembersKnowThem([Values] bool isUpgraded)
+    public void Rules_NameThem_ExceptInOlderLogs([Values] bool isUpgraded)
     {
         Start(isUpgraded);
 
         using IDisposable all = Assert.EnterMultipleScope();
         foreach (string rule in (string[])["+sentinel|primary", "-SENTINEL|FAILOVER", "(+sentinel|primaries)"])
         {
-            Assert.That(Cluster[2].Call($"ACL SETUSER u {rule}"),
+            Assert.That(Cluster[1].Call($"ACL SETUSER u {rule}"),
                 isUpgraded ? Is.EqualTo("OK") : Does.Contain("Unknown command or category"), rule);
         }
 
-        Assert.That(Cluster[2].Call("ACL SETUSER u +client|capa"), Is.EqualTo("OK"));
-        Assert.That(Cluster[2].Call("ACL DRYRUN u CLIENT CAPA redirect"), Is.EqualTo("OK"));
-    }
-
-    [Test]
-    public void TheRulesOfAConfiguredUser_EnterTheLog_OnlyAsEarlierMembersCanReadThem()
-    {
-        Start(isUpgraded: false, "--user u on nopass ~* +eval +set +sentinel|primary");
-
-        Assert.That(Cluster[1].Connect().Pipeline(
-                "AUTH u any", "EVAL \"return redis.call('SET', 'k', 1)\" 0", "AUTH default any", "ACL SETUSER u +get"),
-            Is.All.EqualTo("OK"));
-
-        string log = "";
-        Cluster[1].Post(() => Cluster[1].Server.Parts.Control.ReadLog(1, 100, long.MaxValue,
-            entry => log += AclText.Decode(entry.Payload.Span)));
-        Cluster.RunFor(10);
-        Assert.That(log, Does.Contain("+eval +set").And.Not.Contain("primary"));
+        Assert.That(Cluster[1].Call("ACL SETUSER u +client|capa"), Is.EqualTo("OK"));
+        Assert.That(Cluster[1].Call("ACL DRYRUN u CLIENT CAPA redirect"), Is.EqualTo("OK"));
     }
 
     [TestCase("-@all +client -client|capa +sentinel -sentinel|failover", "-@all +client +sentinel")]
@@ -118,14 +102,7 @@ internal sealed class ValkeyNameTests : FreshSimulation
         Assert.That(users, Has.All.Contains("+sentinel|primary"));
     }
 
-    private string Evaluate(string script) => Cluster[2].Call($"EVAL \"{script}\" 0");
+    private string Evaluate(string script) => Cluster[1].Call($"EVAL \"{script}\" 0");
 
-    private void Start(bool isUpgraded, string options = "")
-    {
-        Cluster = new SimulatedCluster(new ClusterSettings { Options = options });
-        if (!isUpgraded)
-            Cluster.VersionLimit = VersionWithoutThem;
-
-        Cluster.Form();
-    }
+    private void Start(bool isUpgraded) => Cluster.ApplyAsOf(isUpgraded ? GroupVersion.Newest : VersionWithoutThem);
 }

@@ -168,59 +168,12 @@ internal sealed class GroupOptionTests
             Does.Contain("databases '16' (the group has '4'). Give all nodes the same values in their files"));
     }
 
-    [Test]
-    public void AnElectionDuringAnUpgrade_ChangesNoOption_ButAnEditDoes()
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--timeout 60" });
-        (cluster.VersionLimit, cluster[3].Options) = (GroupVersion.StableOptions - 1, "--timeout 80");
-        cluster.Form();
-        cluster.RunFor(1000);
-        Assert.That(cluster[1].Call("RAFT.TRANSFER_LEADER 3"), Is.EqualTo("OK"));
-        AssertTimeout(cluster, 60);
-
-        RestartAll(cluster, "--timeout 90");
-        cluster.VersionLimit = GroupVersion.Newest;
-        AssertTimeout(cluster, 90);
-    }
-
-    [TestCase("", "--databases 4", 1, 16)]
-    [TestCase("", "--databases 4", 3, 16)]
-    [TestCase("--timeout 60", "--timeout 60 --databases 4", 1, 16)]
-    [TestCase("--timeout 60 --databases 32", "--timeout 60 --databases 32", 3, 32)]
-    [TestCase("--databases 32", "--databases 16", 3, 32)]
-    [TestCase("", "--databases 32", 3, 32)]
-    [LongInGate(DefaultCases = 1)]
-    public void AnUpgrade_NeverLowersTheNumberOfDatabases(string others, string third, int leader, int expected)
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.StableOptions - 1 };
-        (cluster[1].Options, cluster[2].Options, cluster[3].Options) = (others, others, third);
-        cluster.Form();
-        foreach (int version in (int[])[GroupVersion.StableOptions - 1, GroupVersion.Newest])
-        {
-            foreach (SimulatedNode node in cluster.Nodes)
-            {
-                node.Restart();
-                cluster.RunFor(3000);
-            }
-
-            cluster.Leader.Call($"RAFT.TRANSFER_LEADER {leader}");
-            AssertDatabases(cluster, expected);
-            Assert.That((cluster[leader].IsLeader, cluster[3].Server.Context.Version), Is.EqualTo((true, version)));
-            cluster.VersionLimit = GroupVersion.Newest;
-            AssertDatabases(cluster, expected);
-        }
-
-        cluster[3].Options = "--databases 8";
-        cluster[3].Restart();
-        AssertDatabases(cluster, 8);
-    }
-
     /// <summary>The nodes have announced databases before this upgrade, so none may withdraw that line.</summary>
     [Test]
     public void ALaterUpgrade_KeepsTheNumberOfDatabases()
     {
         using SimulatedCluster cluster = new(new ClusterSettings { Options = "--databases 32" });
-        cluster.VersionLimit = GroupVersion.StableOptions;
+        cluster.VersionLimit = GroupVersion.OldestPeer;
         cluster.Form();
         cluster.RunFor(1000);
         RestartAll(cluster, "--databases 32");

@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using NUnit.Framework;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Configuration;
@@ -31,12 +30,10 @@ internal sealed class OptionPrecedenceTests
     [Category("Long")]
     public void TheLastChangeWins_WithMoreSeeds([Range(3, 10)] int seed) => Run(seed);
 
-    /// <summary>During an upgrade the group still follows the leader's file, but as it was last rewritten.</summary>
-    [TestCase(GroupVersion.GroupOptions, 100)]
-    [TestCase(GroupVersion.OptionChanges, 200)]
-    public void AnEditAfterARewrite_NeverBringsBackTheValueOfTheStart(int version, int expected)
+    [Test]
+    public void AnEditAfterARewrite_NeverBringsBackTheValueOfTheStart()
     {
-        using SimulatedCluster cluster = Start(version, "timeout 10");
+        using SimulatedCluster cluster = Start("timeout 10");
         foreach (SimulatedNode node in cluster.Nodes)
             Assert.That(node.Connect().Pipeline("CONFIG SET timeout 100", "CONFIG REWRITE"), Has.All.EqualTo("OK"));
 
@@ -45,8 +42,7 @@ internal sealed class OptionPrecedenceTests
         follower.Restart();
         cluster.RunFor(3000);
 
-        Assert.That(cluster.Nodes.Select(node => node.Call("CONFIG GET timeout")),
-            Has.All.EqualTo($"[timeout, {expected}]"));
+        Assert.That(cluster.Nodes.Select(node => node.Call("CONFIG GET timeout")), Has.All.EqualTo("[timeout, 200]"));
     }
 
     private static void Edit(SimulatedNode node, string name, int? value) => File.WriteAllLines(node.ConfigFile!,
@@ -57,9 +53,9 @@ internal sealed class OptionPrecedenceTests
         Regex.Match(File.ReadAllText(node.ConfigFile!), $@"(?m)^{Names[option]} (\d+)") is { Success: true } line
             ? int.Parse(line.Groups[1].Value, System.Globalization.CultureInfo.InvariantCulture) : Defaults[option];
 
-    private SimulatedCluster Start(int version, string configuration, string commandLine = "")
+    private SimulatedCluster Start(string configuration, string commandLine = "")
     {
-        SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = version, Options = commandLine };
+        SimulatedCluster cluster = new(new ClusterSettings()) { Options = commandLine };
         foreach (SimulatedNode node in cluster.Nodes)
         {
             node.ConfigFile = Path.Combine(_directory, $"{node.Id}.conf");
@@ -77,7 +73,7 @@ internal sealed class OptionPrecedenceTests
 
         // With even seeds the command line overrides the file's second option, so that editing it changes nothing.
         bool isPinned = seed % 2 == 0;
-        using SimulatedCluster cluster = Start(GroupVersion.Newest, "timeout 100", isPinned ? $"--{Names[1]} 100" : "");
+        using SimulatedCluster cluster = Start("timeout 100", isPinned ? $"--{Names[1]} 100" : "");
         int[] expected = [100, isPinned ? 100 : Defaults[1]];
         Dictionary<SimulatedNode, int[]> known = cluster.Nodes.ToDictionary(node => node, _ => expected.ToArray());
         HashSet<(SimulatedNode, int)> setSinceSaved = [];

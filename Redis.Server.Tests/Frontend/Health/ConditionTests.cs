@@ -63,8 +63,6 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         {
             PageWarning shown = views.Page(asked).First(warning => warning.Alert == name);
             Assert.That(shown.Summary, Does.Not.Contain("{{").And.Not.Contain("  "));
-            if (Names.TakeWhile(other => other != Conditions.MaxMemoryLowered.Name).Contains(name))
-                Assert.That(views.Page(asked, isOfEarlierRelease: true).Select(one => one.Alert), Does.Contain(name));
         }
 
         _advice = $"{status} {row.Action}";
@@ -285,11 +283,11 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void Status_PrintsEachDifferentWarningOfTheGroupOnce_AlsoOfEarlierReleases()
+    public void Status_PrintsEachDifferentWarningOfTheGroupOnce()
     {
-        string[] texts = ["node 1 is small", "node 1 is small. See docs/troubleshooting.md", "node 3 is small"];
+        string[] texts = ["node 1 is small", "node 1 is small", "node 3 is small"];
         List<MemberStatus> members = [.. texts.Select((text, i) => new MemberStatus(i + 1, "host:1", true,
-            new RaftInfo($"raft_state:up\nraft_fsync_avg_microseconds:77\nraft_memory_warning:{text}"), ""))];
+            new RaftInfo($"raft_state:up\nraft_fsync_recent_microseconds:77\nraft_memory_warning:{text}"), ""))];
         using StringWriter output = new() { NewLine = "\n" };
 
         ClusterStatus.ShowTable(output, members[0].Info!, members, leader: 1, lastIndex: 0);

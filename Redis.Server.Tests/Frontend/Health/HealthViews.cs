@@ -35,8 +35,7 @@ internal sealed class HealthViews(SimulatedCluster cluster) : IDisposable
     }
 
     /// <param name="asked">The node that serves the page.</param>
-    /// <param name="isOfEarlierRelease">Whether to use only what releases before 0.8.0 read and send.</param>
-    public IReadOnlyList<PageWarning> Page(SimulatedNode asked, bool isOfEarlierRelease = false)
+    public IReadOnlyList<PageWarning> Page(SimulatedNode asked)
     {
         string clusterId = asked.Server.Host.Self.ClusterId;
         List<MemberReport> members = [];
@@ -49,7 +48,7 @@ internal sealed class HealthViews(SimulatedCluster cluster) : IDisposable
                 ReportJson.Default.NodeReport);
             members.Add(new MemberReport(node.MemberId, node.Address, "voter",
                 report is null ? MemberReportCache.Unreachable : "", 0, (report?.Time / 1000.0) - Now ?? 0,
-                isOfEarlierRelease && report is not null ? report with { Warnings = null } : report, null));
+                report, null));
         }
 
         return ClusterReport.Of(asked.MemberId, clusterId, members, []).Warnings;

@@ -171,22 +171,6 @@ internal sealed class EvictionGuardTests()
     }
 
     [Test]
-    public void AnOlderGroup_GetsNoReports()
-    {
-        Cluster = new SimulatedCluster(
-            new ClusterSettings { Options = "--maxmemory 1gb --maxmemory-policy allkeys-lfu" })
-        {
-            VersionLimit = GroupVersion.Eviction - 1,
-        };
-        Cluster.Form();
-        Cluster[1].Call("SET key value");
-        ReadAtNode2("key", 300);
-
-        Assert.That(Cluster.Nodes.Select(node => node.Server.Context.Databases)
-            .Select(data => data.Usage!.CountOf(data[0].UsageAt(0))), Is.EqualTo([5, 6, 5]));
-    }
-
-    [Test]
     public void APolicyWithoutReports_IgnoresALateOne_AndClosesTheirConnections()
     {
         ReadAtNode2(WriteManyKeys(), 300);

@@ -389,14 +389,13 @@ internal sealed class EvictionTests
     }
 
     [Test]
-    public void NothingIsEvicted_WithoutMaxmemory_OrInAnOlderGroup([Values] bool isOld)
+    public void NothingIsEvicted_WithoutMaxmemory()
     {
         using SimulatedCluster cluster = new(new ClusterSettings
         {
             Memory = 8 * Limit,
-            Options = $"--maxmemory-policy allkeys-lru {(isOld ? $"--maxmemory {Limit}" : "")}",
+            Options = "--maxmemory-policy allkeys-lru",
         });
-        cluster.VersionLimit = GroupVersion.Eviction - (isOld ? 1 : 0);
         cluster.Form();
         using SimulatedClient client = cluster[1].Connect();
 

@@ -54,11 +54,10 @@ internal sealed class HeapShareTests
         Is.EqualTo((heap << 20, container << 20)));
 
     [Test]
-    public void AGroupWithOlderMembers_GetsTheDefaultThatTheyHave()
+    public void TheContainerGivesTheDefault_OnlyUntilTheGroupDerivesIt()
     {
         ServerOptions options = new(ModuleList.All);
-        HeapBudget.Apply(options, new NodeHeap(Limit, IsLimited: true, EarlierBytes: 384 << 20));
-        Assert.That(options.Data.MaxMemoryIn(GroupVersion.MemoryBudget - 1), Is.EqualTo(224 << 20));
+        HeapBudget.Apply(options, new NodeHeap(Limit, IsLimited: true));
         Assert.That(options.Data.MaxMemoryIn(GroupVersion.MajorityMemory), Is.Zero);
         Assert.That(options.Data.MaxMemoryIn(GroupVersion.Oldest), Is.EqualTo(312 << 20), "a node without a group");
     }

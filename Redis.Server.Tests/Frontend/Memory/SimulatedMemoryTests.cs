@@ -86,38 +86,13 @@ internal sealed class SimulatedMemoryTests
     public void ASmallLeader_CostsNoKey_WhenItRaisesTheVersion()
     {
         using SimulatedCluster cluster = new(new ClusterSettings { Options = Cache });
-        (cluster.VersionLimit, cluster[1].Memory) = (GroupVersion.MemoryBudget - 1, Small);
+        (cluster.VersionLimit, cluster[1].Memory) = (GroupVersion.OldestPeer, Small);
         cluster.Form();
         cluster[1].Call("SETRANGE data 2000000 x");
 
         cluster.VersionLimit = GroupVersion.Newest;
         AssertUnharmed(cluster);
         Assert.That(cluster[1].Server.Context.Budget.Members.Effective, Is.EqualTo(cluster.Settings.Memory));
-    }
-
-    [Test]
-    public void LargerHeaps_CountOnlyOnceTheUpgradeIsComplete_AndNoMemberIsCalledTooSmall()
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--maxmemory 1gb" });
-        cluster.VersionLimit = GroupVersion.LargerShares - 1;
-        SimulatedNode[] nodes = [cluster[1], cluster[2], cluster[3]];
-        Array.ForEach(nodes, node => (node.Memory, node.EarlierMemory) = (208 << 20, 192 << 20));
-        cluster.Form();
-        cluster.RunFor(1000);
-        Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.EqualTo(96 << 20));
-        Assert.That(cluster[1].Server.Parts.Capacity.HeapForImports, Is.EqualTo(192 << 20));
-
-        cluster.VersionLimit = GroupVersion.Newest;
-        for (int step = 0; step < 300; step++)
-        {
-            cluster.RunFor(10);
-            Assert.That(nodes.SelectMany(node => node.Server.Host.Status.SmallMembers), Is.Empty);
-            Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.AtLeast(96 << 20));
-        }
-
-        Assert.That(nodes.Select(node => node.Server.Context.Budget.MaxMemory), Is.All.EqualTo(126 << 20));
-        Assert.That(cluster[1].Server.Parts.Capacity.HeapForImports, Is.GreaterThan(192 << 20));
-        Assert.That(cluster[2].Call("INFO raft"), Does.Contain("lowered from 1024 MB to 126 MB"));
     }
 
     [Test]
@@ -214,63 +189,6 @@ internal sealed class SimulatedMemoryTests
         Assert.That(added.AppliedIndex, Is.Zero);
         Assert.That(cluster[2].Call("INFO raft"), Does.Contain("raft_memory_warning:node 4 has memory for 1 MB"));
         AssertUnharmed(cluster);
-    }
-
-    [Test]
-    public void InOlderLogs_TheSmallestMemberSetsTheLimits_UntilItGrowsOrLeaves([Values] bool leaves)
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings { Options = "--maxmemory 1gb" });
-        cluster.VersionLimit = GroupVersion.MajorityMemory - 1;
-        cluster.Form();
-        cluster[3].Memory = Small;
-        cluster[3].Restart();
-        cluster.RunUntil(() => cluster[3].IsLoaded && cluster[1].Server.Context.Budget.Members.Effective == Small);
-        cluster.RunFor(300);
-
-        Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Does.StartWith("-OOM"));
-        Assert.That(cluster[1].Call("INFO memory"), Does.Contain($"maxmemory:{HeapBudget.MaxMemoryFor(Small)}\r"));
-        cluster.RunFor(5000);
-        Assert.That(cluster[1].Warnings, Has.Some.Contains("maxmemory is lowered from 1024 MB to 1 MB"));
-
-        // The limit holds while that member is down, through a snapshot, a restart and a change of leader.
-        cluster[3].Crash();
-        cluster[1].Compact();
-        cluster[1].Restart();
-        cluster.RunUntil(() => cluster[1].IsLoaded && cluster.CurrentLeader is not null);
-        Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Does.StartWith("-OOM"));
-
-        if (leaves)
-        {
-            Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 3"), Is.EqualTo("OK"));
-        }
-        else
-        {
-            cluster[3].Memory = 100 * Small;
-            cluster[3].Start();
-        }
-
-        cluster.RunUntil(() => cluster[1].Server.Context.Budget.Members.Effective > Small);
-        Assert.That(cluster[1].Call("SETRANGE a 2000000 x"), Is.EqualTo("2000001"));
-    }
-
-    [Test]
-    public void TheHardLimit_BeginsWithTheEntryThatRaisesTheVersion()
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.MemoryBudget - 1 };
-        foreach (SimulatedNode node in cluster.Nodes)
-            node.Memory = Small;
-        cluster.Form();
-        Assert.That(cluster[2].Call("SETRANGE old 2000000 x"), Is.EqualTo("2000001"));
-
-        cluster.VersionLimit = GroupVersion.MemoryBudget;
-        cluster.RunUntil(() => cluster[2].Server.Context.Version == GroupVersion.MemoryBudget);
-        Assert.That(cluster[2].Server.Context.Budget.Members.Effective, Is.EqualTo(Small));
-        cluster[2].Restart();
-        cluster.RunUntil(() => cluster[2].IsLoaded);
-
-        Assert.That(cluster[2].Connect().Pipeline("STRLEN old", "SET a 1", "DEL old")
-            .Select(reply => reply.Split(' ')[0]), Is.EqualTo(new[] { "2000001", "-OOM", "1" }));
-        Assert.That(cluster[2].Call("SET a 1"), Is.EqualTo("OK"));
     }
 
     [Test]

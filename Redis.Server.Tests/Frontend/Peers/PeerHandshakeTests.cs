@@ -12,18 +12,18 @@ namespace Redis.Server.Tests.Frontend.Peers;
 [Category("Threads")]
 internal sealed class PeerHandshakeTests
 {
-    [TestCase("+OK 4\r\n")]
+    [TestCase("+OK 12\r\n")]
     [TestCase("+OK")]
     public async Task AFragmentedReply_IsReassembled(string answer)
     {
-        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 4\r\n");
-        Assert.That(await DialAsync(transport), Is.EqualTo(4));
+        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 12\r\n");
+        Assert.That(await DialAsync(transport), Is.EqualTo(12));
         Assert.That(transport.Sent, Does.StartWith("*6\r\n$9\r\nraft.peer\r\n"));
     }
 
     [TestCase("+OK 99\r\n", "upgrade one release at a time")]
     [TestCase("+OK 0\r\n", "upgrade one release at a time")]
-    [TestCase("+OK 3\r\n", "(up to 0.3.0 first), or stop all nodes")]
+    [TestCase("+OK 11\r\n", "0.13.0 first, or stop all nodes")]
     [TestCase("+OK\r\n", "upgrade one release at a time", TestName = "A redis-server that says OK is no node")]
     [TestCase("-ERR peer protocol 1 is not spoken here any more, only 2 to 3: upgrade one release at a time\r\n",
         "only 2 to 3")]
@@ -49,8 +49,9 @@ internal sealed class PeerHandshakeTests
     }
 
     [Test]
-    public async Task AnUpgradedGroup_RelaysWithAnOlderOne_ButRefusesAnOlderMember([Range(4, 6)] int version)
+    public async Task AnUpgradedGroup_RelaysWithAnOlderOne_ButRefusesAnOlderMember()
     {
+        const int version = GroupVersion.OldestPeer;
         PeerIdentity identity = new(new string('c', 32), PeerHandshake.OtherGroup, "127.0.0.1:1", Login: null,
             TimeSpan.FromSeconds(20), GroupVersion.Newest);
         ScriptedTransport older = new($"+OK {version}\r\n");

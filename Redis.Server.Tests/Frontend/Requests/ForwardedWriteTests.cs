@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Requests;
@@ -20,21 +19,6 @@ internal sealed class ForwardedWriteTests
 
         Assert.That(client.Read(), Does.StartWith(reply));
         Assert.That(cluster.Leader.Id, Is.EqualTo(2));
-    }
-
-    [Test]
-    public void AWriteQueuedDuringAnElection_PassesAnOlderGroupsMemoryCheck([Values(2, 3)] int nextLeader)
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = GroupVersion.MemoryBudget - 1 };
-        cluster.Form();
-        cluster[1].Call($"SET filler {new string('x', 2000)}");
-        SimulatedClient client = SendToLostLeader(cluster, "SET k v", "MULTI", "SET k v", "EXEC");
-        cluster[nextLeader].Configure("maxmemory", "1");
-        cluster[nextLeader].Connect().Send("RAFT.TIMEOUT_NOW");
-
-        Assert.That(client.Read(), Does.StartWith("-OOM"));
-        Assert.That(new[] { client.Read(), client.Read() }, Is.EqualTo(new[] { "OK", "QUEUED" }));
-        Assert.That(client.Read(), Does.StartWith("-EXECABORT Transaction discarded because of: OOM"));
     }
 
     [TestCase("GET k")]

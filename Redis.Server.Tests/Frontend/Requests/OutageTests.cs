@@ -1,7 +1,6 @@
 using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
@@ -482,12 +481,10 @@ internal sealed class OutageTests
         Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
     }
 
-    /// <summary>Below version 11, the login of a client that connects in an outage must wait for a barrier.</summary>
     [Test]
-    public void WhatMustGetNoError_OutlastsAnOutage_AtANodeWhoseScriptHasStalled(
-        [Values(GroupVersion.CurrentPasswords - 1, GroupVersion.Newest)] int version, [Values] bool logsIn)
+    public void WhatMustGetNoError_OutlastsAnOutage_AtANodeWhoseScriptHasStalled([Values] bool logsIn)
     {
-        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = LongTimeout, VersionLimit = version });
+        _cluster = SimulatedCluster.Start(new ClusterSettings { Options = LongTimeout });
         _cluster[1].Call("ACL SETUSER app on >secret ~* &* +@all");
         _cluster[1].Call("RPUSH jobs a");
         Stall(_cluster[1], _cluster[1].Connect(), Isolate);

@@ -144,28 +144,14 @@ internal sealed class SimulatedTokenTests
         Assert.That(cluster[1].Server.Context.Databases.StoredReplies.Count, Is.EqualTo(1));
     }
 
-    [Test]
-    public void AFullOlderGroup_AnswersRetriesAndDeletes_ButRefusesNewData()
-    {
-        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 1 });
-        cluster.VersionLimit = GroupVersion.MemoryBudget - 1;
-        cluster.Form();
-        using SimulatedClient client = cluster[1].Connect();
-        client.Call("RAFT.ONCE t INCR n");
-        client.Call("CONFIG SET maxmemory 1");
-
-        Assert.That(client.Call("RAFT.ONCE t INCR n"), Is.EqualTo("1"));
-        Assert.That(client.Call("RAFT.ONCE u INCR n"), Does.StartWith("-OOM"));
-        Assert.That(client.Call("RAFT.ONCE v GETDEL n"), Is.EqualTo("1"));
-    }
-
     [TestCase(GroupVersion.TokensAtHardLimit - 1, "-ERR it was done, but")]
     [TestCase(GroupVersion.TokensAtHardLimit, "[OK, 1, ")]
     public void ARequestWhoseReplyIsTooLongToStore_RunsOnce(int version, string firstReply)
     {
-        using SimulatedCluster cluster = new(new ClusterSettings { Memory = 8 << 20 }) { VersionLimit = version };
+        using SimulatedCluster cluster = new(new ClusterSettings { Memory = 8 << 20 });
         cluster.Form();
-        using SimulatedClient client = cluster[2].Connect();
+        cluster.ApplyAsOf(version);
+        using SimulatedClient client = cluster[1].Connect();
         client.Call("SETRANGE k 100000 x");
         string[] lines = ["MULTI", "RAFT.ONCE t", "INCR n", .. Enumerable.Repeat("GET k", 9), "EXEC"];
 

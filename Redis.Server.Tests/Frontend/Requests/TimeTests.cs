@@ -143,8 +143,7 @@ internal sealed class TimeTests : FreshSimulation
     [Test]
     public void InGroupVersion8_WritesCountSingleMicroseconds()
     {
-        Cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.SpacedScriptTime - 1 };
-        Cluster.Form();
+        Cluster.ApplyAsOf(GroupVersion.SpacedScriptTime - 1);
         using SimulatedClient client = Cluster[1].Connect();
         client.Send(Write, Write, Write);
 
@@ -181,8 +180,7 @@ internal sealed class TimeTests : FreshSimulation
     [Test]
     public void BeforeTheGroupVersion_TimeHasOnlyMilliseconds()
     {
-        Cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.ScriptMicroseconds - 1 };
-        Cluster.Form();
+        Cluster.ApplyAsOf(GroupVersion.ScriptMicroseconds - 1);
         using SimulatedClient client = Cluster[1].Connect();
         client.Send(Write, Write, Read);
 

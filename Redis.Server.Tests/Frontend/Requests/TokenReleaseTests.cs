@@ -124,11 +124,11 @@ internal sealed class TokenReleaseTests
     }
 
     [Test]
-    public void TheCommand_Exists_OnceAllMembersKnowIt([Values] bool isUpgraded)
+    public void TheCommand_Exists_ExceptInOlderLogs([Values] bool isUpgraded)
     {
         using SimulatedCluster cluster = new(OneNode);
-        cluster.VersionLimit = GroupVersion.ReleasedTokens - (isUpgraded ? 0 : 1);
         cluster.Form();
+        cluster.ApplyAsOf(GroupVersion.ReleasedTokens - (isUpgraded ? 0 : 1));
         cluster[1].Call("RAFT.ONCE t INCR n");
 
         Assert.That(cluster[1].Connect().Pipeline(

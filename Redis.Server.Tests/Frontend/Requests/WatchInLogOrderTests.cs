@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Requests;
@@ -170,28 +169,6 @@ internal sealed class WatchInLogOrderTests
 
         Assert.That(_cluster.Nodes.Select(node => StateDigest.Of(node.Server.Context)),
             Has.All.EqualTo(StateDigest.Of(_cluster[1].Server.Context)));
-    }
-
-    [Test]
-    public void AnOlderGroup_NeedsTwoEntries_UntilItIsUpgraded([Values("k", "other")] string written)
-    {
-        _cluster.Dispose();
-        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.RecentChanges - 1 };
-        _cluster.Form();
-        BeginRecording();
-        Assert.That(ExecAfter(Watch(2, "k"), "SET other 1"), Is.EqualTo(("[1]", 2L)));
-
-        SimulatedClient client = Watch(2, "k");
-        _cluster[2].WithholdEntries();
-        _cluster[1].Call($"SET {written} v");
-        _cluster.VersionLimit = GroupVersion.Newest;
-        _cluster.RunUntil(() => _cluster[1].Server.Context.Version == GroupVersion.Newest);
-        BeginRecording();
-        Assert.That(ExecWhileLagging(client).Reply, Is.EqualTo(written == "k" ? "nil" : "[2]"));
-
-        _cluster.RunFor(1000);
-        Assert.That(ExecAfter(Watch(2, "k"), "DEL runs"), Is.EqualTo(("[1]", 1L)));
-        AssertRuns(1);
     }
 
     [TestCase("SET k theirs", "nil")]

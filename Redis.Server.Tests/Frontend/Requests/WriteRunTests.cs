@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Entries;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools.Log;
 
@@ -59,18 +58,6 @@ internal sealed class WriteRunTests
     }
 
     [Test]
-    public void AGroupWithOlderMembers_GivesEachWriteAnEntry()
-    {
-        _cluster.Dispose();
-        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.Pipelines - 1 };
-        _cluster.Form();
-        long before = _cluster[1].LastIndex;
-
-        Assert.That(Run(2, "INCR n|INCR n"), Is.EqualTo("1|2"));
-        Assert.That(_cluster[1].LastIndex - before, Is.EqualTo(2));
-    }
-
-    [Test]
     public void EachWrite_HasItsOwnRandomNumbers_AlsoInAReplay()
     {
         const string draw = "EVAL \"return redis.call('sadd', 's', math.random(1000000000))\" 0";
@@ -88,23 +75,6 @@ internal sealed class WriteRunTests
 
         Assert.That(Run(2, "LPUSH q a|LPUSH q b"), Is.EqualTo("1|1"));
         Assert.That(worker.Read(), Is.EqualTo("[q, a]"));
-    }
-
-    [Test]
-    public void AnOlderGroupsLeaderWithoutMemory_RefusesOnlyTheForwardedWritesThatNeedIt()
-    {
-        _cluster.Dispose();
-        _cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = GroupVersion.MemoryBudget - 1 };
-        _cluster.Form();
-        Run(1, $"SET filler {new string('x', 2000)}|RAFT.ONCE t INCR n");
-        _cluster[1].Pause();
-        SimulatedClient client = _cluster[2].Connect();
-        client.Send("SET a 1", "SET b 1", "RAFT.ONCE t INCR n", "DEL a", "DEL b", "SET c 1");
-        _cluster.RunFor(10);
-        _cluster[3].Configure("maxmemory", "1");
-        _cluster[3].Connect().Send("RAFT.TIMEOUT_NOW");
-
-        Assert.That(FirstWords(client, 6), Is.EqualTo("-OOM|-OOM|1|0|0|-OOM"));
     }
 
     [Test]

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
@@ -20,16 +19,13 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
 
     public void Dispose() => _directory.Dispose();
 
-    [TestCase(11, "-flushall", false, true)]
-    [TestCase(11, "-flushall", true, true)]
-    [TestCase(11, "NOPASS", true, false)]
-    [TestCase(10, "-flushall", false, false)]
-    public void ALaterRequirePass_IsDemanded_OrWarnedOf(int version, string rule, bool rewrites, bool isDemanded)
+    [TestCase("-flushall", false, true)]
+    [TestCase("-flushall", true, true)]
+    [TestCase("NOPASS", true, false)]
+    public void ALaterRequirePass_IsDemanded_OrWarnedOf(string rule, bool rewrites, bool isDemanded)
     {
-        Start(1, "", version: version);
+        Start(1, "");
         Administer($"ACL SETUSER default {rule}", rewrites ? "CONFIG REWRITE" : "SET k v");
-        Cluster.VersionLimit = GroupVersion.Newest;
-        Cluster.RunUntil(() => Cluster[1].Server.Context.Version == GroupVersion.Newest);
         Restart("--requirepass secret");
         Administer("ACL SETUSER default -flushdb");
 
@@ -144,9 +140,8 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
     [Test]
     public void ConfigSet_IsRefused_OnlyIfRequirePassWouldBeIgnored()
     {
-        Start(1, "requirepass one", version: GroupVersion.RetiredPasswords - 1);
+        Start(1, "requirepass one");
         Administer("ACL SETUSER default -flushall", "CONFIG SET requirepass two", "AUTH two");
-        Assert.That(Ask(1, "CONFIG SET requirepass \"\""), Does.StartWith("-ERR"), "it would bring back 'one'");
 
         Administer("ACL SETUSER default resetpass >three");
         Assert.That(PasswordWarning, Does.Contain("CONFIG SET requirepass"));
@@ -251,10 +246,10 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
     public void Migrate_ToAnotherServer_NamesTheAlternative() =>
         Assert.That(Cluster[2].Call("MIGRATE redis.example 6379 k 0 1000"), Does.EndWith("DUMP and RESTORE"));
 
-    private void Start(int nodes, string file, string options = "", int version = GroupVersion.Newest)
+    private void Start(int nodes, string file, string options = "")
     {
         ClusterSettings settings = new() { Nodes = nodes, Options = $"{Admin} {options}" };
-        Cluster = new SimulatedCluster(settings) { VersionLimit = version };
+        Cluster = new SimulatedCluster(settings);
         foreach (SimulatedNode node in Cluster.Nodes)
         {
             node.ConfigFile = _directory[$"{node.Id}.conf"];

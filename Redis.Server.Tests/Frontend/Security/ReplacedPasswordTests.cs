@@ -241,24 +241,6 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void AtVersion11_ANodeWarns_UntilTheVersionRises()
-    {
-        Start(1, LineOf("app", "old"), version: GroupVersion.RetiredPasswords - 1);
-        Administer("ACL SETUSER app +set");
-        Assert.That(Warnings(), Is.All.Empty);
-        RestartAll(LineOf("app", "new"));
-        Assert.That(Warnings(), Is.All.Contains("version 12"));
-        RestartAll("");
-        Assert.That(Warnings(), Is.All.Contains("earlier configuration"));
-
-        RestartAll(LineOf("app", "new"));
-        Cluster.VersionLimit = GroupVersion.Newest;
-        Cluster.RunFor(500);
-        RestartAll("");
-        Assert.That((Accepted("app")[0], Warnings()[0]), Is.EqualTo(("new", "")));
-    }
-
-    [Test]
     public void WithAnAclFile_NoPasswordIsAnnounced()
     {
         File.WriteAllText(_directory["users.acl"], $"{LineOf("app", "old")}\nuser admin on >admin +@all");
@@ -376,12 +358,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     private string[] Warnings() => [.. Cluster.Nodes.Where(node => node.IsUp)
         .Select(node => new RaftInfo(Ask(node, "INFO raft")).Field("raft_password_warning"))];
 
-    private void Start(int nodes, string file, string options = Nodes, int version = GroupVersion.Newest)
+    private void Start(int nodes, string file, string options = Nodes)
     {
-        Cluster = new SimulatedCluster(new() { Nodes = nodes, Options = $"{Admin} {options}" })
-        {
-            VersionLimit = version,
-        };
+        Cluster = new SimulatedCluster(new() { Nodes = nodes, Options = $"{Admin} {options}" });
         foreach (SimulatedNode node in Cluster.Nodes)
         {
             node.ConfigFile = _directory[$"{node.Id}.conf"];

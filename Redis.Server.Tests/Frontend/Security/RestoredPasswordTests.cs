@@ -1,23 +1,21 @@
 using NUnit.Framework;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Security;
 
-/// <summary>A restore returns a user to its configured passwords, while one node still has the later ones.</summary>
-[TestFixture(GroupVersion.CurrentPasswords - 1)]
-[TestFixture(GroupVersion.CurrentPasswords)]
-internal sealed class RestoredPasswordTests(int version) : FreshSimulation
+/// <summary>A restore returns a user to the passwords of its backup, while one node still has the later ones.</summary>
+internal sealed class RestoredPasswordTests : FreshSimulation
 {
     private const string Rights = "~* &* +@all";
 
-    [TestCase("app", "on >old", "", "new", false)]
-    [TestCase("app", "on >old", "-flushall", "new", false)]
-    [TestCase("app", "on >old", "-flushall", "old", true)]
+    [TestCase("app", "on >old", "resetpass >old", "new", false)]
+    [TestCase("app", "on >old", "resetpass >old", "old", true)]
+    [TestCase("app", "on >old", "", "new", true)] // the backup sets no password, so the present ones stay
+    [TestCase("app", "on >old", "-flushall", "new", true)]
     [TestCase("app", "on >old", ">new", "new", true)]
-    [TestCase("default", "on >old", "", "new", false)]
+    [TestCase("default", "on >old", "resetpass >old", "new", false)]
     [TestCase("default", "on >old", "", "old", true)]
-    [TestCase("default", "off >old", "", "old", false)]
+    [TestCase("default", "on >old", "off", "old", false)]
     [TestCase("default", "on nopass", "", "new", true)]
     public void ALogin_WritesAndStays_OnlyIfTheRestoredUserAcceptsIt(
         string user, string configured, string ruleInBackup, string password, bool isValid)
@@ -28,29 +26,11 @@ internal sealed class RestoredPasswordTests(int version) : FreshSimulation
         AssertAccess(user, password, isValid);
     }
 
-    /// <summary>Before group version 11, the stored "nopass" overrides requirepass.</summary>
-    [Test]
-    public void AStoredNoPass_AdmitsNobody_WhereRequirePassApplies([Values("old", "new")] string password)
-    {
-        Start($"--user default on nopass {Rights}");
-        Administer("ACL SETUSER default -flushall");
-        Cluster.Options = "--requirepass old";
-        foreach (SimulatedNode follower in Cluster.Followers)
-        {
-            follower.Restart();
-            Cluster.RunFor(500);
-        }
-
-        RestoreWithoutNode3("default", "");
-
-        AssertAccess("default", password, isValid: password == "old" || version < GroupVersion.CurrentPasswords);
-    }
-
     [Test]
     public void AMonitor_IsClosed_OnlyIfTheRestoreRevokedItsPassword([Values] bool getsSnapshot)
     {
         Start($"--user app on >old {Rights}");
-        RestoreWithoutNode3("app", "");
+        RestoreWithoutNode3("app", "resetpass >old");
         SimulatedClient valid = Monitor("old"), revoked = Monitor("new");
         Heal(getsSnapshot);
 
@@ -133,7 +113,7 @@ internal sealed class RestoredPasswordTests(int version) : FreshSimulation
     private void Start(string users)
     {
         string options = $"{users} --user admin on >admin {Rights} --raft.cluster-user nodes --raft.cluster-password n";
-        Cluster = new SimulatedCluster(new ClusterSettings { Options = options }) { VersionLimit = version };
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = options });
         Cluster.Form();
     }
 

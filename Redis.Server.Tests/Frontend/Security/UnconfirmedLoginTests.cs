@@ -1,13 +1,10 @@
 using NUnit.Framework;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>Logins that have passed no barrier, with and without the header that names their password.</summary>
-[TestFixture(GroupVersion.CurrentPasswords - 1)]
-[TestFixture(GroupVersion.CurrentPasswords)]
-internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
+internal sealed class UnconfirmedLoginTests : FreshSimulation
 {
     private SimulatedClient _admin = null!;
 
@@ -15,7 +12,7 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
     public void Start()
     {
         const string Options = "--requirepass old --user app on >old ~* &* +@all --raft.follower-reads stale";
-        Cluster = new SimulatedCluster(new ClusterSettings { Options = Options }) { VersionLimit = version };
+        Cluster = new SimulatedCluster(new ClusterSettings { Options = Options });
         Cluster.Form();
         _admin = Cluster[1].Connect();
         Administer("AUTH old", "SET k private");
@@ -257,14 +254,13 @@ internal sealed class UnconfirmedLoginTests(int version) : FreshSimulation
         }
 
         Cluster.RunFor(3000);
-        double allowed = version < GroupVersion.CurrentPasswords ? 2.5 : 1.5;
         foreach ((int node, string request) in new[] { (1, "GET k"), (1, "SET k v"), (2, "GET k"), (2, "SET k v") })
         {
             Cluster.RunFor(300);
             TimeSpan began = Cluster.Now;
             string[] requests = ["AUTH old", "INFO server", "SELECT 1", request];
             Assert.That(Array.ConvertAll(requests, Cluster[node].Connect().Call), Has.None.StartsWith("-"));
-            Assert.That((Cluster.Now - began) / roundTrip, Is.LessThan(allowed), $"{request} at n{node}");
+            Assert.That((Cluster.Now - began) / roundTrip, Is.LessThan(1.5), $"{request} at n{node}");
         }
     }
 

@@ -31,16 +31,6 @@ internal sealed class BackupCheckTests
         }
     }
 
-    [Test]
-    public void ANeedForVersion10_CountsInEachPosition([Range(0, 2)] int position)
-    {
-        BackupCheck check = new(SimulatedTools.Context.SnapshotCheck, default);
-
-        Read(check, With("raft-users", "app + on +sentinel|failover\n"), position, Files[0].File);
-
-        Assert.That(check.Verdict.ReasonForVersion10, Is.Not.Null);
-    }
-
     private static byte[] With(string field, string value) =>
         BadSnapshots.Build(_ => { }, extras => extras.Add(field, Encoding.ASCII.GetBytes(value)));
 

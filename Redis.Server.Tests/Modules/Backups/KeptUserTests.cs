@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
@@ -117,18 +116,6 @@ internal sealed class KeptUserTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void BelowVersion12_NothingIsNamed_BecauseNothingStays()
-    {
-        Start(Lines, version: GroupVersion.RetiredPasswords - 1);
-        string before = Administer("ACL LIST");
-        BackUp();
-        Administer("ACL DELUSER app");
-
-        Assert.That(Restore(), Is.Empty);
-        Assert.That(Administer("ACL LIST"), Is.EqualTo(before));
-    }
-
-    [Test]
     public void ALoginThatMayNotAsk_IsToldThatChangesMayStay()
     {
         Start(Lines);
@@ -157,10 +144,10 @@ internal sealed class KeptUserTests : FreshSimulation, IDisposable
         Assert.That(Cluster[1].Call($"RAFT.ACCESS RESTORE '{text}' ''"), Is.EqualTo("-ERR syntax error"));
     }
 
-    private void Start(string file, int nodes = 1, int version = GroupVersion.Newest)
+    private void Start(string file, int nodes = 1)
     {
         ClusterSettings settings = new() { Nodes = nodes, Options = "--user admin on >admin ~* &* +@all" };
-        Cluster = new SimulatedCluster(settings) { VersionLimit = version };
+        Cluster = new SimulatedCluster(settings);
         foreach (SimulatedNode node in Cluster.Nodes)
         {
             node.ConfigFile = _directory[$"{node.Id}.conf"];

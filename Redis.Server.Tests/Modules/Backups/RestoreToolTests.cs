@@ -262,11 +262,11 @@ internal sealed class RestoreToolTests
         Assert.That((_cluster[1].Call("DBSIZE"), _cluster[1].Call("GET k")), Is.EqualTo(("1", "b")));
     }
 
-    [TestCase(9, ExitCode.CommandFailed, "old")]
-    [TestCase(10, ExitCode.Success, "nil")]
-    public void AStreamThatNeedsRepair_IsRestoredFromVersion10_AndARefusalSaysSo(int version, int exitCode, string k)
+    [Test]
+    public void AStreamThatNeedsRepair_IsRestored()
     {
-        StartWithKey(version);
+        Start("f");
+        _cluster[1].Call("SET k old");
         PutBackup(Store, 3, ('b', All, BadSnapshots.Build(output =>
         {
             RdbFile.WriteKey(output, "s"u8, RdbType.StreamListPacks2, expiry: -1);
@@ -275,25 +275,10 @@ internal sealed class RestoreToolTests
             output.Raw([1, .. new byte[24], 1, 0]); // its pending entry, and no consumer
         })));
 
-        Assert.That(Run("restore --dry-run", ExitCode.Success), Does.Contain("only from group version 10"));
-        string output = Restore("1 --replace", exitCode);
-        Assert.That(output.Contains("raft.max-group-version", StringComparison.Ordinal), Is.EqualTo(version < 10));
-        Assert.That((_cluster[1].Call("GET k"), _cluster[1].Call("SET k new")), Is.EqualTo((k, "OK")));
-    }
+        Restore("1 --replace", ExitCode.Success);
 
-    [TestCase(9, "+sentinel|failover", ExitCode.CommandFailed, "old")]
-    [TestCase(9, "+json.s\0\0", ExitCode.CommandFailed, "old")]
-    [TestCase(9, "+get", ExitCode.Success, "v")]
-    [TestCase(10, "+sentinel|failover", ExitCode.Success, "v")]
-    public void ARuleThatNeedsVersion10_IsRefusedBeforeTheDataChanges(int version, string rule, int exitCode, string k)
-    {
-        StartWithKey(version);
-        PutBackup(Store, 3, ('b', All, BadSnapshots.Build(output => output.Raw("\0\u0001k\u0001v"u8),
-            extras => extras.Add("raft-users", Encoding.ASCII.GetBytes($"app + on {rule}\n")))));
-
-        string output = Restore("1 --replace", exitCode);
-        Assert.That((_cluster[1].Call("GET k"), _cluster[1].Call("SET k new")), Is.EqualTo((k, "OK")), output);
-        Assert.That(output.Contains("raft.max-group-version", StringComparison.Ordinal), Is.EqualTo(k == "old"));
+        Assert.That(_cluster[1].Connect().Pipeline("GET k", "TYPE s", "SET k new"),
+            Is.EqualTo(["nil", "stream", "OK"]));
     }
 
     /// <summary>The backup at entry 2 is good, and those at the entries 3 to 5 have failed.</summary>
@@ -457,13 +442,6 @@ internal sealed class RestoreToolTests
             node.Call(node == founder ? $"RAFT.CLUSTER INIT {IdOf(kind)}" : $"RAFT.CLUSTER JOIN {founder.Address}");
             _cluster.RunFor(1000);
         }
-    }
-
-    private void StartWithKey(int groupVersion)
-    {
-        _cluster.Options = $"--raft.max-group-version {groupVersion}";
-        Start("f");
-        Assert.That(_cluster[1].Call("SET k old"), Is.EqualTo("OK"));
     }
 
     private void RestartWithoutInfo(SimulatedNode node)

@@ -20,18 +20,15 @@ internal sealed class RestoredUsersTests
     public void TheWarning_NamesWhatDiffers(string? before, string? after, string? end) => Assert.That(
         UserChanges.Describe(before?.Split('|'), after?.Split('|')), end is null ? Is.Null : Does.EndWith(end));
 
-    [TestCase("user default on #1", false, true, "no password: default")]
-    [TestCase("user default on nopass", false, true, null)]
-    [TestCase("user default on #1", true, true, null)]
-    [TestCase("user default on #1", true, false, "there will be no password")]
-    [TestCase("user default on nopass", true, false, null)]
-    [TestCase(null, false, true, "no password: default")]
-    public void ABackupWithoutAPassword_IsWarnedOf_IfItOpensTheData(
-        string? before, bool inherits, bool keepsPasswords, string? end)
+    [TestCase("user default on #1", false, "no password: default")]
+    [TestCase("user default on nopass", false, null)]
+    [TestCase("user default on #1", true, null)]
+    [TestCase(null, false, "no password: default")]
+    public void ABackupWithoutAPassword_IsWarnedOf_IfItOpensTheData(string? before, bool inherits, string? end)
     {
         SavedUser open = new("default", new AclRights { IsEnabled = true, NeedsNoPassword = true }, inherits);
 
-        Assert.That(UserChanges.Predict(before?.Split('|'), [open], keepsPasswords).SingleOrDefault(),
+        Assert.That(UserChanges.Predict(before?.Split('|'), [open]).SingleOrDefault(),
             end is null ? Is.Null : Does.EndWith(end));
     }
 

@@ -36,7 +36,6 @@ internal sealed class ReshardGuardTests
     [TestCase("a3 b2", "a", "REPLACEIF", "-ERR repeat MIGRATE|usual", "T M " + Reversal, Done)]
     [TestCase("a3 b2", "a", "TOKENS", "-ERR no|usual", Reversal, Done)]
     [TestCase("a3 b2", "a", "TOKENS", "-ERR no", "a2 b3 M a1 b0", "until the slots are back: ERR no")]
-    [TestCase("a3 b2", "a", "TOKENS", $"-{ShardGroupCommand.Unknown}|usual", "a2 b3 M a1 b0", "an earlier release")]
     public void TheTool_TakesAStepOnlyAfterThePreviousOne(
         string roles, string scripted, string word, string replies, string expected, string report)
     {

@@ -30,22 +30,12 @@ internal sealed class SharedUserTests
     }
 
     [Test]
-    public void SuchARule_IsRefused_WhileItWouldNotReachThem()
-    {
-        using SimulatedShards shards =
-            SimulatedShards.Start(new ClusterSettings { Nodes = 1, VersionLimit = 10 });
-
-        Assert.That(shards[0].Call("ACL SETUSER app (+@all -sentinel|failover)"), Does.Contain("group version 11"));
-        Assert.That(shards[0].Call("ACL SETUSER app +@all -sentinel|master"), Is.EqualTo("OK"));
-    }
-
-    [Test]
     public void AnEarlierGroup_ReadsThePortableRules()
     {
         const string Portable = "on sanitize-payload ~a resetchannels +@all";
         string text = new SharedUser($"{Portable} -sentinel|failover", InheritsPasswords: true).Wrap(Portable);
 
-        Assert.That(AclText.Rules(AclRules.ForSerialized(Workload.Table, GroupVersion.OldestPeer).Parse(text)),
+        Assert.That(AclText.Rules(AclRules.ForSerialized(Workload.Table, GroupVersion.OrderedMetadata).Parse(text)),
             Is.EqualTo(Portable));
     }
 

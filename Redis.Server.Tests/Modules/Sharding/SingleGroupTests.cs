@@ -52,11 +52,9 @@ internal sealed class SingleGroupTests
     [TestCase(10, false)]
     public void AnEntryThatAddsAGroup_AfterTheStreamHasBegun_IsRefusedFromVersion10(int version, bool isAdded)
     {
-        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 1, Options = $"--{Stream}" })
-        {
-            VersionLimit = version,
-        };
+        using SimulatedCluster cluster = new(new ClusterSettings { Nodes = 1, Options = $"--{Stream}" });
         cluster.Form();
+        cluster.ApplyAsOf(version);
         cluster[1].Call("SET a 1");
         ShardWriter entry = new ShardWriter(ShardAction.Add).Text(cluster[1].Server.Parts.Group.Self.ClusterId)
             .Group(new ShardGroup(new string('b', ShardGroup.IdLength), [], []));

@@ -34,13 +34,11 @@ internal sealed class AccessRun : IDisposable
         _cluster = new SimulatedCluster(new ClusterSettings { Seed = seed, Options = options, Trace = trace })
         {
             VersionLimit = Pick(GroupVersion.Newest, GroupVersion.Newest, GroupVersion.Newest,
-                GroupVersion.CurrentPasswords, GroupVersion.WholeSnapshots),
+                GroupVersion.OldestPeer, GroupVersion.OldestPeer),
             Options = OptionsOf(UserModel.Configured),
         };
         _cluster.Trace($"group version {_cluster.VersionLimit}, {options}");
     }
-
-    private bool RetiresPasswords => _cluster.VersionLimit >= GroupVersion.RetiredPasswords;
 
     /// <returns>How many accesses and refusals were checked.</returns>
     /// <exception cref="SimulationException">A rule is broken.</exception>
@@ -163,7 +161,7 @@ internal sealed class AccessRun : IDisposable
             return;
 
         ModelUser? user = _model.Users.GetValueOrDefault("cat");
-        if (user is { HasOwnPasswords: true } && RetiresPasswords && _random.Next(2) == 0)
+        if (user is { HasOwnPasswords: true } && _random.Next(2) == 0)
         {
             RestartWith(_model.Lines.SetItem("cat", user), [Pick(_cluster.Nodes)]); // as after CONFIG REWRITE
             return;
@@ -175,9 +173,7 @@ internal sealed class AccessRun : IDisposable
                 ? _model.Users.SetItem("cat", user with { Passwords = passwords }) : _model.Users,
             () => RestartWith(_model.Lines.SetItem("cat", line with { Passwords = passwords }), _cluster.Nodes));
 
-        // At version 11, the replaced password would return, and the nodes only warn of that.
-        bool isSafe = _cluster.VersionLimit != GroupVersion.CurrentPasswords;
-        if (user is { IsStored: true } && isSafe && _random.Next(2) == 0)
+        if (user is { IsStored: true } && _random.Next(2) == 0)
             RestartWith(_model.Lines.Remove("cat"), _cluster.Nodes);
     }
 
@@ -214,7 +210,7 @@ internal sealed class AccessRun : IDisposable
         string id = Administer("RAFT.RESTORE BEGIN REPLACE");
         Administer($"RAFT.RESTORE PIECE {id} 0 {Request.Quote(file)}");
         Administer($"RAFT.RESTORE CHECK {id}");
-        _model.Change(_model.Restored(users, RetiresPasswords), () =>
+        _model.Change(_model.Restored(users), () =>
         {
             Administer($"RAFT.RESTORE END {id}");
             _cluster.RunFor(100); // a restore promises nothing until the nodes have applied it
@@ -304,8 +300,7 @@ internal sealed class AccessRun : IDisposable
         void Set(ModelUser next, Func<ModelUser, string> rules)
         {
             string request = $"ACL SETUSER {name} {rules(next)}";
-            bool setsPasswords = request.Contains('>') || request.Contains("nopass", StringComparison.Ordinal)
-                || _cluster.VersionLimit < GroupVersion.CurrentPasswords;
+            bool setsPasswords = request.Contains('>') || request.Contains("nopass", StringComparison.Ordinal);
             ModelUser stored = next with { IsStored = true, HasOwnPasswords = next.HasOwnPasswords || setsPasswords };
             _model.Change(_model.Users.SetItem(name, stored), () => Administer(request));
         }

@@ -62,16 +62,14 @@ internal sealed class UserModel
 
     /// <summary>The users after a restore, by the rules of more-backups.md.</summary>
     /// <param name="backup">The users at the time of the backup.</param>
-    /// <param name="keepsPasswords">Whether the group has version 12.</param>
-    public ImmutableSortedDictionary<string, ModelUser> Restored(
-        ImmutableSortedDictionary<string, ModelUser> backup, bool keepsPasswords)
+    public ImmutableSortedDictionary<string, ModelUser> Restored(ImmutableSortedDictionary<string, ModelUser> backup)
     {
         ImmutableSortedDictionary<string, ModelUser> users = backup;
         foreach ((string name, ModelUser saved) in backup.Where(user => !user.Value.HasOwnPasswords))
         {
             ModelUser? present = Users.GetValueOrDefault(name), line = Lines.GetValueOrDefault(name);
-            bool keeps = keepsPasswords && present is not { IsStored: false } and not { Passwords.IsEmpty: true };
-            bool keepsLockedDefault = keepsPasswords && present is { IsOn: false };
+            bool keeps = present is not { IsStored: false } and not { Passwords.IsEmpty: true };
+            bool keepsLockedDefault = present is { IsOn: false };
             ModelUser? next = saved switch
             {
                 { IsStored: false } => (keeps || keepsLockedDefault) && line is not null ? present : line,

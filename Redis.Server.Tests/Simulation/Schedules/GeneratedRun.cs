@@ -287,7 +287,7 @@ internal sealed class GeneratedRun : IDisposable
 
         GroupView group = node.Server.Host.Consensus.Group;
         node.Past.Note(Condition.Waking, node.Process!.Inspect(() => group.Is(NodeCondition.Waking)));
-        bool isStarting = !node.IsLoaded || !group.SupportsProposalIds;
+        bool isStarting = !node.IsLoaded || !group.IsVersionRaised;
         TimeSpan timeoutAgo = _cluster.Now - ResponseTimeout + TimeSpan.FromMilliseconds(1); // the node's clock rounds
         node.Past.Note(Condition.OverdueAtStart, isStarting && node.Process!.StartedAt <= timeoutAgo
             && node.Past.HasHeldSince(Condition.Unhealthy, timeoutAgo));

@@ -219,10 +219,7 @@ internal static class Swarm
             cluster.Options = NodeUserOptions($"{NodeUser}-{Password}");
 
         if (history.Features.HasFlag(Features.Upgrade))
-        {
-            cluster.VersionLimit = history.Features.HasFlag(Features.Groups) ? GroupVersion.OrderedMetadata
-                : RandomOf(cluster.Settings.Seed, purpose: 3).Next(GroupVersion.OldestPeer, GroupVersion.Newest);
-        }
+            cluster.VersionLimit = GroupVersion.OldestPeer;
 
         if (history.Features.HasFlag(Features.Recovery))
         {

@@ -30,7 +30,7 @@ namespace Redis.Server.Frontend.Clients;
 /// </para>
 /// </remarks>
 internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient nodeClient, GroupClients group,
-    IGroupView view, IReadBarrier readBarrier, ClientRegistry clients, Invalidations invalidations, RaftSection options)
+    IReadBarrier readBarrier, ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {
     // The estimated bytes that a queued argument takes beyond its contents.
     private const int ArgumentOverhead = 32;
@@ -43,7 +43,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         Math.Min(64 << 20, NodeHeap.OfProcess.Bytes / HeapBudget.RelayDivisor);
 
     private readonly Dictionary<int, OutboundFeed> _outbound = []; // by the receiver's node id
-    private readonly InvalidationReceiver _receiver = new(applyLoop, group, view, clients, invalidations, options);
+    private readonly InvalidationReceiver _receiver = new(applyLoop, group, clients, invalidations, options);
     private long _nextHeartbeat;
 
     private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;

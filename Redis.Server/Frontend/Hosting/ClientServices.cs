@@ -17,10 +17,10 @@ internal sealed class ClientServices
         Channels channels = node.ApplyLoop.Observers.Channels;
         Invalidations invalidations = node.ApplyLoop.Observers.Invalidations;
         Role = new(node.Options, node.Engine, channels, node.Group, node.ApplyLoop, node.Status, clients, node.Hooks);
-        Subscriptions = new(node.Group, node.Proposer, node.ReadBarrier, node.ApplyLoop, node.Status, node.Engine,
-            channels, clients, node.Options.Raft);
+        Subscriptions = new(node.Group, node.Proposer, node.ApplyLoop, node.Status, node.Engine, channels, clients,
+            node.Options.Raft);
         GroupClients = new(node.Group, node.ApplyLoop, node.NodeClient, clients, node.Options.Raft);
-        Relay = new(node.ApplyLoop, node.NodeClient, GroupClients, node.Group, node.ReadBarrier, clients, invalidations,
+        Relay = new(node.ApplyLoop, node.NodeClient, GroupClients, node.ReadBarrier, clients, invalidations,
             node.Options.Raft);
 
         TrackingLimit = new(node.Options, node.Engine, node.ApplyLoop, capacity.Heap);

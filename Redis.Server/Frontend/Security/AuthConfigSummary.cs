@@ -73,10 +73,7 @@ internal sealed record AuthConfigSummary(bool RequiresPassword, string Digest)
         static string Sorted(IEnumerable<string> words) => $"({string.Join(' ', words.Order(StringComparer.Ordinal))})";
     }
 
-    /// <summary>
-    /// Parses a peer's reply. Returns null if the reply has no summary, because the peer runs an older release or does
-    /// not know this node.
-    /// </summary>
+    /// <summary>Parses a peer's reply. It has no summary if the peer does not know this node.</summary>
     public static AuthConfigSummary? Parse(IReadOnlyList<string> words) =>
         words is [Yes or No, var digest, ..] ? new AuthConfigSummary(words[0] == Yes, digest) : null;
 

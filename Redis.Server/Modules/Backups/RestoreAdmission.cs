@@ -96,7 +96,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
     /// <summary>The error if so many bytes do not fit beside the present data and the earlier chunks.</summary>
     private byte[]? CheckMemory(IncomingCopy? copy, long bytes)
     {
-        long capacity = HeapBudget.DataCapacity(node.Capacity.HeapForImports);
+        long capacity = HeapBudget.DataCapacity(NodeHeap.OfProcess.Bytes);
         if (node.Capacity.HasMemoryFor(bytes, copy))
             return null;
 

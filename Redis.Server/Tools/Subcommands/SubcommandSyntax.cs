@@ -164,6 +164,8 @@ internal sealed class SubcommandSyntax
         string[] options = ["help", .. command.Options.Select(option => option.Name[2..])];
         foreach (string word in words.Where(word => word.StartsWith('-')).Select(word => word.Split('=')[0]))
         {
+            if (word == "--patience" && options.Contains("timeout"))
+                return "'--patience' has been removed: use --timeout";
             if (NameSuggestion.Find(word.TrimStart('-'), options) is { } nearest && word != $"--{nearest}")
                 return $"'{word}': unknown option. Did you mean --{nearest}?";
         }

@@ -64,34 +64,6 @@ internal sealed class MemoryLimitTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task AStreamOfHalfTheHeap_IsRepairedAtTheRaise([Values(10, 11)] int version)
-    {
-        const string fill =
-            "local v = string.rep('x', 900) for i = 1, 3000 do redis.call('xadd', 's', '*', 'f', v) end";
-        string[] hiding =
-        [
-            "XADD s 1-0 f v", "XADD s 9-0 f v", "XDEL s 9-0", "XSETID s 9-0 MAXDELETEDID 0-1", "XSETID s 1-0",
-            "XADD s 2-0 f v",
-        ];
-        using TestCluster cluster = new("--raft.max-group-version", "9");
-        TestNode node = cluster.Place("node", LoopbackPorts.Next());
-        node.Start(new Dictionary<string, string> { ["DOTNET_GCHeapHardLimit"] = "10000000" }); // 256 MB, in hex
-        await node.ReadyAsync();
-        await cluster.FormAsync();
-        foreach (string line in hiding)
-            await node.AskAsync(line.Split(' '));
-        for (int i = 0; i < 50; i++)
-            await node.AskAsync("EVAL", fill, "0");
-
-        await node.AskAsync("CONFIG", "SET", "raft.max-group-version", $"{version}");
-        await Eventually.TrueAsync(
-            "the raise", async () => (await node.InfoAsync()).Number("raft_group_version") == version);
-
-        Assert.That(await node.AskAsync("XDEL", "s", "2-0"), Is.EqualTo(":1"));
-        Assert.That(await node.AskAsync("XLEN", "s"), Is.EqualTo(":150001"));
-    }
-
-    [Test]
     public async Task WhenOutOfMemory_ALongRequestOrReplyDisconnectsItsClient_AndIsLogged()
     {
         const int megabyte = 1024 * 1024;

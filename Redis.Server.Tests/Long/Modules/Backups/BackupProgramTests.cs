@@ -85,7 +85,7 @@ internal sealed class BackupProgramTests() : SharedCluster(1)
         string program = Write("program",
             $"file={_directory}/$2\ncase $1 in\nput) {put} ;;\nget) cat $file ;;\ndelete) rm $file ;;\nesac");
         Assert.That(
-            await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--patience", maxWait),
+            await Tool.RunAsync(ExitCode.CommandFailed, "backup", One.Address, "--to", program, "--timeout", maxWait),
             Does.Contain("backup failed: ").And.Contain(reason));
         Assert.That(Kept, Is.Empty);
     }

@@ -80,42 +80,26 @@ internal sealed class ClusterReportTests
         Assert.That(report.Members[0].Latest!.History, Is.Empty, "it is sent once");
     }
 
-    /// <summary>For a member before 0.8.0 too, the page has the thresholds and texts of the rules.</summary>
-    [TestCase("RedisRaftDiskFull", "raft_disk_free_bytes", 7 * Gigabyte, 7 * Gigabyte - 1,
-        "The disk of node1:6379 has 6.52 GB free. A leader whose disk is nearly full refuses writes")]
-    [TestCase("RedisRaftMemberSilent", "raft_peer_silence{peer=\"1\"}", 10, 10.1,
-        "Node 1 of the cluster has not answered the leader for 10 s")]
+    [TestCase("RedisRaftDiskFull", "raft_disk_free_bytes", 7 * Gigabyte, 7 * Gigabyte - 1)]
+    [TestCase("RedisRaftMemberSilent", "raft_peer_silence{peer=\"1\"}", 10, 10.1)]
     [TestCase("RedisRaftCertificateExpires", "tls_file_left_seconds{option=\"tls-cert-file\"}", 14 * 86400,
-        14 * 86400 - 1, "tls-cert-file of node1:6379 expires in 13d 23h")]
-    [TestCase("RedisRaftSnapshotOld", "raft_snapshot_age_seconds", 7 * 86400, 7 * 86400 + 3600,
-        "The newest snapshot of node1:6379 is 7d 1h old")]
-    [TestCase("RedisRaftBackupOld", "raft_backup_age_seconds", 2 * 86400, 2 * 86400 + 3600,
-        "The last backup of the cluster is 2d 1h old")]
-    [TestCase("RedisRaftMemoryFull", "redis_memory_bytes", 900, 1010,
-        "The data of node1:6379 takes 101 % of maxmemory. Above 100 % writes are refused")]
-    [TestCase("RedisRaftForeignClusters", "raft_foreign_clusters", 0, 1,
-        "node1:6379 has found nodes of another cluster: clients may reach either cluster")]
-    [TestCase("RedisRaftStateDiffers", "raft_state_differs", 0, 1, "node1:6379 has found that the nodes' data differs")]
-    [TestCase("RedisRaftNodeHeld", "raft_held_index", 0, 123456789,
-        "node1:6379 serves no data: it is held at entry 123456789 (command set, user app)")]
-    [TestCase("RedisRaftMemberTooSmall", "raft_small_members", 0, 1,
-        "The cluster accepts more data than 1 of its members can hold")]
-    [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1,
-        "node1:6379 and another node have different users or passwords for clients")]
-    [TestCase("RedisRaftFileDamaged", "raft_disk_damaged_files", 0, 1,
-        "node1:6379 has damaged files that it has not replaced: a restart may fail")]
-    [TestCase("RedisRaftDiskUnreliable", "raft_disk_damage_found", 0, 2,
-        "The disk of node1:6379 has damaged 2 files since the node started")]
-    [TestCase("RedisRaftArchiveLate", "raft_archive_overdue_seconds", 30, 31,
-        "The log archive of the cluster is 31 s overdue")]
-    [TestCase("RedisRaftArchiveGap", "raft_archive_recent_gap", 0, 1,
-        "The log archive of the cluster has a gap, in which no moment can be restored")]
-    [TestCase("RedisRaftRestoreUnfinished", "raft_restore_unfinished", 0, 1,
-        "The cluster refuses writes: a restore is unfinished")]
-    [TestCase("RedisRaftClusterTimeAhead", "raft_time_ahead_seconds", 0, 7200,
-        "The time of the cluster is 7200 s ahead of the clocks")]
-    [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
-    public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
+        14 * 86400 - 1)]
+    [TestCase("RedisRaftSnapshotOld", "raft_snapshot_age_seconds", 7 * 86400, 7 * 86400 + 3600)]
+    [TestCase("RedisRaftBackupOld", "raft_backup_age_seconds", 2 * 86400, 2 * 86400 + 3600)]
+    [TestCase("RedisRaftMemoryFull", "redis_memory_bytes", 900, 1010)]
+    [TestCase("RedisRaftForeignClusters", "raft_foreign_clusters", 0, 1)]
+    [TestCase("RedisRaftStateDiffers", "raft_state_differs", 0, 1)]
+    [TestCase("RedisRaftNodeHeld", "raft_held_index", 0, 123456789)]
+    [TestCase("RedisRaftMemberTooSmall", "raft_small_members", 0, 1)]
+    [TestCase("RedisRaftAccessDiffers", "raft_access_differs", 0, 1)]
+    [TestCase("RedisRaftFileDamaged", "raft_disk_damaged_files", 0, 1)]
+    [TestCase("RedisRaftDiskUnreliable", "raft_disk_damage_found", 0, 2)]
+    [TestCase("RedisRaftArchiveLate", "raft_archive_overdue_seconds", 30, 31)]
+    [TestCase("RedisRaftArchiveGap", "raft_archive_recent_gap", 0, 1)]
+    [TestCase("RedisRaftRestoreUnfinished", "raft_restore_unfinished", 0, 1)]
+    [TestCase("RedisRaftClusterTimeAhead", "raft_time_ahead_seconds", 0, 7200)]
+    [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5)]
+    public void ARule_FiresBeyondItsThreshold(string alert, string metric, double good, double bad)
     {
         string rule = Conditions.All.Single(one => one.Name == alert).Alert.Expression;
         foreach (double value in (double[])[good, bad])
@@ -126,9 +110,7 @@ internal sealed class ClusterReportTests
                 + "raft_backup_interval_seconds 86400\nredis_memory_limit_bytes 1000\nredis_memory_cannot_evict 1\n"
                 + $"tls_file_notice_seconds{{option=\"tls-cert-file\"}} {14 * 86400}\n"
                 + FormattableString.Invariant($"{metric} {shown:R}"));
-            Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0), "the rule");
-            Assert.That(With(alert, value).Warnings.Select(warning => (warning.Alert, warning.Summary)),
-                Is.EqualTo(value == bad ? [(alert, summary)] : Array.Empty<(string, string)>()));
+            Assert.That(Expression.Evaluate(rule, scrape), Has.Count.EqualTo(value == bad ? 1 : 0));
         }
     }
 
@@ -216,34 +198,6 @@ internal sealed class ClusterReportTests
         NodeReport received = JsonSerializer.Deserialize(sent, ReportJson.Default.NodeReport)!;
         Assert.That(received.Slow[0].Key, Is.EqualTo(hostile));
         Assert.That(JsonSerializer.Serialize(received, ReportJson.Default.NodeReport), Is.EqualTo(sent));
-    }
-
-    /// <summary>The first node's report with one metric changed.</summary>
-    private static ClusterReport With(string alert, double value)
-    {
-        NodeReport node = alert switch
-        {
-            "RedisRaftDiskFull" => Healthy with { DiskWanted = 7 * Gigabyte, DiskFree = (long)value },
-            "RedisRaftCertificateExpires" => Healthy with { Certificates = [new("tls-cert-file", value)] },
-            "RedisRaftSnapshotOld" => Healthy with { SnapshotAge = value, IsSnapshotOverdue = true },
-            "RedisRaftBackupOld" => Healthy with { BackupAge = value, BackupEvery = 86400 },
-            "RedisRaftMemoryFull" => Healthy with { Memory = (long)value, MemoryLimit = 1000 },
-            "RedisRaftForeignClusters" => Healthy with { ForeignClusters = (int)value },
-            "RedisRaftStateDiffers" => Healthy with { StateDiffers = value > 0 },
-            "RedisRaftNodeHeld" => Healthy with { Held = value > 0 ? new((long)value, "set", "app") : null },
-            "RedisRaftMemberTooSmall" => Healthy with { SmallMembers = (int)value },
-            "RedisRaftClusterTimeAhead" => Healthy with { ClusterTimeAhead = value },
-            "RedisRaftAccessDiffers" => Healthy with { AccessDiffers = value > 0 },
-            "RedisRaftFileDamaged" => Healthy with { DamagedFiles = (int)value },
-            "RedisRaftDiskUnreliable" => Healthy with { DamageFound = (long)value },
-            "RedisRaftArchiveLate" => Healthy with { ArchiveOverdue = value },
-            "RedisRaftArchiveGap" => Healthy with { HasArchiveGap = value > 0 },
-            "RedisRaftRestoreUnfinished" => Healthy with { IsRestoring = value > 0 },
-            _ => Healthy,
-        };
-        FollowerReport[] followers = alert == "RedisRaftMemberSilent" ? [new(1, 0, 0, value)] : [];
-        return Report(Member(1, node) with { ClockAhead = alert == "RedisRaftClockOff" ? value : 0 },
-            Member(2, Healthy with { Leads = true, Leader = 2, Followers = followers }), Member(3, Healthy));
     }
 
     private static ClusterReport Report(params MemberReport[] members) => ClusterReport.Of(1, "c", members, []);

@@ -68,7 +68,7 @@ internal sealed class TeardownDetector(NodeClient nodeClient)
             previous.TryGetValue(voter.Id, out long before) && current.GetValueOrDefault(voter.Id) > before);
     }
 
-    /// <summary>Returns -1 if the voter does not answer, or runs release 0.9.0 or earlier.</summary>
+    /// <summary>Returns -1 if the voter does not answer.</summary>
     private async Task<long> FetchAttemptsAsync(Member voter, CancellationToken cancellation)
     {
         try

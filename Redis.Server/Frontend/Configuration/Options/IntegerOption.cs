@@ -14,6 +14,9 @@ internal sealed class IntegerOption(string name, long initial, long min, long ma
     /// </summary>
     public Func<long, long>? Adjust { get; init; }
 
+    /// <summary>Says why a value within the range is refused, or returns null.</summary>
+    public Func<long, string?>? Check { get; init; }
+
     public override string Accepts => $"{Bound(min)}..{Bound(max)}{(unit.Length > 0 ? " " + unit : "")}";
 
     protected override string? Parse(IReadOnlyList<string> words, out long value)
@@ -29,6 +32,8 @@ internal sealed class IntegerOption(string name, long initial, long min, long ma
 
         if (value < min || value > max)
             return $"argument must be between {min} and {max} inclusive";
+        if (Check?.Invoke(value) is { } refusal)
+            return refusal;
         value = Adjust?.Invoke(value) ?? value;
         return null;
     }

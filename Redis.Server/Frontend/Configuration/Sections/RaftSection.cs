@@ -114,7 +114,12 @@ internal sealed class RaftSection(OptionTable table)
     private readonly IntegerOption _maxGroupVersion = table.Add(new IntegerOption(
         "raft.max-group-version", 0, 0, int.MaxValue, "", OptionFlags.NotInRedis | OptionFlags.OmittedIfDefault,
         "While this node leads, the group version does not rise above this, so that an upgrade can be rolled back. "
-            + "Set it on all nodes. 0: no limit."));
+            + $"Set it on all nodes, to {GroupVersion.OldestPeer} or more. 0: no limit.")
+    {
+        Check = static limit => limit is 0 or >= GroupVersion.OldestPeer ? null
+            : $"must be 0, or at least {GroupVersion.OldestPeer}. If the group is held at a lower version, lift the "
+                + "limit on all nodes while they run release 0.13.0, or stop all nodes and remove the option",
+    });
 
     /// <summary>The highest group version that this node proposes; null if there is no limit.</summary>
     public int? MaxGroupVersion => _maxGroupVersion.Value == 0 ? null : (int)_maxGroupVersion.Value;

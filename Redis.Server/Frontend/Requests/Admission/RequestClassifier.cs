@@ -85,9 +85,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private void StageUserChange(Command command, CommandArgs args, StagedToken token, bool isSetUser)
     {
         string? reason = node.Control.HasPeers ? node.UserEntries.CheckPeerLockout(args, node.Options) : null;
-        if (isSetUser && node.Hooks.Topology is { Groups.Count: > 1 })
-            reason ??= UserEntries.CheckSharedRules(args, node.Group.Version);
-
         if (reason is not null)
         {
             pipeline.Transactions.Refuse(command, AclText.Bytes($"-{reason}\r\n"));

@@ -186,9 +186,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         return hasExpiredKey && loop.ClusterTime < _leaderTime;
     }
 
-    /// <summary>False if a write of this client already waits for its entry, or the group is too old.</summary>
-    private bool CanConvertToWrite(RequestQueue queue) =>
-        !queue.HasProposal && _context.Version >= GroupVersion.ProposalIds;
+    /// <summary>False if a write of this client already waits for its entry.</summary>
+    private static bool CanConvertToWrite(RequestQueue queue) => !queue.HasProposal;
 
     /// <summary>
     /// Proposes an FCALL that was classified as a read, but whose function has since been replaced by one that may
@@ -217,7 +216,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         // The function may run a pop such as LPOP. Other nodes may then keep the reply, in case this node gets a
         // snapshot instead of the entry. HeaderOfPop tells them the client's RESP version for that reply.
-        byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(userHeader, _context.Version) : userHeader;
+        byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(userHeader) : userHeader;
         submitter.ProposeAgain(queue, [.. header ?? [], .. request]);
     }
 }

@@ -40,7 +40,7 @@ internal sealed class Responder
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
         _reply.CanBeDropped = true; // a reply that may not grow is discarded, and Finish disconnects its client
         _pushesAfterReply = CreateWriter(canBeDropped: false);
-        ReadRetries retries = new(proposer, new WriteBacks(_context, group), queue => Advance(queue, isInline: false));
+        ReadRetries retries = new(proposer, new WriteBacks(_context), queue => Advance(queue, isInline: false));
         _reads = new ReadRunner(loop, runner, meter, this, group, retries, submitter);
     }
 

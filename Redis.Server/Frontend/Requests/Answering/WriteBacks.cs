@@ -10,7 +10,7 @@ namespace Redis.Server.Frontend.Requests;
 /// Only the first read has run, so the needs of the others are predicted from their commands. A read whose need is
 /// missed, such as a script that calls PFCOUNT, stores nothing, like any read at a follower.
 /// </remarks>
-internal sealed class WriteBacks(CommandContext context, IGroupView group)
+internal sealed class WriteBacks(CommandContext context)
 {
     private readonly PayloadCommands _commands = new(context.Table);
 
@@ -35,7 +35,7 @@ internal sealed class WriteBacks(CommandContext context, IGroupView group)
                 continue;
 
             // As among writes, a transaction needs an entry of its own.
-            if (read.Command is { } command && IsCount(command) && group.AppliedVersion >= GroupVersion.Pipelines)
+            if (read.Command is { } command && IsCount(command))
                 counts.Add(read.Payload);
             else
                 entries.Add(read.Payload.ToArray());

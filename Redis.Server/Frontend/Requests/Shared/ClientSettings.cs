@@ -99,9 +99,9 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// Other nodes keep the reply to a pop, in case this node gets a snapshot instead of the entry
     /// (<see cref="PopReplies"/>). The marker tells them how to encode that reply.
     /// </remarks>
-    public byte[]? HeaderOfPop(byte[]? userHeader, int groupVersion)
+    public byte[]? HeaderOfPop(byte[]? userHeader)
     {
-        if (ProtocolVersion == 2 || groupVersion < GroupVersion.PopReplies)
+        if (ProtocolVersion == 2)
             return userHeader;
 
         byte[] header = _resp3Header;

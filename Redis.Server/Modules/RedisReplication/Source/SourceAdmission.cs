@@ -52,7 +52,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
             .Select(member => FetchMemoryAsync(member.Address))).ConfigureAwait(false);
 
         // The data must fit on a majority. That must include the leader, which loads a full sync before completing it.
-        long own = node.Capacity.HeapForImports;
+        long own = NodeHeap.OfProcess.Bytes;
         long memory = Math.Min(own, GroupMemory.MajorityOf([.. others, own]));
         return new SourceAdmission(node, HeapBudget.DataCapacity(memory));
 

@@ -281,11 +281,10 @@ internal sealed class Reshard
         long start = Platform.Timestamp;
         while (_groups[batch.From].Call(request) is { IsError: true } reply)
         {
-            bool lacksCommand = reply.Text == ShardGroupCommand.Unknown;
-            if (lacksCommand || Platform.ElapsedSince(start) > ConvergenceTimeout)
+            if (Platform.ElapsedSince(start) > ConvergenceTimeout)
             {
                 Report($"{Name(batch.From)} cannot send its stored replies, so a retry with a token may run twice "
-                    + $"until the slots are back: {(lacksCommand ? "it runs an earlier release" : reply.Text)}");
+                    + $"until the slots are back: {reply.Text}");
                 return false;
             }
 

@@ -151,11 +151,6 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         {
             RefuseExec([(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
-        else if (!conditions.IsEmpty && node.Group.Version < GroupVersion.Redis88)
-        {
-            RefuseExec(
-                "-ERR conditions can be used once all nodes of the cluster run a release that knows them: INFO raft shows their versions\r\n"u8);
-        }
         else if (OnceRules.RefusalOfExec(queue) is { } refusal)
         {
             // All nodes store the reply for an idempotency token, but a queued command's reply would differ between

@@ -375,7 +375,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         // If this node gets a snapshot instead of the entry, it takes a pop's reply from that snapshot. HeaderOfPop
         // tells the other nodes in which RESP version to write that reply.
         byte[]? user = UserPayload.WithoutPassword(queue.UserHeader);
-        byte[]? header = request.ReplyHoldsRemovedData ? queue.HeaderOfPop(user, _context.Version) : user;
+        byte[]? header = request.ReplyHoldsRemovedData ? queue.HeaderOfPop(user) : user;
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
         request.MarkProposed();
         queue.Blocking.ForgetProposed(request.Number);

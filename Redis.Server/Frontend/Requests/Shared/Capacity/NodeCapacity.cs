@@ -8,8 +8,7 @@ namespace Redis.Server.Frontend.Requests;
 /// <remarks>
 /// A write is judged up to three times. On arrival, the client's node may refuse it (IsOutOfMemoryFor). Right before it
 /// enters the log, the leader may refuse it or make it wait (Admission). Writes in flight may still add data, so
-/// <see cref="MemoryBudget"/> makes the final check of maxmemory when the entry is applied. A group whose version is
-/// below GroupVersion.MemoryBudget has no such final check.
+/// <see cref="MemoryBudget"/> makes the final check of maxmemory when the entry is applied.
 /// <para>Three limits apply to the size of the data.</para>
 /// <code>
 /// MaxMemory        above it, a cache evicts keys, and any other group refuses writes
@@ -67,20 +66,9 @@ internal sealed class NodeCapacity
     public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
 
     /// <summary>
-    /// Whether writes that need memory are refused before they enter the log. This covers what the final check cannot:
-    /// a full heap on this node, and IsOutOfMemory in a group too old to have that check. Thread-safe.
+    /// Whether writes that need memory are refused before they enter the log, because this node's heap is full.
     /// </summary>
-    public bool RefusesBeforeLog
-    {
-        get
-        {
-            if (!ChecksMemoryOnApply && IsOutOfMemory)
-                return true;
-
-            bool isHeapFull = UsedMemory > Heap.DataLimit;
-            return isHeapFull && !_context.Budget.EvictsForWrites;
-        }
-    }
+    public bool RefusesBeforeLog => UsedMemory > Heap.DataLimit && !_context.Budget.EvictsForWrites;
 
     /// <summary>Tracks the writes that the leader makes wait for eviction or for a snapshot.</summary>
     public DeferredWrites Deferred { get; }
@@ -91,12 +79,6 @@ internal sealed class NodeCapacity
     public HeapPressure Heap { get; } = new();
 
     /// <summary>
-    /// The heap size that limits imports from a Redis, a backup or another group. Below GroupVersion.LargerShares, it
-    /// is the smaller heap of the release to which this node may be rolled back. Thread-safe.
-    /// </summary>
-    public long HeapForImports => _options.Heap.EarlierBytesIn(_context.Version) ?? NodeHeap.OfProcess.Bytes;
-
-    /// <summary>
     /// Whether maxmemory-policy has keys to evict. Budget.EvictsForWrites is stricter: the group must also be recent
     /// enough to evict before a write, to make space for it. Thread-safe.
     /// </summary>
@@ -105,8 +87,6 @@ internal sealed class NodeCapacity
     /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>
         new(_options.Data.ScriptMaxInstructions, _options.Data.ScriptMaxMemory, RefusesBeforeLog);
-
-    private bool ChecksMemoryOnApply => _context.Version >= GroupVersion.MemoryBudget;
 
     /// <summary>
     /// The bytes that all clients together may queue in MULTI, given <see cref="WriteLimit"/> as the limit. A cache may
@@ -139,17 +119,17 @@ internal sealed class NodeCapacity
     /// Whether a client's next write may be refused because of the memory in use now. An earlier write, such as DEL,
     /// may still free some, so the decision is then left to the final check, if there is one. Network thread only.
     /// </summary>
-    public bool MayJudgeOnArrival(RequestQueue client) => !ChecksMemoryOnApply || !HasUnansweredWrite(client);
+    public bool MayJudgeOnArrival(RequestQueue client) => !HasUnansweredWrite(client);
 
     /// <summary>
     /// Whether this many imported bytes fit beside the present data, and beside the dataset that is being loaded
-    /// (copy), if any. The limit is on their total, and defaults to what HeapForImports can hold. Thread-safe.
+    /// (copy), if any. The limit is on their total, and defaults to what the heap can hold. Thread-safe.
     /// </summary>
     public bool HasMemoryFor(long bytes, IncomingCopy? copy = null, long? limit = null)
     {
         if (copy is { IsTooLarge: true })
             return false;
-        long capacity = limit ?? HeapBudget.DataCapacity(HeapForImports);
+        long capacity = limit ?? HeapBudget.DataCapacity(NodeHeap.OfProcess.Bytes);
         return bytes <= capacity - UsedMemory - (copy?.UsedMemory ?? 0);
     }
 

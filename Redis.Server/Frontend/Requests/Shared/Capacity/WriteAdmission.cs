@@ -33,16 +33,11 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
     /// </param>
     public bool TryReserve(long lastIndex, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
-        // Unlike isQueued, this is about the group: whether it supports the queue that forwards writes. That queue
-        // needs proposal ids, which entries may carry from OldestPeer on. A group is below that version only if it is
-        // new or has opened old data, until a leader raises it.
-        bool hasProposalQueue = context.Version >= GroupVersion.OldestPeer;
-        bool waitsForSlowDisk = hasProposalQueue && replica().Steps.Backlog.IsFull;
-        if (waitsForSlowDisk)
+        if (replica().Steps.Backlog.IsFull)
             return false;
 
         bool nodeEvicts = context.Budget.EvictsForWrites;
-        bool snapshotThrottles = capacity.Snapshot.IsActive && hasProposalQueue;
+        bool snapshotThrottles = capacity.Snapshot.IsActive;
         bool writesMayWait = nodeEvicts || snapshotThrottles || capacity.Deferred.IsDeferring;
         if (!writesMayWait)
             return true;

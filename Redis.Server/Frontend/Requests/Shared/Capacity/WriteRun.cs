@@ -12,16 +12,13 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
 {
     public ClientRequest this[int ordinal] => Queue[First.Number + ordinal];
 
-    /// <summary>
-    /// The longest run that begins with this write. Below GroupVersion.Pipelines, some member may be unable to decode a
-    /// shared entry, so every run has one write.
-    /// </summary>
-    public static WriteRun From(RequestQueue queue, ClientRequest first, int groupVersion)
+    /// <summary>The longest run that begins with this write.</summary>
+    public static WriteRun From(RequestQueue queue, ClientRequest first)
     {
         int count = 0;
         int length = PipelinePayload.HeaderSize;
         long limit = Math.Min(queue.LastStaged - first.Number + 1, PipelinePayload.MaxRequests);
-        if (limit > 1 && groupVersion >= GroupVersion.Pipelines && MayShareEntry(first.Command))
+        if (limit > 1 && MayShareEntry(first.Command))
         {
             while (count < limit)
             {
