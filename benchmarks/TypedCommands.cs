@@ -2,7 +2,6 @@ using System.Text.Json;
 using BenchmarkDotNet.Attributes;
 using Raft.Core;
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Benchmarks;
 
@@ -14,22 +13,18 @@ public class TypedCommands
     private readonly Add _command = new("key", new byte[64]);
     private readonly IStateMachine<long> _applying = new Sums();
     private readonly Sums _proposing = new();
-    private NodeMember _member = null!;
     private LogEntry _entry;
 
-    /// <summary>
-    /// The form of an entry depends on the protocol that a cluster has agreed on. The node is stopped afterwards,
-    /// because its timers allocate. In process, BenchmarkDotNet does not await a setup.
-    /// </summary>
     [GlobalSetup]
-    public void AgreeOnProtocol() => AgreeOnProtocolAsync().GetAwaiter().GetResult();
+    public void EncodeEntry() =>
+        _entry = new LogEntry(new EntryId(1, 1), EntryType.Application, 0, _proposing.Encode(_command));
 
     [Benchmark(Description = "encode", OperationsPerInvoke = Operations)]
     public long Encode()
     {
         long bytes = 0;
         for (int i = 0; i < Operations; i++)
-            bytes += _proposing.Encode(_command, _member).Length;
+            bytes += _proposing.Encode(_command).Length;
         return bytes;
     }
 
@@ -40,15 +35,6 @@ public class TypedCommands
         for (int i = 0; i < Operations; i++)
             sum = _applying.Apply(_entry);
         return sum;
-    }
-
-    private async Task AgreeOnProtocolAsync()
-    {
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            1, _ => _proposing, options => options with { DigestInterval = TimeSpan.Zero });
-        await _proposing.ProposeAsync(_command);
-        _member = cluster[0].Member;
-        _entry = new LogEntry(new EntryId(1, 1), EntryType.Application, 0, _proposing.Encode(_command, _member));
     }
 
     private sealed record Add(string Key, byte[] Payload);

@@ -9,35 +9,14 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Embedding;
 
 /// <summary>
-/// A counter that was compiled against an earlier release runs on today's assemblies without being compiled again,
-/// backups included. The release is built from the repository's history and kept for the next run.
+/// A counter of the previous release is upgraded to today's assemblies node by node and rolled back, backups included.
+/// The release is built from the repository's history and kept for the next run.
 /// </summary>
-/// <param name="release">The commit of that release.</param>
 /// <param name="kind">The counter's state machine.</param>
-/// <param name="refusal">What the release prints in an upgraded directory; null if it has today's protocol.</param>
 [Category("Long")]
-[TestFixture(Released.V020, "bytes", "Start the newer version", Category = "Nightly")]
-[TestFixture(Released.V030, "typed", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V030, "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V040, "typed", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V040, "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V050, "typed", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V050, "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V060, "typed", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V060, "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V070, "typed", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V070, "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture(Released.V080, "typed", null, Category = "Nightly")]
-[TestFixture(Released.V080, "dictionary", null, Category = "Nightly")]
-[TestFixture(Released.V090, "typed", null, Category = "Nightly")]
-[TestFixture(Released.V090, "dictionary", null, Category = "Nightly")]
-[TestFixture(Released.V0100, "typed", null, Category = "Nightly")]
-[TestFixture(Released.V0100, "dictionary", null, Category = "Nightly")]
-[TestFixture(Released.V0110, "typed", null, Category = "Nightly")]
-[TestFixture(Released.V0110, "dictionary", null, Category = "Nightly")]
-[TestFixture(Released.Previous, "typed", null)]
-[TestFixture(Released.Previous, "dictionary", null, Category = "Nightly")]
-public sealed class PackageUpgradeTests(string release, string kind, string? refusal)
+[TestFixture("typed")]
+[TestFixture("dictionary", Category = "Nightly")]
+public sealed class PackageUpgradeTests(string kind)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
     private const string TypedProgram = """
@@ -50,6 +29,7 @@ public sealed class PackageUpgradeTests(string release, string kind, string? ref
         RaftNodeOptions options = new()
         {
             Directory = $"node-{args[0].Split(':')[1]}", Address = args[0], Members = args, SnapshotInterval = 300,
+            AllowDowngrade = File.Exists("hold"),
         };
         if (File.Exists("restore"))
             await RaftNode.RestoreAsync(options, File.OpenRead("restore"));
@@ -95,14 +75,13 @@ public sealed class PackageUpgradeTests(string release, string kind, string? ref
         <Project Sdk="Microsoft.NET.Sdk">
           <PropertyGroup><OutputType>Exe</OutputType></PropertyGroup>
           <ItemGroup>
-            <Compile Include="../Raft.Core.Tests/Embedding/NetworkCounter.cs" Condition="!Exists('Program.cs')" />
             <ProjectReference Include="../Raft.Storage/Raft.Storage.csproj" />
           </ItemGroup>
         </Project>
         """;
 
     [Test]
-    public async Task ARollingUpgrade_CanBeRolledBack_UntilTheLastNodeIsUpgraded()
+    public async Task ARollingUpgrade_CanBeRolledBack_UntilTheLastNodeIsUpgradedWithoutAllowDowngrade()
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
@@ -116,43 +95,34 @@ public sealed class PackageUpgradeTests(string release, string kind, string? ref
 
         AddAtEachNode();
         AssertRestored(from: 0, by: current);
-        (int, string)[] restarts = [(0, current), (1, current), (0, old), (0, current), (2, current)];
-        foreach ((int node, string program) in restarts)
-        {
-            counter.Start(node, program);
-            AddAtEachNode();
-            if (program == old)
-                AssertRestored(from: 1, by: old); // while a rollback is possible, it includes the backups
-        }
+        Restart((0, current), (1, current), (0, old));
+        await File.WriteAllTextAsync(directory["hold"], "");
+        Restart((0, current), (1, current), (2, current));
+        AssertRestored(from: 1, by: old); // while a rollback is possible, it includes the backups
+        Restart((0, old), (1, old), (2, old));
+        File.Delete(directory["hold"]);
+        Restart((0, current), (1, current), (2, current));
 
         string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
         await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.NewestProtocol);
-        if (refusal is null)
-        {
-            AddAtEachNode();
-            AssertRestored(from: 2, by: old);
-            for (int node = 0; node < 3; node++)
-            {
-                counter.Start(node, old);
-                AddAtEachNode();
-            }
-
-            return;
-        }
-
         counter.Kill(2);
         (int exitCode, string output) = await RunAsync(directory.Path, "dotnet", old, addresses[2]);
         Assert.That(exitCode, Is.Not.Zero);
-        Assert.That(output, Does.Contain(refusal));
-        counter.Start(2, current);
-        AddAtEachNode();
+        Assert.That(output, Does.Contain("Start the newer release"));
+        Restart((2, current));
         AssertRestored(from: 2, by: current);
+
+        void Restart(params (int Node, string Program)[] restarts)
+        {
+            foreach ((int node, string program) in restarts)
+            {
+                counter.Start(node, program);
+                AddAtEachNode();
+            }
+        }
 
         void AssertRestored(int from, string by)
         {
-            if (kind == "bytes")
-                return; // that release's example takes no backups
-
             string target = Directory.CreateDirectory(directory[$"restored-{sum}"]).FullName;
             counter.Ask(from, $"{sum}.backup", $"{sum}");
             File.Move(directory[$"{sum}.backup"], Path.Combine(target, "restore"));
@@ -212,19 +182,18 @@ public sealed class PackageUpgradeTests(string release, string kind, string? ref
         return Path.Combine(directory, Path.GetFileName(program));
     }
 
-    private async Task<string> BuildPreviousAsync()
+    private static async Task<string> BuildPreviousAsync()
     {
         string source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(TypedProgram)))[..8];
-        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", $"{release}-counter-{source}");
+        string name = $"{Released.Previous}-counter-{source}";
+        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", name);
         string program = Path.Combine(directory, "built", "counter.dll");
         if (File.Exists(program))
             return program;
 
-        await GitHistory.ExtractAsync(release, directory);
+        await GitHistory.ExtractAsync(Released.Previous, directory);
         Directory.CreateDirectory(Path.Combine(directory, "counter"));
-        if (kind != "bytes")
-            await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
-
+        await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);
         await DotNetCli.RunInSourcesAsync(directory, "dotnet", "build", "counter", "-c", "Release", "-o", "built",
             "-p:RunAnalyzers=false");

@@ -151,7 +151,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         Timeout = Settings.Timeout,
         SnapshotInterval = Settings.SnapshotInterval,
         ScrubInterval = TimeSpan.FromSeconds(1),
-        MaxProtocol = Id == Settings.Nodes && !_isUpgraded ? Settings.Protocol : options.MaxProtocol,
+        AllowDowngrade = Id == Settings.Nodes && !_isUpgraded && Settings.AllowsDowngrade,
         TimeProvider = new LateTimers(options.TimeProvider, Settings.TimerDelay),
         Raft = options.Raft with
         {

@@ -234,8 +234,8 @@ internal sealed record NodeWorldSettings : WorldSettings
     /// <summary>Bytes of the log after which a snapshot is due.</summary>
     public int SnapshotInterval { get; init; } = 4000;
 
-    /// <summary>The protocol version that the last node offers.</summary>
-    public int Protocol { get; init; } = NodeCodec.NewestProtocol;
+    /// <summary>Whether the last node holds the cluster at the protocol of the previous release.</summary>
+    public bool AllowsDowngrade { get; init; }
 
     /// <summary>The longest delay of a few syncs, and of the thread pool.</summary>
     public TimeSpan SlowSync { get; init; } = Ms(20);
@@ -295,7 +295,7 @@ internal sealed record NodeWorldSettings : WorldSettings
             MaxUncommitted = random.Next(3) switch { 0 => 500, 1 => 6000, _ => 1_000_000 },
             HasLongOutage = random.Next(8) == 0,
             IdleHeartbeats = random.Next(4) == 0 ? 2 : 0,
-            Protocol = random.Next(4) == 0 ? NodeCodec.HeadersProtocol : NodeCodec.NewestProtocol,
+            AllowsDowngrade = random.Next(4) == 0,
             LinkDelay = Ms(random.Next(3) switch { 0 => 1, 1 => 10, _ => 0 }),
             HasLargeWrites = random.Next(3) == 0,
             ThreadLatency = Ms(random.Next(2) == 0 ? 0.1 : 2),

@@ -59,15 +59,6 @@ public sealed class StateComparisonTests
         Assert.That(comparison.Differing, Is.Empty);
     }
 
-    [Test]
-    public async Task WhileAMemberMayBeOfTheEarlierRelease_NothingIsCompared()
-    {
-        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
-            3, _ => new Sum(), options => options with { AllowDowngrade = options.Address == "node1:1" });
-
-        Assert.That((await cluster[0].CompareStatesAsync()).Index, Is.Zero);
-    }
-
     [TestCase(true, false, "differs from a replay")]
     [TestCase(false, true, "a restored state differs")]
     public async Task TheTestCluster_FailsAFaultyStateMachine(bool isRandom, bool forgets, string message)
@@ -116,7 +107,7 @@ public sealed class StateComparisonTests
     {
         TaskCompletionSource<ComputedDigest?> digest = new();
         RaftNodeOptions options = new() { Directory = "/data", Address = "n1:1" };
-        new StateMachineDigests<long>(new Sum(), () => "a replay", () => true, options, NullLogger.Instance)
+        new StateMachineDigests<long>(new Sum(), () => "a replay", options, NullLogger.Instance)
             .Compute(digest.SetResult);
 
         Assert.That(digest.Task is { IsCompleted: true, Result: null });

@@ -228,8 +228,7 @@ internal sealed class MemberFilesTests
 
     [Test]
     public void ARestoredCluster_HasALaterTermThanItsBackup_WhateverTheClockSays() =>
-        Assert.That(
-            RestoredTerms.After(1L << 60, new ManualTime(), NodeCodec.NewestProtocol), Is.GreaterThan(1L << 60));
+        Assert.That(RestoredTerms.After(1L << 60, new ManualTime()), Is.GreaterThan(1L << 60));
 
     private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);
 

@@ -19,7 +19,7 @@ public sealed class HostOptionsTests
     public void ConfigurationStrings_AreBoundToOptions()
     {
         RaftNodeOptions node = Read([.. Needed, "Members:1=b.example:7000", "Listen=0.0.0.0:7001", "Timeout=00:00:03",
-            "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "PassedOver:0=17", "SkippedEntries:0=9",
+            "ElectionTimeout=00:00:00.4", "SnapshotInterval=1000", "SkippedEntries:0=9", "SkippedEntries:1=17",
             "ClusterName=orders", "ReplaceSlowLeader=false",
             "AllowDowngrade=true", "ApplicationVersion=2"]);
         Assert.That(node.ApplicationVersion, Is.EqualTo(2));
@@ -56,6 +56,7 @@ public sealed class HostOptionsTests
     [TestCase("Timeout=-00:00:01", "Timeout")]
     [TestCase("ElectionTimeout=1", "00:00:10")]
     [TestCase("ApplicationVersion=-1", "ApplicationVersion")]
+    [TestCase("PassedOver:0=17", "SkippedEntries")]
     [TestCase("Listen=7000", "0.0.0.0:7000")]
     [TestCase("KeyFile=node.key", "CertificateFile")]
     public void InvalidValues_AreRefused(string setting, string message) => Assert.That(

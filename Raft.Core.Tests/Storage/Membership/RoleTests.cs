@@ -111,18 +111,6 @@ public sealed class RoleTests
         Assert.That(await cluster[Witness].Member.Replica.Snapshots.TakeAsync(keepsTail: false), Is.Null);
     }
 
-    [Test]
-    public async Task NoLearner_IsAdmitted_WhileADowngradeIsPossible()
-    {
-        await using RaftTestCluster<long> cluster =
-            await RaftTestCluster.StartAsync(
-                1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
-        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
-            new(MembershipChange.Join, "other:1", NodeCodec.NewestProtocol, Role: MemberRole.Learner));
-        Assert.That(answer.Text, Does.Contain("AllowDowngrade"));
-        Assert.That(cluster[0].Members, Has.Count.EqualTo(1));
-    }
-
     [TestCase(MemberRole.Learner, "")]
     [TestCase(MemberRole.Witness, "a:1 b:1")]
     public void OnlyAVoter_CanBeAnInitialMember(MemberRole role, string members)

@@ -125,16 +125,6 @@ internal sealed class SlowLeaderTests : IDisposable
     }
 
     [Test]
-    public void NoEcho_IsSent_WhileAMemberSpeaksAnEarlierProtocol()
-    {
-        Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
-            ? options with { MaxProtocol = NodeCodec.EchoesProtocol - 1 } : options);
-        _cluster.Limp(_cluster[1], "delay 100");
-
-        Assert.That((BytesBetweenFollowers(8000), Elections), Is.EqualTo((0, 0)));
-    }
-
-    [Test]
     public void AnIdleCluster_SendsNoEchoes()
     {
         Start();

@@ -113,21 +113,6 @@ public sealed class ApplicationVersionTests
     }
 
     [Test]
-    [LongInGate]
-    public async Task TheVersion_WaitsForTheProtocol([Values] bool allowsDowngrade)
-    {
-        await using RaftTestCluster<int> cluster = await StartAsync(3, offer: 2, options => options.Address != "node2:1"
-            ? options : allowsDowngrade ? options with { AllowDowngrade = true } : options with { MaxProtocol = 6 });
-        await _log.SeenAsync("version 2 waits until all members have run this release");
-        Assert.That(await _machines[0].ProposeAsync(0), Is.Zero);
-
-        await cluster.RestartAsync(
-            2, Create, options => options with { AllowDowngrade = false, MaxProtocol = NodeCodec.NewestProtocol });
-        await UntilActiveAsync(cluster, 2);
-        Assert.That(cluster[2].Member.Protocol.Required, Is.EqualTo(NodeCodec.NewestProtocol));
-    }
-
-    [Test]
     public async Task ABuildBelowTheVersion_DoesNotStart_AndChangesNoFile([Values] bool hasSnapshot)
     {
         using TemporaryDirectory directory = new();

@@ -21,47 +21,60 @@ public sealed class ClusterProtocolTests
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
         for (int node = 0; node < 3; node++)
         {
-            cluster[node].Member.Upgrades.UpdateProtocol();
-            Assert.That(cluster[node].Member.Protocol.Required, Is.EqualTo(NodeCodec.HeadersProtocol));
+            cluster[node].Member.UpdateProtocol();
+            Assert.That(cluster[node].Member.Protocol.Required, Is.EqualTo(NodeCodec.OldestProtocol));
         }
 
         await cluster.StopAsync(2);
-        Assert.That(MetadataFormat(cluster, 2), Is.EqualTo(1), "the previous release opens it");
+        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(8), "the previous release opens it");
         cluster.Options = current;
         await cluster.StartAsync(2);
         await TestCluster.UntilAsync(
             () => Enumerable.Range(0, 3)
                 .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
         await cluster.StopAsync(2);
-        Assert.That(MetadataFormat(cluster, 2), Is.EqualTo(2), "earlier releases refuse it");
+        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(9), "the previous release refuses it");
 
         cluster.Options = current with { AllowDowngrade = true };
         await cluster.StartAsync(2);
         Assert.That(await cluster[2].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2), "an upgrade is not undone");
         NodeAnswer answer =
-            await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 0));
+            await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 8));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
         Assert.That(answer.Text, Does.Contain($"requires protocol {NodeCodec.NewestProtocol}"));
     }
 
-    /// <summary>Release 0.1.0 would pass the headers of proposal ids and tokens to its state machine.</summary>
     [Test]
-    public async Task ANodeTwoReleasesBehind_GetsNoEntry_WhicheverSideDials()
+    public async Task ANodeBelowTheRequiredProtocol_GetsNoEntry_WhicheverSideDials()
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
-        RaftNodeOptions options = cluster.Options with { AllowDowngrade = true, LoggerFactory = log };
-        cluster.Options = options;
+        cluster.Options = cluster.Options with { LoggerFactory = log };
         await cluster.StartAsync(0, 1, 2);
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
+        await TestCluster.UntilAsync(
+            () => Enumerable.Range(0, 3)
+                .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
         await cluster.StopAsync(2);
+        using (ReplicaFiles files = OpenFiles(cluster, 2))
+            files.RequireProtocol(NodeCodec.OldestProtocol);
 
-        cluster.Options = options with { MaxProtocol = 0 };
+        cluster.Options = cluster.Options with { AllowDowngrade = true };
         await cluster.StartAsync(2);
-        await log.SeenAsync($"at {cluster.Addresses[2]}: it speaks protocol 0");
-        await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: it speaks protocol 0");
+        await log.SeenAsync($"at {cluster.Addresses[2]}: it speaks protocol 8");
+        await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: it speaks protocol 8");
         Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), default), Is.EqualTo(2));
         Assert.That(cluster[2].Status!.Cursors.Committed, Is.Zero);
+    }
+
+    [Test]
+    public async Task ANodeBeforeProtocol8_IsRefused_AlsoWhileADowngradeIsAllowed()
+    {
+        await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
+            1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
+        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, "other:1", 7));
+        Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
+        Assert.That(answer.Text, Does.Contain("requires protocol 8"));
     }
 
     [Test]
@@ -78,6 +91,12 @@ public sealed class ClusterProtocolTests
             Throws.InstanceOf<StorageException>().With.Message.Contains("Start the newer release"));
     }
 
-    private static int MetadataFormat(TestCluster cluster, int node) =>
-        File.ReadAllBytes(Path.Combine(cluster.DirectoryOf(node), MetadataFile.FileName))[8];
+    private static ReplicaFiles OpenFiles(TestCluster cluster, int node) =>
+        (cluster.Options with { Directory = cluster.DirectoryOf(node) }).OpenFiles();
+
+    private static int StoredProtocol(TestCluster cluster, int node)
+    {
+        using ReplicaFiles files = OpenFiles(cluster, node);
+        return files.Identity.RequiredProtocol;
+    }
 }

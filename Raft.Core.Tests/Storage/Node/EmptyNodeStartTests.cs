@@ -130,7 +130,7 @@ public sealed class EmptyNodeStartTests
 
         (string ClusterId, int NodeId) INodeHost.Identity => ("cluster", 2);
 
-        ProtocolRange INodeHost.Protocol => new(NodeCodec.NewestProtocol, NodeCodec.HeadersProtocol);
+        ProtocolRange INodeHost.Protocol => new(NodeCodec.NewestProtocol, NodeCodec.OldestProtocol);
 
         public void Dispose() => _reception.Dispose();
 
@@ -138,6 +138,9 @@ public sealed class EmptyNodeStartTests
 
         Task<NodeAnswer> INodeHost.HandleRequestAsync(MembershipFrame request)
         {
+            if (request == NodeMembershipProtocol.StateRequest)
+                return Task.FromResult(new NodeAnswer(NodeReply.State, $"run\n{BootstrapState.Member}\ncluster\n"));
+
             Questions++;
             return Task.FromResult(Answer);
         }

@@ -63,13 +63,6 @@ internal sealed class NodeFileTests
     }
 
     [Test]
-    public void ARestoreForTheEarliestProtocols_GetsATermThatYieldsNoVersions()
-    {
-        Assert.That(RestoredTerms.After(7, new ManualTime(), NodeCodec.TypedProtocol - 1), Is.EqualTo(7 + (1L << 30)));
-        Assert.That(RestoredTerms.After(7, new ManualTime(), NodeCodec.TypedProtocol), Is.GreaterThan(1L << 40));
-    }
-
-    [Test]
     public void RefusalsThatCannotBeWritten_WarnOnce_AndAreWrittenWithTheNext()
     {
         LoneMember node = new();

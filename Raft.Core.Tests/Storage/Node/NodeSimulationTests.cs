@@ -65,9 +65,8 @@ public sealed class NodeSimulationTests
     public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);
 
-    [TestCase(NodeCodec.FollowerCommitProtocol, 1)]
-    [TestCase(NodeCodec.EscapesProtocol, 2)]
-    public void AProposalAtAFollower_TakesOneRoundTripOnceAllAreUpgraded(int protocol, int roundTrips)
+    [Test]
+    public void AProposalAtAFollower_TakesOneRoundTrip()
     {
         const int RoundTrip = 60;
         using NodeWorld world = new(new NodeWorldSettings(2)
@@ -77,7 +76,6 @@ public sealed class NodeSimulationTests
             NetworkLatency = TimeSpan.Zero,
             SlowSync = TimeSpan.Zero,
             LinkDelay = TimeSpan.FromMilliseconds(RoundTrip / 2),
-            Protocol = protocol,
         });
         world.RunFor(3000);
         LatencyChecks latency = new(world);
@@ -86,7 +84,7 @@ public sealed class NodeSimulationTests
         foreach (CheckedNode reader in world.Nodes)
         {
             Assert.That(latency.AnswerTime([follower], follower.Clients.WriteShort),
-                Is.InRange(roundTrips * RoundTrip, (roundTrips * RoundTrip) + (RoundTrip / 4)));
+                Is.InRange(RoundTrip, RoundTrip + (RoundTrip / 4)));
             Assert.That(latency.AnswerTime([reader], reader.Clients.Read), Is.LessThanOrEqualTo(1.25 * RoundTrip));
         }
     }
@@ -126,7 +124,7 @@ public sealed class NodeSimulationTests
         foreach (int offset in (int[])[20, 4096 + 20])
         {
             Array.ForEach(world.Nodes, node => node.FlipBits(offset));
-            world.RunFor(4000);
+            world.RunFor(8000); // a segment that was being written needs a second pass
         }
 
         Array.ForEach(world.Nodes, node => node.Crash(CrashKind.Lost));

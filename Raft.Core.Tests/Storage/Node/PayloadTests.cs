@@ -55,20 +55,6 @@ public sealed class PayloadTests
     }
 
     [Test]
-    public async Task WithAMemberOfThePreviousRelease_OnlyTheTokenMarkerIsRefused()
-    {
-        await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
-            2, _ => new ScriptedMachine(), options => options with { AllowDowngrade = options.Address == "node1:1" });
-        byte[] likeAnId = [.. IdMarker, .. Filler, 7];
-        for (int node = 0; node < 2; node++)
-        {
-            Assert.That(await cluster[node].ProposeAsync(likeAnId), Is.EqualTo(likeAnId));
-            await Assert.ThrowsAsync<ArgumentException>(
-                () => cluster[node].ProposeAsync((byte[])[.. TokenMarker, .. Filler]));
-        }
-    }
-
-    [Test]
     public async Task Headers_DoNotCountAgainstTheSizeLimit()
     {
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(
@@ -99,17 +85,5 @@ public sealed class PayloadTests
         await Assert.CatchAsync<EndOfStreamException>(() => cluster[1].ProposeAsync(new byte[1]));
         for (int node = 0; node < 3; node++)
             Assert.That(await cluster[node].ProposeAsync("12"u8.ToArray()), Is.EqualTo(BitConverter.GetBytes(12L)));
-    }
-
-    [Test]
-    public void TheTokenMarker_IsNotAppendedWhileAMemberOfThePreviousReleaseIsDown()
-    {
-        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(3, _ => new ScriptedMachine(),
-            options => options with { AllowDowngrade = options.Address == options.Members[2] });
-        cluster[3].Stop();
-        cluster.RunFor(100);
-
-        Assert.That(() => cluster[1].Propose([.. TokenMarker, .. Filler]), Throws.TypeOf<RaftUnavailableException>());
-        Assert.That(cluster[1].Propose(Filler), Is.EqualTo(Filler));
     }
 }

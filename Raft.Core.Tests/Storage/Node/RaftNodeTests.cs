@@ -149,7 +149,7 @@ public sealed class RaftNodeTests
             Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains($"entry {failure?.Index}:"));
 
         await cluster.StopAsync(0);
-        cluster.Options = cluster.Options with { PassedOver = [failure!.Index] };
+        cluster.Options = cluster.Options with { SkippedEntries = [failure!.Index] };
         await cluster.StartAsync(0);
         Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, -1)), Is.EqualTo(long.MaxValue - 1));
     }

@@ -9,19 +9,18 @@ namespace Raft.Core.Tests.Storage.Node;
 /// <summary>When a leader appends an application version, and the forms in which versions travel.</summary>
 public sealed class VersionCoordinatorTests
 {
-    [TestCase(3, 3, 3, 7, ExpectedResult = 3)]
-    [TestCase(3, 2, 4, 7, ExpectedResult = 2)]
-    [TestCase(2, 3, 3, 7, ExpectedResult = 2)]
-    [TestCase(0, 3, 3, 7, ExpectedResult = 0)]
-    [TestCase(3, 3, 0, 7, ExpectedResult = 0)]
-    [TestCase(3, 3, null, 7, ExpectedResult = 0)]
-    [TestCase(3, 3, 3, 6, ExpectedResult = 0)]
-    public int TheLowestOffer_IsNext(int own, int? second, int? third, int protocol)
+    [TestCase(3, 3, 3, ExpectedResult = 3)]
+    [TestCase(3, 2, 4, ExpectedResult = 2)]
+    [TestCase(2, 3, 3, ExpectedResult = 2)]
+    [TestCase(0, 3, 3, ExpectedResult = 0)]
+    [TestCase(3, 3, 0, ExpectedResult = 0)]
+    [TestCase(3, 3, null, ExpectedResult = 0)]
+    public int TheLowestOffer_IsNext(int own, int? second, int? third)
     {
         LoneMember lone = new();
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, own, id => id == 2 ? second : third);
-        return lone.Replica.Read(server => versions.ChooseOrPostpone(server, protocol), -1);
+        return lone.Replica.Read(server => versions.ChooseOrPostpone(server), -1);
     }
 
     [Test]
@@ -31,8 +30,7 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
         lone.Replica.Step(server => versions.OnProposed(server, 2));
-        Assert.That(
-            lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1), Is.Zero);
+        Assert.That(lone.Replica.Read(server => versions.ChooseOrPostpone(server), -1), Is.Zero);
         Assert.That(lone.Replica.Read(versions.RequiredToJoin, -1), Is.EqualTo(2));
     }
 
@@ -49,8 +47,7 @@ public sealed class VersionCoordinatorTests
 
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
         Assert.That(lone.Replica.State.Role, Is.EqualTo(RaftRole.Leader));
-        Assert.That(
-            lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1), Is.Zero);
+        Assert.That(lone.Replica.Read(server => versions.ChooseOrPostpone(server), -1), Is.Zero);
     }
 
     [TestCase(2, 2, 2, ExpectedResult = 2)]
@@ -70,9 +67,9 @@ public sealed class VersionCoordinatorTests
         });
         Assert.That(
             lone.Replica.Read(
-                server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol, isNewCluster: true), -1),
+                server => versions.ChooseOrPostpone(server, isNewCluster: true), -1),
             Is.EqualTo(2));
-        return lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1);
+        return lone.Replica.Read(server => versions.ChooseOrPostpone(server), -1);
     }
 
     [Test]
@@ -82,7 +79,7 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, id => id == 2 ? 2 : third);
         versions.Reports.Own = default;
-        lone.Replica.Step(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol));
+        lone.Replica.Step(server => versions.ChooseOrPostpone(server));
         Assert.That(versions.DefersCalls, Is.EqualTo(third == 2));
     }
 
@@ -91,8 +88,7 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports =
-            new(lone.Options with { ApplicationVersion = offer }, lone, _ => NodeCodec.NewestProtocol);
+        VersionReports reports = new(lone.Options with { ApplicationVersion = offer }, lone);
         reports.Own = new VersionReport(3, 1, 2);
         lone.Sent.Clear();
         lone.Replica.Step(reports.Send);
@@ -139,9 +135,7 @@ public sealed class VersionCoordinatorTests
         lone.Replica.Step(server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
         lone.WinElection();
 
-        Assert.That(
-            lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1),
-            Is.EqualTo(2));
+        Assert.That(lone.Replica.Read(server => versions.ChooseOrPostpone(server), -1), Is.EqualTo(2));
     }
 
     [Test]
@@ -149,7 +143,7 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports = new(lone.Options with { ApplicationVersion = 1 }, lone, _ => NodeCodec.NewestProtocol);
+        VersionReports reports = new(lone.Options with { ApplicationVersion = 1 }, lone);
         lone.Replica.Step(reports.Send);
         lone.Sent.Clear();
         for (int oldest = 0; oldest <= 1; oldest++)
@@ -166,21 +160,12 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports = new(lone.Options, lone, _ => NodeCodec.NewestProtocol);
+        VersionReports reports = new(lone.Options, lone);
         VersionRetirement retirement = new(lone.Replica, new(lone.Options, _ => { }, NullLogger.Instance), reports);
         lone.Replica.Step(_ => retirement.Request(3));
         lone.Replica.Step(_ => retirement.Request(2));
 
         Assert.That((reports.Own.RetiresBefore, retirement.NeedsSnapshot), Is.EqualTo((3, false)));
-    }
-
-    [TestCase(0, ExpectedResult = false)]
-    [TestCase(NodeCodec.ReportsProtocol - 1, ExpectedResult = true)]
-    [TestCase(NodeCodec.ReportsProtocol, ExpectedResult = false)]
-    public bool AnEarlierRelease_IsRecognizedOnlyWhileItIsConnected(int protocol)
-    {
-        LoneMember lone = new();
-        return new VersionReports(lone.Options, lone, _ => protocol).IsEarlierRelease(2);
     }
 
     [Test]
@@ -191,7 +176,7 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         using LogLines log = new();
         RaftNodeOptions options = lone.Options with { ApplicationVersion = 2, OldestApplicationVersion = 2 };
-        VersionReports reports = new(options, lone, _ => NodeCodec.NewestProtocol) { Own = new VersionReport(2, 0, 0) };
+        VersionReports reports = new(options, lone) { Own = new VersionReport(2, 0, 0) };
         VersionState state = new(options, _ => { }, NullLogger.Instance);
         VersionCoordinator versions =
             new(options, state, id => awaitsReplay ? 2 : reports.Of(id).ReadyVersion, reports, log);
@@ -199,8 +184,8 @@ public sealed class VersionCoordinatorTests
 
         for (int member = 2; member <= 3; member++)
         {
-            lone.Replica.Step(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol));
-            lone.Replica.Step(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol));
+            lone.Replica.Step(server => versions.ChooseOrPostpone(server));
+            lone.Replica.Step(server => versions.ChooseOrPostpone(server));
             Assert.That(log.Lines, Has.One.Contains($"node {member}"));
             Assert.That(versions.Obstacle, Does.Contain($"node {member}"));
             lone.Replica.Step(_ => reports.Receive(member, reports.Own));
@@ -210,8 +195,7 @@ public sealed class VersionCoordinatorTests
     private static VersionCoordinator Coordinator(LoneMember lone, int own, Func<int, int?> offerOf)
     {
         RaftNodeOptions options = lone.Options with { ApplicationVersion = own };
-        VersionReports reports =
-            new(options, lone, _ => NodeCodec.NewestProtocol) { Own = new VersionReport(own, 0, 0) };
+        VersionReports reports = new(options, lone) { Own = new VersionReport(own, 0, 0) };
         lone.Replica.Step(_ =>
         {
             for (int member = 2; member <= 3; member++)

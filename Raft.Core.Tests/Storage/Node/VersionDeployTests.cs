@@ -97,26 +97,6 @@ internal sealed class VersionDeployTests
     }
 
     [Test]
-    public void AMemberOfThePreviousRelease_CountsByItsOffer_AndHoldsUpARetirement()
-    {
-        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Till(), options =>
-            options with { ApplicationVersion = 1, MaxProtocol = NodeCodec.ApplicationVersionsProtocol });
-        cluster[1].Propose(1);
-        Deploy(cluster[1], offer: 2);
-        Deploy(cluster[2], offer: 2);
-        cluster[3].Stop();
-        cluster[3].ConfigureNode =
-            options => options with { ApplicationVersion = 2, MaxProtocol = NodeCodec.ApplicationVersionsProtocol };
-        cluster[3].Start();
-        cluster.RunFor(cluster.Settings.ElectionTimeout * 3);
-        cluster[1].Call(node => node.HandOverToAsync(node.NodeId));
-        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
-
-        Assert.That(() => cluster[1].Call(node => node.RetireVersionsBeforeAsync(2)),
-            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains($"Node {cluster[3].Node.NodeId} has not"));
-    }
-
-    [Test]
     public void AfterARetirement_ANewNodeWithoutTheBranch_GetsTheSameState([Values] bool bySnapshots)
     {
         using SimulatedNodes<long> cluster = StartInVersion2();
@@ -217,8 +197,9 @@ internal sealed class VersionDeployTests
     [Test]
     public void ALeaderWithoutTheCodeOfTheActiveVersion_TakesNoCommand()
     {
-        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Till(Build.WithoutBranch), options =>
-            options with { ApplicationVersion = 2, OldestApplicationVersion = 2, AllowDowngrade = true });
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Till(Build.WithoutBranch), options =>
+            options.Address == options.Members[2] ? options
+            : options with { ApplicationVersion = 2, OldestApplicationVersion = 2 });
 
         Assert.That(cluster[1].Read(() => 0), Is.Zero);
         Assert.That(() => cluster[1].Propose(1),
@@ -349,21 +330,6 @@ internal sealed class VersionDeployTests
         long last = node.OpenFiles!.Log!.Last.Index;
         node.Call(one => one.RetireVersionsBeforeAsync(2));
         Assert.That(node.OpenFiles.Log.Base.Index, isDamaged ? Is.EqualTo(last) : Is.LessThan(last));
-    }
-
-    [Test]
-    public void ARestartedNode_AwaitsNoListedAddressBeforeItChoosesTheFormOfCommands()
-    {
-        using SimulatedNodes<long> cluster =
-            SimulatedNodes.Start(3, _ => new Till(), options => options with { AllowDowngrade = true });
-        cluster[3].Stop();
-        cluster.AddNode(); // it is listed in Members from now on, but never starts
-        Deploy(cluster[2], offer: 0);
-        Deploy(cluster[1], offer: 0);
-        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.AllowImagesOrBeginWait()));
-
-        cluster.RunFor(2000);
-        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.AllowImagesOrBeginWait()), Is.False);
     }
 
     /// <summary>Starts a cluster in version 1, in which all nodes have applied one payment.</summary>

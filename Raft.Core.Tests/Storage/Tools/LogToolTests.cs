@@ -12,13 +12,13 @@ internal sealed class LogToolTests
     {
         using TemporaryDirectory temporary = Log();
         StringWriter shown = new();
-        Assert.That(LogTool.Show(temporary["log.0000000001"], shown), Is.True);
+        Assert.That(Show(temporary["log.0000000001"], shown), Is.True);
         Assert.That(shown.ToString(),
             Does.Contain("cluster    c").And.Contain("Start").And.Contain("Application").And.Contain("Truncate")
                 .And.Contain("end"));
 
         StringWriter verified = new();
-        Assert.That(LogTool.Verify(temporary.Path, verified), Is.True);
+        LogTool.Verify(temporary.Path, "log", verified, owner: null);
         Assert.That(verified.ToString(), Does.Contain("last entry 1:2").And.Contain("sound"));
     }
 
@@ -31,10 +31,9 @@ internal sealed class LogToolTests
         content[SegmentFile.HeaderSize + 70] ^= 1;
         File.WriteAllBytes(file, content);
 
-        StringWriter output = new();
-        Assert.That(LogTool.Verify(temporary.Path, output), Is.False);
-        Assert.That(output.ToString(), Does.Contain(file).And.Contain("offset 4164"));
-        Assert.That(LogTool.Show(file, TextWriter.Null), Is.True);
+        Assert.That(() => LogTool.Verify(temporary.Path, "log", TextWriter.Null, owner: null),
+            Throws.InstanceOf<StorageException>().With.Message.Contains(file).And.Message.Contains("offset 4164"));
+        Assert.That(Show(file, TextWriter.Null), Is.True);
         Assert.That(File.ReadAllBytes(file), Is.EqualTo(content));
     }
 
@@ -43,11 +42,9 @@ internal sealed class LogToolTests
     {
         using TemporaryDirectory temporary = new();
         File.WriteAllText(temporary["x"], "not a log");
-        Assert.That(LogTool.Show(temporary["x"], TextWriter.Null), Is.False);
-        Assert.That(LogTool.Show(temporary["none"], TextWriter.Null), Is.False);
-        StringWriter output = new();
-        Assert.That(LogTool.Verify(temporary.Path, output), Is.False);
-        Assert.That(output.ToString(), Does.Contain("no log"));
+        Assert.That(Show(temporary["x"], TextWriter.Null), Is.False);
+        Assert.That(Show(temporary["none"], TextWriter.Null), Is.False);
+        Assert.That(LogTool.LogsIn(temporary.Path), Is.Empty);
     }
 
     [TestCase("dump.rdb.1798762117")]
@@ -63,7 +60,7 @@ internal sealed class LogToolTests
         File.Copy(temporary[File.Exists(temporary[original]) ? original : "dump.rdb"], temporary[name]);
 
         Assert.That(LogTool.LogsIn(temporary.Path), Is.EqualTo(["log"]));
-        Assert.That(LogTool.Verify(temporary.Path, TextWriter.Null));
+        Assert.That(() => LogTool.Verify(temporary.Path, "log", TextWriter.Null, owner: null), Throws.Nothing);
     }
 
     [Test]
@@ -77,6 +74,8 @@ internal sealed class LogToolTests
         Assert.That(LogTool.SegmentsIn(temporary.Path),
             Is.SupersetOf(["log.0000000001", "log.0000000007", "other.0000000003"]));
     }
+
+    private static bool Show(string file, TextWriter output) => LogTool.Show(file, output, _ => "", isSearch: false);
 
     private static TemporaryDirectory Log()
     {

@@ -131,22 +131,14 @@ public sealed class ContentTests
     }
 
     [Test]
-    public void BesideRelease050_ValuesKeepItsForms()
-    {
-        Assert.That(WriteForOlder(Access.Full),
-            Is.EqualTo("""[{"$static":"Full","$value":[{"Rights":"ReadWrite","Fallback":{"$static":"Guest"}}]}]"""));
-        Assert.That(Of(typeof(Access)).Read(Encoding.UTF8.GetBytes(WriteForOlder(Access.Full))),
-            Is.SameAs(Access.Full));
-        Assert.That(
-            Of(typeof(FSharpSet<int>)).Read(Encoding.UTF8.GetBytes(WriteForOlder(new FSharpSet<int>([])))), Is.Empty);
-        Assert.That(() => WriteForOlder(new FSharpSet<int>([1])), Throws.TypeOf<SerializationException>());
+    public void AStaticInstanceOfRelease050_IsRead() => Assert.That(
+        Of(typeof(Access))
+            .Read("""[{"$static":"Full","$value":[{"Rights":"ReadWrite","Fallback":{"$static":"Guest"}}]}]"""u8),
+        Is.SameAs(Access.Full));
 
-        static string WriteForOlder<T>(T value) => Encoding.UTF8.GetString(
-            new ImageFormat(Of(typeof(T), ImagePurpose.Value).Catalog, typeof(T), () => null!)
-            {
-                HasOlderReaders = () => true,
-            }.ToBytes(value));
-    }
+    [Test]
+    public void AnFSharpSetOfRelease050_IsReadAsEmpty() =>
+        Assert.That(Of(typeof(FSharpSet<int>)).Read("""[{"serializedData":null}]"""u8), Is.Empty);
 
     private sealed record Game(Rnd Dice);
 

@@ -360,18 +360,6 @@ public sealed class ImageTests
     }
 
     [Test]
-    public void AProgramCompiledForAnEarlierRelease_GetsJsonInObjectMembers()
-    {
-        Type type = typeof(Holder<object>);
-        ImageFormat earlier = new(Of(type, ImagePurpose.Value).Catalog, type, () => new LogLines())
-        {
-            HasUntypedObjects = true,
-        };
-        object? read = Of(type).Read(earlier.ToBytes(new Holder<object>(new Money(3))));
-        Assert.That(((JsonElement)((Holder<object>)read!).Item).GetRawText(), Is.EqualTo("""{"Cents":3}"""));
-    }
-
-    [Test]
     public void ACopy_SharesOnlyWhatCannotChange()
     {
         ImageFormat format = Of(typeof(object), ImagePurpose.Copy);

@@ -9,7 +9,6 @@ using NUnit.Framework.Constraints;
 using Raft.Storage;
 using Raft.Storage.Node;
 using Raft.Storage.Testing;
-using Raft.Storage.Typed;
 using static Raft.Core.Tests.Storage.Typed.Shapes;
 using Counter = Raft.Core.Tests.Harness.TypedMachine<int, int, int>;
 
@@ -54,20 +53,12 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task AValueWithPrivateChildren_WaitsForTheUpgrade([Values(3, 4, 5)] int protocol)
+    public async Task AValueWithPrivateChildren_ArrivesWhole()
     {
-        _options = _options with { MaxProtocol = protocol };
         RaftDictionary<Tree> map = new();
-        await using RaftNode<long> node = await StartUpgradedAsync(map);
+        await using RaftNode<long> node = await StartAsync(map);
         Tree tree = new();
-        await map.SetAsync("k", tree);
         tree.Grow();
-        if (protocol < NodeCodec.ImagesProtocol)
-        {
-            Assert.That(() => map.SetAsync("k", tree), Refused("Tree._children"));
-            return;
-        }
-
         await map.SetAsync("k", tree);
         Assert.That(RawGraph.FindDifference(tree, (await map.GetAsync("k"))!.Value), Is.Null);
     }
@@ -82,9 +73,8 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task ATimer_FiresExactlyOrReportsItsLoss([Values] bool allowsDowngrade)
+    public async Task ATimer_FiresWithItsExactCommand()
     {
-        _options = _options with { AllowDowngrade = allowsDowngrade };
         PrivateSetter reminder = new();
         reminder.Add(100);
         TypedMachine<List<long>, PrivateSetter, int> machine = new([], (self, command) =>
@@ -95,59 +85,7 @@ public sealed class TypedSafetyTests
         await using RaftNode<int> node = await StartAsync(machine);
         await machine.ProposeAsync(new());
         await TestCluster.UntilAsync(() => machine.Current.Count == 3);
-        Assert.That(machine.Current.Skip(1), Is.All.EqualTo(allowsDowngrade ? 0 : 100), "as older members fire it");
-        Assert.That(Log.Lines.Any(line => line.Contains("PrivateSetter.Sum")), Is.EqualTo(allowsDowngrade));
-    }
-
-    [Test]
-    public async Task DuringAnUpgrade_ASnapshotIsExactOrWaitsButABackupIsWritten()
-    {
-        _options = _options with { MaxProtocol = NodeCodec.TypedProtocol };
-        TypedMachine<Aliased, int, int> machine = new(new(), (self, number) =>
-        {
-            self.Current.Add(number);
-            return number;
-        });
-        await using RaftNode<int> node = await StartUpgradedAsync(machine);
-        Assert.That(machine.Save(), Is.EqualTo("\u0001\0\0\0\0{\"Items\":[{\"Balance\":0}]}"u8.ToArray()));
-        await machine.ProposeAsync(1);
-        Assert.That(await node.Member.Replica.Snapshots.TakeAsync(keepsTail: false), Does.Contain("Aliased.Items"));
-        using MemoryStream backup = new();
-        await node.BackupAsync(backup);
-
-        _options = _options with { Disk = new MemoryDisk(), MaxProtocol = NodeCodec.NewestProtocol };
-        await RaftNode.RestoreAsync(_options, backup);
-        TypedMachine<Aliased, int, int> restored = new(new(), (_, _) => 0);
-        await using RaftNode<int> other = await StartAsync(restored);
-        Assert.That(await restored.ReadAsync(state => state.Items[0] == state.Items[1]));
-    }
-
-    [Test]
-    public async Task WithAnOlderMemberDown_ACommandIsWrittenOrRefusedAtOnce([Values(2, 4)] int protocol)
-    {
-        TypedMachine<int, Tree, int>[] machines = new TypedMachine<int, Tree, int>[3];
-        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
-            3, node => machines[node] = new(0, (self, _) => ++self.Current),
-            options => options.Address == options.Members[2] ? options with { MaxProtocol = protocol } : options);
-        await TestCluster.UntilAsync(() => !cluster[0].Member.Upgrades.AllowImagesOrBeginWait());
-        await cluster.StopAsync(2);
-        Tree grown = new();
-        grown.Grow();
-        Assert.That(machines[0].ProposeAsync(grown).Exception?.InnerException, Is.InstanceOf<SerializationException>());
-        Assert.That(await machines[0].ProposeAsync(new Tree(), Guid.NewGuid()), Is.EqualTo(1));
-    }
-
-    [Test]
-    public async Task AnImageThatWasQueuedBeforeAnOlderMemberAppeared_IsConvertedOrRefused()
-    {
-        _options = _options with { MaxProtocol = NodeCodec.TypedProtocol };
-        TypedMachine<int, Figure, int> machine = new(0, (self, _) => ++self.Current);
-        await using RaftNode<int> node = await StartUpgradedAsync(machine);
-        byte[] circle = Images.Of(typeof(Figure)).ToBytes(new Circle(1), [TypedEntry.ImageCommand]);
-        Assert.That(() => node.ProposeAsync(circle), Refused("all members are upgraded"));
-        IAsyncEnumerable<AppliedEntry<int>> watch = node.Watch();
-        Assert.That(await node.ProposeAsync("\u0005[{}]"u8.ToArray(), Guid.NewGuid(), default), Is.EqualTo(1));
-        Assert.That((await watch.FirstAsync()).Entry.Payload.ToArray(), Is.EqualTo("\u0003{}"u8.ToArray()));
+        Assert.That(machine.Current.Skip(1), Is.All.EqualTo(100));
     }
 
     [Test]
@@ -159,14 +97,12 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task AMixedCluster_TakesOnlyCommandsThatRelease030Reads()
+    public async Task AnEntryOfRelease030_IsReadAsThatReleaseDid()
     {
-        _options = _options with { MaxProtocol = NodeCodec.EscapesProtocol };
         TypedMachine<int, GetOnlySet, int> machine = new(0, (_, command) => command.Items.Count);
         await using RaftNode<int> node = await StartAsync(machine);
-        Assert.That(await machine.ProposeAsync(new GetOnlySet()), Is.Zero);
-        Assert.That(() => machine.ProposeAsync(new GetOnlySet { Items = { 1 } }), Refused("all members are upgraded"));
-        Assert.That(await node.ProposeAsync("\u0001{\"Items\":[1]}"u8.ToArray()), Is.Zero, "as 0.3.0 applies it");
+        Assert.That(await node.ProposeAsync("\u0001{\"Items\":[1]}"u8.ToArray()), Is.Zero);
+        Assert.That(await node.ProposeAsync("\u0003{\"Items\":[1]}"u8.ToArray()), Is.EqualTo(1), "of 0.4.0");
     }
 
     [Test]
@@ -222,7 +158,7 @@ public sealed class TypedSafetyTests
     public async Task AResultThatCannotBeStored_FailsOnlyTheRetry()
     {
         TypedMachine<int, int, object> machine = new(0, (self, _) => new Unstorable($"{++self.Current}"));
-        await using RaftNode<object> node = await StartUpgradedAsync(machine);
+        await using RaftNode<object> node = await StartAsync(machine);
         Guid token = Guid.NewGuid();
         Assert.That(await machine.ProposeAsync(0, token), Has.Message.EqualTo("1"));
         Assert.That(() => machine.ProposeAsync(0, token), Refused("was applied earlier"));
@@ -344,29 +280,13 @@ public sealed class TypedSafetyTests
     }
 
     [Test]
-    public async Task UntypedValuesAndComparers_ArriveExactlyOrDuringAnUpgradeAsBefore([Values] bool allowsDowngrade)
+    public async Task UntypedValuesAndComparers_ArriveExactly()
     {
-        _options = _options with { AllowDowngrade = allowsDowngrade };
         TypedMachine<int, Boxed, string> machine = new(
             0, (_, command) => $"{Shapes.Join(command.Items.Values)} {command.Items.ContainsKey("A")}");
         await using RaftNode<string> node = await StartAsync(machine);
         Boxed boxed = new() { Items = new(StringComparer.OrdinalIgnoreCase) { ["a"] = 1, ["b"] = new { X = 2 } } };
-        for (int i = 0; i < 2; i++)
-        {
-            Assert.That(await machine.ProposeAsync(boxed),
-                Is.EqualTo(allowsDowngrade ? """1,{"X":2} False""" : "1,{ X = 2 } True"));
-        }
-
-        Assert.That(Log.Lines, Has.Exactly(allowsDowngrade ? 1 : 0).Match("Boxed.Items.*arrives without"));
-    }
-
-    [Test]
-    public async Task AllowDowngrade_AppliesBeforeTheClusterHasFormed()
-    {
-        _options = _options with { AllowDowngrade = true, Members = ["node:1", "node:2"] };
-        TypedMachine<int, (string, int), int> machine = new(0, (_, _) => 0);
-        await using RaftNode<int> node = await StartAsync(machine);
-        Assert.That(() => machine.ProposeAsync(("a", 1)), Refused("AllowDowngrade"));
+        Assert.That(await machine.ProposeAsync(boxed), Is.EqualTo("1,{ X = 2 } True"));
     }
 
     [Test]
@@ -443,7 +363,6 @@ public sealed class TypedSafetyTests
             options => options with { DigestInterval = TimeSpan.Zero }); // the nodes end with different histories
         int leader = await cluster.LeaderAsync();
         int survivor = (leader + 1) % 3;
-        await TestCluster.UntilAsync(() => cluster[survivor].Member.Protocol.Required == NodeCodec.NewestProtocol);
         cluster.Isolate(survivor);
         long lost = await maps[leader].SetAsync("k", 1);
         await cluster[survivor].RecoverAloneAsync();
@@ -541,13 +460,6 @@ public sealed class TypedSafetyTests
 
     private Task<RaftNode<T>> StartAsync<T>(IStateMachine<T> machine, RaftNodeOptions? options = null) =>
         RaftNode.StartAsync((options ?? _options) with { Transport = new MemoryNetwork().At("node:1") }, machine);
-
-    private async Task<RaftNode<T>> StartUpgradedAsync<T>(IStateMachine<T> machine)
-    {
-        RaftNode<T> node = await StartAsync(machine);
-        await TestCluster.UntilAsync(() => node.Member.Protocol.Required == _options.MaxProtocol);
-        return node;
-    }
 
     private async Task<RaftEntryFailedException> FailureAsync<T>(IStateMachine<T> machine)
     {

@@ -19,10 +19,6 @@ public static class LogTool
 
     private static readonly PosixDisk Disk = new();
 
-    /// <summary>Prints the header and every record of one segment, and the offset at which the records end.</summary>
-    /// <returns>Whether the header could be read.</returns>
-    public static bool Show(string file, TextWriter output) => Show(file, output, static _ => "", isSearch: false);
-
     /// <summary>Prints a segment file with a description of each entry.</summary>
     /// <param name="file">A segment of the log.</param>
     /// <param name="output">Receives the human-readable listing.</param>
@@ -45,31 +41,6 @@ public static class LogTool
             output.WriteLine();
             output.WriteLine($"{"offset",10} {"kind",-13} {"term",8} {"index",12} {"bytes",10}  time");
             ShowRecords(opened, new RecordReader(opened, header.Sequence, header.Salt), output, describe, isSearch);
-            return true;
-        }
-        catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException)
-        {
-            output.WriteLine(e.Message);
-            return false;
-        }
-    }
-
-    /// <summary>Checks all logs in a directory as recovery at startup would.</summary>
-    /// <returns>Whether they are intact. The snapshot and the metadata are not checked.</returns>
-    public static bool Verify(string directory, TextWriter output)
-    {
-        try
-        {
-            string[] logs = LogsIn(directory);
-            if (logs.Length == 0)
-            {
-                output.WriteLine($"There is no log in '{directory}'.");
-                return false;
-            }
-
-            foreach (string log in logs)
-                Verify(directory, log, output, owner: null);
-
             return true;
         }
         catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException)

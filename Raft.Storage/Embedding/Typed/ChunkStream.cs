@@ -49,20 +49,6 @@ internal sealed class ChunkStream(long limit = long.MaxValue) : StreamBase
         }
     }
 
-    /// <summary>The first position at which the contents differ; null if they are equal.</summary>
-    public long? FindMismatch(ChunkStream other)
-    {
-        int chunks = Math.Min(_chunks.Count, other._chunks.Count);
-        for (int index = 0; index < chunks; index++)
-        {
-            int common = _chunks[index].AsSpan().CommonPrefixLength(other._chunks[index]);
-            if (common < ChunkSize)
-                return ((long)index * ChunkSize) + common;
-        }
-
-        return _length == other._length ? null : Math.Min(_length, other._length);
-    }
-
     /// <summary>Returns the next bytes, at most to the end of their chunk, and moves the position past them.</summary>
     private Span<byte> Advance(int count)
     {

@@ -27,7 +27,7 @@ internal sealed class TypedDigests<TState, TCommand>(
     /// Only digests of the same version are compared. Releases of the library differ in how they digest JSON, so the
     /// number of their method is mixed into the top byte.
     /// </summary>
-    public long CombineWithLibraryVersion(long programVersion) => programVersion ^ ((long)states.DigestProtocol << 56);
+    public long CombineWithLibraryVersion(long programVersion) => programVersion ^ ((long)states.DigestVersion << 56);
 
     /// <summary>Leaves the serialization to the returned function, so the state may have any size.</summary>
     public Action<Stream> CaptureImmutable(TState state) => digest =>

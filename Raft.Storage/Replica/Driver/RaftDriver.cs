@@ -171,13 +171,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Copies a payload and prepends the proposal id header that <see cref="Forwarding"/> needs.</summary>
     public byte[] WithHeader(ReadOnlySpan<byte> payload) => _header.Wrap(Forwarding.Session, payload);
 
-    /// <summary>Records that another member waits for the commit of an entry.</summary>
-    public void AwaitCommit(int node, EntryId entry)
-    {
-        Affinity.Require(ThreadRole.Consensus);
-        _forwardedProposalHandler.AwaitCommit(node, entry);
-    }
-
     public void Await(EntryId entry, in TWaiter waiter)
     {
         Affinity.Require(ThreadRole.Consensus);

@@ -66,8 +66,8 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
 
     /// <summary>
     /// Whether the leader first removes an unresponsive member at the joining node's address. That member is the node's
-    /// former identity, from before it lost its data. A joining RaftNode of release 0.2.0 relies on the leader for this
-    /// removal. All other joining nodes remove their former identity themselves, once they are voters.
+    /// former identity, from before it lost its data. Otherwise the joining node removes its former identity itself,
+    /// once it is a voter.
     /// </summary>
     internal bool EvictsFormerMember { get; init; }
 

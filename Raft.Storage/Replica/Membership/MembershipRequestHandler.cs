@@ -153,8 +153,7 @@ internal sealed class MembershipRequestHandler(
     /// </summary>
     private void Join(MembershipRequest request, Action<MembershipReply> reply)
     {
-        // A node that has lost its disk joins again from its old address. Only a RaftNode of release 0.2.0 relies on
-        // the leader to remove its former id.
+        // A node that has lost its disk joins again from its old address.
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
             return;
 

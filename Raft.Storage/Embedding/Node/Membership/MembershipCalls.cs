@@ -132,7 +132,7 @@ internal sealed class MembershipCalls<TResult>(
         string obstacle = isNotActiveYet
             ? $"Version {node.ActiveVersion} is still active; the leader logs what the next one waits for."
             : $"Node {oldest.Member} has not reported its snapshot. It may still be writing it, have failed to, "
-                + "be down, or run an earlier release of Raft.Storage.";
+                + "or be down.";
         throw new RaftUnavailableException($"The versions before {version} are not retired yet. {obstacle}");
     }
 

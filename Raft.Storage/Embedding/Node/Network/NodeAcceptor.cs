@@ -59,14 +59,14 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
                 return;
             }
 
-            // A peer has a main connection, and may open extra ones (lanes) for large frames. If the cluster
-            // requires a minimum protocol version, check it on the main connection.
-            if (peer.Lane == PeerLane.Main && host.Protocol is { Required: > 0 } protocol)
+            // A peer has a main connection, and may open extra ones (lanes) for large frames. Its protocol
+            // version is checked on the main connection.
+            if (peer.Lane == PeerLane.Main)
             {
                 // The first frame after the greeting shows the peer's version. No Raft message is handled before
                 // this check.
                 byte[] first = await connection.PeekFrameAsync(limit.Token).ConfigureAwait(false);
-                if (protocol.GetRefusalReason(NodeCodec.ProtocolOf(first)) is { } refusal)
+                if (host.Protocol.GetRefusalReason(NodeCodec.ProtocolOf(first)) is { } refusal)
                 {
                     WarnOnce($"node {peer.From}", refusal);
                     return;

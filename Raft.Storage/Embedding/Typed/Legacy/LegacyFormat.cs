@@ -7,8 +7,8 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// The JSON of release 0.4.0, which includes that of 0.3.0. The code in this folder is frozen: it infers from names and
-/// types what is data, and old snapshots and logs must be read with the same inferences. What it writes during an
-/// upgrade is used only after <see cref="ImageFormat.FindDifference"/> has found it complete.
+/// types what is data, and old snapshots and logs must be read with the same inferences. It still writes the timers
+/// that old entries set, and the test cluster's digest.
 /// </summary>
 /// <remarks>
 /// There are three ways to serialize, each of which extends the one before:

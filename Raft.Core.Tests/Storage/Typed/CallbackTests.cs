@@ -8,25 +8,15 @@ using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage.Node;
 using Raft.Storage.Typed;
+using static Raft.Core.Tests.Storage.Typed.Images;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
-/// <summary>
-/// Callbacks, constructors and digests in programs that were compiled for 0.5.0, for 0.6.0, and for this release.
-/// </summary>
-public sealed class CompiledReleaseTests
+/// <summary>The callbacks and constructors that reading and writing an image run, and digests of graphs.</summary>
+public sealed class CallbackTests
 {
-    [TestCase(5, 40)]
-    [TestCase(6, 80)]
-    public void ACallbackAttribute_RunsAsInTheReleaseOfTheProgram(int minor, int total) =>
-        Assert.That(Reread<Totaled, Totaled>(new(40), 5, minor).Total, Is.EqualTo(total));
-
     [Test]
-    public void AProgramOf050_OpensItsSnapshot_ThoughItsCallbackWouldThrow() =>
-        Assert.That(Reread<Indexed, Indexed>(new("ann"), 5, 5).Count, Is.EqualTo(1));
-
-    [Test]
-    public void ARecompiledProgram_RefusesACallbackThatAddsToStoredValues()
+    public void ACallbackThatAddsToStoredValues_IsRefused()
     {
         Basket basket = new();
         basket.Items.Add(new Item(basket));
@@ -36,49 +26,34 @@ public sealed class CompiledReleaseTests
         AssertRefused(new Deferred(), "Deferred changes");
         AssertRefused(basket, "Item changes");
 
-        static void AssertRefused<T>(T value, string fault) => Assert.That(() => Reread<T, T>(value, 5, 7),
+        static void AssertRefused<T>(T value, string fault) => Assert.That(() => Reread<T, T>(value),
             Throws.TypeOf<SerializationException>().With.Message.Match($"{fault}.*JsonIgnore"));
     }
 
     [Test]
-    public void ARecompiledProgram_StoresNoValueThatItsCallbackWouldChange() => Assert.That(
-        () => Format(typeof(Totaled), 7).ToBytes(new Totaled(40)), Throws.TypeOf<SerializationException>());
+    public void AValueThatItsCallbackWouldChange_IsNotStored() => Assert.That(
+        () => Of(typeof(Totaled)).ToBytes(new Totaled(40)), Throws.TypeOf<SerializationException>());
 
     [Test]
-    public void ARecompiledProgram_KeepsCallbacksThatDoNoHarm()
+    public void CallbacksThatDoNoHarm_AreRun()
     {
-        Assert.That(Reread<Rebuilt, Rebuilt>(new(), 6, 7).Positions.Keys, Is.EqualTo((string[])["a", "b"]));
-        Assert.That(Reread<Packed, Packed>(new() { Number = 7 }, 6, 7).Number, Is.EqualTo(7));
-        Assert.That(Reread<Untotaled, Totaled>(new([40]), 6, 7).Total, Is.EqualTo(40), "it fills a new member");
-        Assert.That(Reread<Migrated, Migrated>(new(), 6, 7).Loads, Is.Positive, "the interface may change anything");
+        Assert.That(Reread<Rebuilt, Rebuilt>(new()).Positions.Keys, Is.EqualTo((string[])["a", "b"]));
+        Assert.That(Reread<Packed, Packed>(new() { Number = 7 }).Number, Is.EqualTo(7));
+        Assert.That(Reread<Untotaled, Totaled>(new([40])).Total, Is.EqualTo(40), "it fills a new member");
+        Assert.That(Reread<Migrated, Migrated>(new()).Loads, Is.Positive, "the interface may change anything");
     }
-
-    [TestCase(5, false)]
-    [TestCase(6, true)]
-    public void AWriter_RunsAConstructorOnlyIfTheReleaseOfTheProgramDid(int minor, bool runs)
-    {
-        Traced value = new(2);
-        AppContext.SetData(nameof(Traced), null);
-        Reread<Traced, Traced>(value, minor, minor);
-        Assert.That(AppContext.GetData(nameof(Traced)) is not null, Is.EqualTo(runs));
-    }
-
-    /// <summary>That writer cannot tell a collection that the program has replaced from the initializer's.</summary>
-    [Test]
-    public void ACollectionThatAProgramOf050Replaced_KeepsItsComparerOnceItIsRecompiled() =>
-        Assert.That(Reread<Names, Names>(new() { All = ["a"] }, 5, 7).All.Add("A"), Is.True);
 
     [Test]
     [NonParallelizable]
-    public void AConstructorThatAsserts_EndsNoProcess([Values(5, 6, 7)] int minor)
+    public void AConstructorThatAsserts_EndsNoProcess()
     {
         using CountingListener listener = new();
         Trace.Listeners.Insert(0, listener);
         try
         {
-            Assert.That(Reread<Asserting, Asserting>(new(2), minor, minor).Count, Is.EqualTo(2));
+            Assert.That(Reread<Asserting, Asserting>(new(2)).Count, Is.EqualTo(2));
             Guarded sold = new(2) { Count = 0 };
-            Assert.That(Reread<Guarded, Guarded>(sold, minor, minor).Gate, Is.Not.Null);
+            Assert.That(Reread<Guarded, Guarded>(sold).Gate, Is.Not.Null);
             Assert.That(listener.Failures, Is.Zero);
         }
         finally
@@ -88,15 +63,15 @@ public sealed class CompiledReleaseTests
     }
 
     [Test]
-    public void AConstructorThatFailsFastOrRecurses_EndsNoProcess([Values(5, 6, 7)] int minor)
+    public void AConstructorThatFailsFastOrRecurses_EndsNoProcess()
     {
-        Assert.That(Reread<Failing, Failing>(new(2), minor, minor).Count, Is.EqualTo(2));
-        Assert.That(Reread<Chain, Chain>(new(2), minor, minor).Next, Is.Not.Null);
-        Assert.That(Reread<Factorial, Factorial>(new(3), minor, minor).Value, Is.EqualTo(6));
+        Assert.That(Reread<Failing, Failing>(new(2)).Count, Is.EqualTo(2));
+        Assert.That(Reread<Chain, Chain>(new(2)).Next, Is.Not.Null);
+        Assert.That(Reread<Factorial, Factorial>(new(3)).Value, Is.EqualTo(6));
     }
 
     [Test]
-    public void AnEmptyNewCollection_StopsNoOlderBuild([Values(5, 6, 7)] int minor)
+    public void AnEmptyNewCollection_StopsNoOlderBuild()
     {
         Assert.That(ReadByOlder(new Validated("a")), Is.EqualTo("a"));
         Assert.That(ReadByOlder(new Supplied("a", [], [], [], [], [], new List<int>().AsReadOnly())), Is.EqualTo("a"));
@@ -107,38 +82,34 @@ public sealed class CompiledReleaseTests
 
         string ReadByOlder<T>(params T[] values)
         {
-            string image = Encoding.UTF8.GetString(Format(typeof(T[]), minor).ToBytes(values));
+            string image = Encoding.UTF8.GetString(Of(typeof(T[])).ToBytes(values));
             byte[] renamed = Encoding.UTF8.GetBytes(image.Replace(typeof(T).Name, nameof(Plain)));
-            return ((Plain[])Format(typeof(Plain[]), minor).Read(renamed)!)[0].Id;
+            return ((Plain[])Of(typeof(Plain[])).Read(renamed)!)[0].Id;
         }
     }
 
-    [TestCase(5, true)]
-    [TestCase(6, false)]
-    public void ADigest_CoversAPrivateCacheOnlyIfTheReleaseOfTheProgramDid(int minor, bool isEqual)
+    [Test]
+    public void ADigest_CoversAPrivateCache()
     {
         Cached read = new();
         _ = read.Total;
-        Assert.That(Digest(read, minor) == Digest(new Cached(), minor), Is.EqualTo(isEqual));
+        Assert.That(Digest(read), Is.Not.EqualTo(Digest(new Cached())));
     }
 
     /// <summary>The same program may run on both releases of the library during an upgrade.</summary>
-    [TestCase(4, 6)]
-    [TestCase(5, 7)]
-    [TestCase(6, 6)]
-    public void OnlyDigestsThatDifferFromThoseOf060_HaveAnotherVersion(int minor, int protocol) =>
-        Assert.That(Codec(0, minor).DigestProtocol, Is.EqualTo(protocol));
+    [Test]
+    public void Digests_HaveTheVersionOfThePreviousRelease() => Assert.That(Codec(0).DigestVersion, Is.EqualTo(6));
 
     [Test]
-    public void AStateWithManyCycles_HasADigest_ThatSeesEveryObject([Values(6, 7)] int minor)
+    public void AStateWithManyCycles_HasADigest_ThatSeesEveryObject()
     {
-        UInt128? digest = Digest(Link(), minor);
+        UInt128? digest = Digest(Link());
         Assert.That(digest, Is.Not.Null);
-        Assert.That(Digest(Images.Restore(Link()), minor), Is.EqualTo(digest));
-        Assert.That(Digest(Link(users => users.Reverse()), minor), Is.EqualTo(digest));
-        Assert.That(Digest(Link(users => users[7].Friends[0].Score++), minor), Is.Not.EqualTo(digest));
-        Assert.That(Digest(Link(users => users[7].Friends[0] = users[20]), minor), Is.Not.EqualTo(digest));
-        Assert.That(Digest(Link(users => users[7].Friends.RemoveAt(0)), minor), Is.Not.EqualTo(digest));
+        Assert.That(Digest(Restore(Link())), Is.EqualTo(digest));
+        Assert.That(Digest(Link(users => users.Reverse())), Is.EqualTo(digest));
+        Assert.That(Digest(Link(users => users[7].Friends[0].Score++)), Is.Not.EqualTo(digest));
+        Assert.That(Digest(Link(users => users[7].Friends[0] = users[20])), Is.Not.EqualTo(digest));
+        Assert.That(Digest(Link(users => users[7].Friends.RemoveAt(0))), Is.Not.EqualTo(digest));
 
         static List<User> Link(Action<List<User>>? change = null)
         {
@@ -152,31 +123,19 @@ public sealed class CompiledReleaseTests
     [Test]
     public void ALongChain_HasADigest_ThatSeesItsEnd()
     {
-        Assert.That(Digest(Link(0), 7), Is.Not.Null.And.EqualTo(Digest(Images.Restore(Link(0)), 7)));
-        Assert.That(Digest(Link(1), 7), Is.Not.EqualTo(Digest(Link(0), 7)));
+        Assert.That(Digest(Link(0)), Is.Not.Null.And.EqualTo(Digest(Restore(Link(0)))));
+        Assert.That(Digest(Link(1)), Is.Not.EqualTo(Digest(Link(0))));
 
         static User Link(int score) => Enumerable.Range(1, 1000)
             .Aggregate(new User(0) { Score = score }, (next, id) => new User(id) { Friends = { next } });
     }
 
-    private static JsonRaftSerializer Json(int minor) =>
-        new(JsonSerializerOptions.Default) { ActsAsCompiledFor = new Version(0, minor, 0, 0) };
+    private static StateCodec<T> Codec<T>(T state) => new(
+        new JsonRaftSerializer(JsonSerializerOptions.Default), typeof(CallbackTests), () => state,
+        () => NullLogger.Instance);
 
-    private static ImageFormat Format(Type type, int minor) => new(
-        Json(minor).Describe(type, typeof(CompiledReleaseTests), ImagePurpose.State), type, () => NullLogger.Instance);
-
-    private static TNew Reread<TOld, TNew>(TOld value, int writer, int reader)
-    {
-        using MemoryStream image = new();
-        Format(typeof(TOld), writer).Write(image, value);
-        return (TNew)Format(typeof(TNew), reader).Read(image.ToArray())!;
-    }
-
-    private static StateCodec<T> Codec<T>(T state, int minor) => new(
-        Json(minor), typeof(CompiledReleaseTests), () => state, () => NullLogger.Instance, () => false);
-
-    private static UInt128? Digest<T>(T state, int minor) =>
-        Codec(state, minor).TryCaptureDigest(state, 1 << 20) is { } write ? StateMachineDigests<int>.Hash(write) : null;
+    private static UInt128? Digest<T>(T state) =>
+        Codec(state).TryCaptureDigest(state, 1 << 20) is { } write ? StateMachineDigests<int>.Hash(write) : null;
 
     private sealed class CountingListener : DefaultTraceListener
     {
@@ -268,22 +227,6 @@ public sealed class CompiledReleaseTests
         public int Loads { get; private set; }
 
         public void OnDeserialized() => Loads++;
-    }
-
-    private sealed class Traced
-    {
-        public Traced(int count)
-        {
-            AppContext.SetData(nameof(Traced), "constructed");
-            Counts = [count];
-        }
-
-        public List<int> Counts { get; }
-    }
-
-    private sealed class Names
-    {
-        public HashSet<string> All { get; init; } = new(StringComparer.OrdinalIgnoreCase);
     }
 
     private sealed class Asserting

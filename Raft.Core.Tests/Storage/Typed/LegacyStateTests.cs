@@ -1,115 +1,77 @@
 using System.Diagnostics;
 using System.Runtime.Serialization;
 using System.Text;
-using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
 using System.Threading.Channels;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>States that were written for releases 0.3.0 and 0.4.0, and their snapshots from other builds.</summary>
-public sealed class EarlierProgramTests
+public sealed class LegacyStateTests
 {
     private const string Snapshot = """{"Name":"bank","#balances":{"ann":5},"#_count":2}""";
 
     [Test]
     public void UnmarkedToolsOfTheProcess_AreLeftOut() => Assert.That(
-        Restart(new WithTools { Count = 3 }, isEarlier: false).Show(), Is.EqualTo("3 True False True True"));
+        Restart(new WithTools { Count = 3 }).Show(), Is.EqualTo("3 True False True True"));
 
     [Test]
-    public void WhatRelease040LeftOut_IsRefusedOnlyOnceTheProgramIsCompiledAgain()
-    {
-        Assert.That(Restart(new WithChannel { Count = 3 }, isEarlier: true).Show(), Is.EqualTo("3 True 1"));
-        Assert.That(() => Restart(new WithChannel(), isEarlier: false),
-            Throws.InstanceOf<SerializationException>().With.Message.Contains("JsonIgnore"));
-    }
+    public void AChannel_IsRefused() => Assert.That(() => Restart(new WithChannel()),
+        Throws.InstanceOf<SerializationException>().With.Message.Contains("JsonIgnore"));
 
     [Test]
-    [Category("Threads")]
-    public async Task APrivateMemberThatCannotBeStored_IsLeftOutWithAWarning([Values(3, 4)] int minor)
-    {
-        using LogLines log = new();
-        JsonRaftSerializer json = new(JsonSerializerOptions.Default) { ActsAsCompiledFor = new(0, minor, 0, 0) };
-        TypedMachine<WithClient, int, int> machine = null!;
-        await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
-            1, _ => machine = new(new(), (self, number) => self.Current.Add(number), json),
-            options => options with { LoggerFactory = log });
-        await machine.ProposeAsync(3);
-        await cluster[0].BackupAsync(Stream.Null);
-        await cluster[0].TakeSnapshotAsync();
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
-
-        Assert.That(await machine.ReadAsync(state => state.Show()), Is.EqualTo("3 00:00:07 0 True"));
-        Assert.That(log.Lines, Has.Some.Match("WithClient._http, WithClient._byHost.* cannot be stored"));
-        Assert.That(() => Start(new WithClient(), isEarlier: false),
-            Throws.InstanceOf<SerializationException>().With.Message.Match("_http.*JsonIgnore"));
-    }
+    public void APrivateMemberThatCannotBeStored_IsRefused() => Assert.That(() => Start(new WithClient()),
+        Throws.InstanceOf<SerializationException>().With.Message.Match("_http.*JsonIgnore"));
 
     [Test]
-    public void DataThatItsReleaseKeptOrRefused_IsNeverLeftOut()
+    public void DataThatCannotBeStored_IsNeverLeftOut()
     {
-        Assert.That(Start(new WithReferences(), isEarlier: true, minor: 3).Save(), Is.Not.Empty);
-        Assert.That(() => Start(new WithReferences(), isEarlier: true, minor: 4),
+        Assert.That(() => Start(new WithReferences()),
             Throws.InstanceOf<SerializationException>().With.Message.Contains("_seen"));
-        Assert.That(() => Start(new WithSetter(), isEarlier: true, minor: 3),
+        Assert.That(() => Start(new WithSetter()),
             Throws.InstanceOf<SerializationException>().With.Message.Contains("Link"));
-        Assert.That(() => Start(new WithParameter(new()), isEarlier: true, minor: 3),
+        Assert.That(() => Start(new WithParameter(new())),
             Throws.InstanceOf<SerializationException>().With.Message.Contains("Link"));
     }
 
     [Test]
-    public void AFieldThatThisBuildLacks_StopsTheRestore() => Assert.That(() => Read<Renamed>(isEarlier: false),
+    public void AFieldThatThisBuildLacks_StopsTheRestore() => Assert.That(() => Read<Renamed>(),
         Throws.InstanceOf<SerializationException>().With.Message.Match("#balances.*JsonPropertyName"));
 
     [Test]
-    public void AProgramThatWasNotCompiledAgain_StillIgnoresIt() =>
-        Assert.That(Read<Renamed>(isEarlier: true).Name, Is.EqualTo("bank"));
-
-    [Test]
-    public void SuchAProgram_AlsoIgnoresItInAnImage() => Assert.That(
-        Restore<Renamed>([2, 0, 0, 0, 0, .. """[{"Fax":5,"Name":"bank"}]"""u8], isEarlier: true).Name,
-        Is.EqualTo("bank"));
-
-    [Test]
     public void AnUnknownMemberWithoutData_IsIgnored() => Assert.That(
-        Restore<Renamed>([1, 0, 0, 0, 0, .. """{"Fax":null,"Tags":[],"Name":"bank"}"""u8], isEarlier: false).Name,
+        Restore<Renamed>([1, 0, 0, 0, 0, .. """{"Fax":null,"Tags":[],"Name":"bank"}"""u8]).Name,
         Is.EqualTo("bank"));
 
     [Test]
     public void ADeclaredRenaming_KeepsTheData() =>
-        Assert.That(Read<Declared>(isEarlier: false).Show(), Is.EqualTo("bank 5 2"));
+        Assert.That(Read<Declared>().Show(), Is.EqualTo("bank 5 2"));
 
     [Test]
     public void ADeclaredRemoval_KeepsTheOtherFields() =>
-        Assert.That(Read<Removed>(isEarlier: false).Show(), Is.EqualTo(" 2"));
+        Assert.That(Read<Removed>().Show(), Is.EqualTo(" 2"));
 
-    private static T Read<T>(bool isEarlier)
-        where T : new() => Restore<T>([1, 0, 0, 0, 0, .. Encoding.UTF8.GetBytes(Snapshot)], isEarlier);
+    private static T Read<T>()
+        where T : new() => Restore<T>([1, 0, 0, 0, 0, .. Encoding.UTF8.GetBytes(Snapshot)]);
 
-    private static T Restart<T>(T state, bool isEarlier)
-        where T : new() => Restore<T>(Start(state, isEarlier).Save(), isEarlier);
+    private static T Restart<T>(T state)
+        where T : new() => Restore<T>(Start(state).Save());
 
-    private static T Restore<T>(byte[] snapshot, bool isEarlier)
+    private static T Restore<T>(byte[] snapshot)
         where T : new()
     {
-        TypedMachine<T, int, int> machine = Start(new T(), isEarlier);
+        TypedMachine<T, int, int> machine = Start(new T());
         ((IStateMachine<int>)machine).Restore(new MemoryStream(snapshot));
         return machine.Current;
     }
 
-    private static TypedMachine<T, int, int> Start<T>(T state, bool isEarlier, int minor = 4)
+    private static TypedMachine<T, int, int> Start<T>(T state)
     {
-        JsonRaftSerializer json = new(JsonSerializerOptions.Default)
-        {
-            ActsAsCompiledFor = isEarlier ? new Version(0, minor, 0, 0) : null,
-        };
-        TypedMachine<T, int, int> machine = new(state, (_, _) => 0, json);
+        TypedMachine<T, int, int> machine = new(state, (_, _) => 0);
         ((INodeBound<int>)machine).Reset();
         ((INodeBound<int>)machine).CheckInitialState();
         return machine;
