@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -12,7 +11,6 @@ namespace Raft.Storage;
 #endif
 
 /// <summary>CRC-32C (Castagnoli), as in iSCSI, hardware-accelerated where the processor supports it.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 #if RAFT_CORE
 internal static class Crc32C
 #else

@@ -1,13 +1,9 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Queries about members and configurations.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class MemberExtensions
+internal static class MemberExtensions
 {
     /// <summary>Whether a node was once a member, and no longer is.</summary>
     public static bool HasRemoved(this ClusterConfiguration members, int nodeId) =>

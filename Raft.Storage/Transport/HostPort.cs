@@ -1,14 +1,10 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Parses and compares addresses of the form host:port. An IPv6 host may be in brackets.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class HostPort
+internal static class HostPort
 {
     /// <summary>Splits an address; false if it is malformed.</summary>
     public static bool TryParse(string text, out string host, out int port)

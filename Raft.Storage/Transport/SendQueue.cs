@@ -1,13 +1,9 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The connection that a <see cref="SendQueue"/> writes to.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface ISendTarget
+internal interface ISendTarget
 {
     /// <summary>Sends all of the bytes. Only one send may be pending at a time.</summary>
     ValueTask SendAsync(ReadOnlyMemory<byte> bytes);
@@ -27,9 +23,7 @@ public interface ISendTarget
 /// </remarks>
 /// <param name="transport">The connection.</param>
 /// <param name="onFailure">Called after a failed send or allocation has closed the queue.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure) : IFrameQueue
+internal sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure) : IFrameQueue
 {
     /// <summary>
     /// The largest single send, so that <see cref="QueuedBytes"/> shows the progress of a slow receiver.

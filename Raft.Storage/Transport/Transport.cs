@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Sockets;
@@ -12,9 +10,7 @@ namespace Raft.Storage.LowLevel;
 /// An open connection, as an <see cref="IDuplexPipe"/>: TCP, a Unix socket, TLS, or a pipe that the application
 /// supplies. One read and one write may be pending at a time; <see cref="Close"/> aborts both.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public abstract class Transport : IDuplexPipe, ISendTarget
+internal abstract class Transport : IDuplexPipe, ISendTarget
 {
     /// <summary>The size of the segments that the pipe of a socket receives into.</summary>
     internal const int SegmentSize = 16 * 1024;

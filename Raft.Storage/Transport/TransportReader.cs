@@ -1,6 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using Raft.Storage.Links;
@@ -28,9 +26,7 @@ namespace Raft.Storage.LowLevel;
 /// <see cref="Unread"/> while the caller is parsing it.
 /// </para>
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class TransportReader
+internal sealed class TransportReader
 {
     // The space that is reserved for an announced message before its bytes have arrived.
     private const int MaxSpeculativeBytes = 32 * 1024;

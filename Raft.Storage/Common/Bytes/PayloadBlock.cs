@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Collections.Concurrent;
-using System.ComponentModel;
 using System.Runtime.InteropServices;
 
 namespace Raft.Storage;
@@ -14,8 +13,7 @@ namespace Raft.Storage;
 /// One thread fills a block; any thread may retain and release it. Only the bytes are reused, and never this object, so
 /// memory that outlives its references throws instead of showing other payloads.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PayloadBlock : MemoryManager<byte>
+internal sealed class PayloadBlock : MemoryManager<byte>
 {
     /// <summary>Bytes of a block, unless a single payload needs more.</summary>
     public const int StandardCapacity = 64 * 1024;

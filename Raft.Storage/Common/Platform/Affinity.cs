@@ -1,13 +1,9 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The work that a thread is doing at the moment.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum ThreadRole
+internal enum ThreadRole
 {
     /// <summary>It holds the consensus lock. This is the only role that combines with another.</summary>
     Consensus = 0,
@@ -30,9 +26,7 @@ public enum ThreadRole
 /// A thread's identity would prove nothing: a network thread may run the apply loop inline, and a simulator runs
 /// everything on one thread. So a role belongs to a scope, and hides the role of the enclosing scope.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class Affinity
+internal static class Affinity
 {
     internal const string Variable = "RAFT_CHECK_THREADS";
 
@@ -77,7 +71,6 @@ public static class Affinity
         Invariant.Fail($"{caller} {verb} run in the thread role {role}");
 
     /// <summary>The duration of a role. It cannot span an await.</summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
     public readonly ref struct Scope
     {
         private readonly int _outer;

@@ -1,12 +1,7 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>A dedicated thread for one blocking task, which a simulator can replace.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class BackgroundThread
+internal sealed class BackgroundThread
 {
     private Thread? _thread;
     private bool _hasEndedInSimulation;

@@ -1,6 +1,4 @@
-using System.ComponentModel;
 using System.Diagnostics;
-using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Threading.Channels;
@@ -16,9 +14,7 @@ namespace Raft.Storage.LowLevel;
 /// never use the pool or a timer directly. It uses <see cref="Delay"/>, <see cref="Yield"/> and, in place of a
 /// TaskCompletionSource, <see cref="Completion"/>.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class Platform
+internal static class Platform
 {
     // With a hidden scheduler, an await within the work continues as it would on the thread pool.
     private const TaskCreationOptions RunOptions =

@@ -1,12 +1,7 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Monotonic time since an arbitrary origin.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class TimeExtensions
+internal static class TimeExtensions
 {
     internal static TimeSpan Elapsed(this TimeProvider time) => time.GetElapsedTime(0);
 

@@ -27,7 +27,7 @@ public static class RaftNodeExtensions
     /// <param name="cancellationToken">Cancels the wait. The entries may still be applied.</param>
     /// <returns>One task for each entry, in order, which completes or fails like
     /// <see cref="IRaftNode{TResult}.ProposeAsync(ReadOnlyMemory{byte}, CancellationToken)"/>.</returns>
-    public static Task<TResult>[] ProposeEach<TResult>(
+    internal static Task<TResult>[] ProposeEach<TResult>(
         this IRaftNode<TResult> node, IEnumerable<ReadOnlyMemory<byte>> payloads,
         CancellationToken cancellationToken = default)
     {

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage.Disk;
 using Raft.Storage.Log;
@@ -8,8 +6,7 @@ using Raft.Storage.Node;
 namespace Raft.Storage;
 
 /// <summary>Prints and checks log files offline. It changes nothing, and takes no lock.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class LogTool
+internal static class LogTool
 {
     // The dot and the ten digits that end the name of a segment.
     private const int SequenceLength = 11;
@@ -27,7 +24,6 @@ public static class LogTool
     /// True to list only the entries that <paramref name="describe"/> selects, and the records that truncate or reset
     /// the log. False to list all of Raft's own records too.
     /// </param>
-    [Experimental(LowLevelApi.Id)]
     public static bool Show(string file, TextWriter output, Func<ReadOnlySpan<byte>, string?> describe, bool isSearch)
     {
         try
@@ -51,7 +47,6 @@ public static class LogTool
     }
 
     /// <summary>The file names of all log segments in a directory, sorted by log name and sequence number.</summary>
-    [Experimental(LowLevelApi.Id)]
     public static IEnumerable<string> SegmentsIn(string directory) => Disk.List(directory)
         .Where(name => name.Length > SequenceLength && SegmentFile.TryParseName(name[..^SequenceLength], name, out _))
         .GroupBy(name => name[..^SequenceLength], StringComparer.Ordinal)
@@ -60,7 +55,6 @@ public static class LogTool
         .Order(StringComparer.Ordinal);
 
     /// <summary>The names of the logs in a directory.</summary>
-    [Experimental(LowLevelApi.Id)]
     public static string[] LogsIn(string directory) =>
         [.. SegmentsIn(directory).Select(name => name[..^SequenceLength]).Distinct()];
 
@@ -71,7 +65,6 @@ public static class LogTool
     /// <param name="owner">The node that the log must belong to; null for any.</param>
     /// <returns>The log's base: the entry before its first one.</returns>
     /// <exception cref="StorageException">It is damaged, or belongs to another node.</exception>
-    [Experimental(LowLevelApi.Id)]
     public static EntryId Verify(string directory, string log, TextWriter output, Metadata? owner)
     {
         if (owner is not null)
@@ -92,14 +85,12 @@ public static class LogTool
     /// <summary>Reads a metadata file, and repairs nothing.</summary>
     /// <returns>The metadata, and whether the two redundant copies in the file are intact and agree.</returns>
     /// <exception cref="StorageException">Both copies are damaged, or of a newer format.</exception>
-    [Experimental(LowLevelApi.Id)]
     public static (Metadata Current, bool IsWhole) ReadMetadata(string path) => MetadataFile.Inspect(Disk, path);
 
     /// <summary>Checks the snapshot of a <see cref="RaftNode{TResult}"/>, and returns its last entry.</summary>
     /// <param name="path">The file.</param>
     /// <param name="clusterId">The cluster that it must belong to; null for any.</param>
     /// <exception cref="StorageException">It is damaged, or belongs to another cluster.</exception>
-    [Experimental(LowLevelApi.Id)]
     public static EntryId VerifyNodeSnapshot(string path, string? clusterId)
     {
         using DiskFileStream file = new(Disk.Open(path, DiskOpen.Read));

@@ -24,7 +24,7 @@ public sealed class DataDirectory : IDisposable
     public string Path { get; }
 
     /// <summary>The disk that its files are on.</summary>
-    public IDisk Disk { get; }
+    internal IDisk Disk { get; }
 
     internal DiskLoad Load { get; } = new();
 
@@ -49,13 +49,13 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>Full path of a file in the directory.</summary>
-    public string PathOf(string name) => System.IO.Path.Combine(Path, name);
+    internal string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
     /// <summary>
     /// Throws if the directory was removed or replaced. Writes to its open files would still succeed, but be lost.
     /// </summary>
     /// <exception cref="StorageException">The directory is no longer there.</exception>
-    public void EnsurePresent()
+    internal void EnsurePresent()
     {
         if (!Disk.Exists(PathOf(LockName)))
         {

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Win32.SafeHandles;
 using Raft.Storage.Disk;
 
@@ -9,9 +7,7 @@ namespace Raft.Storage.LowLevel;
 /// Makes a file durable, and throws if the system could not. Use this instead of <c>FileStream.Flush(true)</c> and
 /// <c>RandomAccess.FlushToDisk</c>: on Unix, .NET 10 ignores a failed fsync.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class FileSync
+internal static class FileSync
 {
     /// <summary>Writes the stream's buffer, then syncs the file's data and metadata (owner, permissions).</summary>
     /// <exception cref="IOException">The file may not be on the disk.</exception>

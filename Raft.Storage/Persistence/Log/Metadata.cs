@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace Raft.Storage;
 
 /// <summary>A node's persistent state apart from its log (Raft paper, figure 2).</summary>
@@ -17,12 +15,11 @@ namespace Raft.Storage;
 /// Whether the node is bootstrapping a cluster and its first configuration entry may not be durable yet. After a crash,
 /// the flag tells the node to resume the bootstrap. Otherwise it would have a cluster id but no configuration.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record Metadata(long Term, int VotedFor, int NodeId, string ClusterId, long StoreId,
     bool IsFounding = false)
 {
     /// <summary>Longest <see cref="ClusterId"/>.</summary>
-    public const int MaxClusterIdLength = 32;
+    internal const int MaxClusterIdLength = 32;
 
     /// <summary>
     /// The oldest protocol version that the cluster accepts (<see cref="Node.ClusterProtocol"/>), or 0.

@@ -16,7 +16,7 @@ namespace Raft.Storage;
 public sealed class MetadataFile : IDisposable
 {
     /// <summary>The file's name in the data directory.</summary>
-    public const string FileName = "raft.meta";
+    internal const string FileName = "raft.meta";
 
     /// <summary>
     /// The third page holds the note, which records how much the member had made durable, so that a start can detect

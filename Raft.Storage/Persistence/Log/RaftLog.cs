@@ -108,7 +108,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <summary>
     /// Bytes on disk after <see cref="Base"/>, which compaction could free. Readable from any thread.
     /// </summary>
-    public long FileSize => _writer.LiveBytes;
+    internal long FileSize => _writer.LiveBytes;
 
     /// <inheritdoc cref="SegmentSet.SpareBytes"/>
     internal long SpareBytes => _segments.SpareBytes;
@@ -117,7 +117,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// The estimated free disk space once all appended entries are written, or <see cref="long.MaxValue"/> if unknown.
     /// It makes no system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
     /// </summary>
-    public long FreeBytes
+    internal long FreeBytes
     {
         get
         {
@@ -130,19 +130,19 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal long UnwrittenBytes => _writer.Appended - _syncer.WrittenBytes;
 
     /// <summary>Bytes of the cached entries. Readable from any thread.</summary>
-    public long CacheBytes => _entries.CacheBytes;
+    internal long CacheBytes => _entries.CacheBytes;
 
     /// <summary>The number of cached entries. Readable from any thread.</summary>
-    public long CacheEntries => _entries.CacheEntries;
+    internal long CacheEntries => _entries.CacheEntries;
 
     /// <summary>The count and duration of syncs. Readable from any thread.</summary>
-    public SyncStatistics Statistics => _syncer.Statistics;
+    internal SyncStatistics Statistics => _syncer.Statistics;
 
     /// <summary>
     /// Payload bytes of committed entries to cache for lagging members (raft.log-max-cache-size). Settable from any
     /// thread.
     /// </summary>
-    public long MaxCacheBytes
+    internal long MaxCacheBytes
     {
         get => Volatile.Read(ref _maxCacheBytes);
         set => Volatile.Write(ref _maxCacheBytes, value);
@@ -151,7 +151,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <summary>
     /// Whether writes are synced before they count as durable (raft.log-fsync). Settable from any thread.
     /// </summary>
-    public bool Fsync
+    internal bool Fsync
     {
         get => _syncer.DoesSync;
         set => _syncer.DoesSync = value;
@@ -183,7 +183,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal long SnapshotTime { get; set; }
 
     /// <summary>Whether the directory holds a log.</summary>
-    public static bool Exists(DataDirectory directory, string fileName) =>
+    internal static bool Exists(DataDirectory directory, string fileName) =>
         directory.Disk.List(directory.Path).Any(name => SegmentFile.TryParseName(fileName, name, out _));
 
     /// <summary>
@@ -369,7 +369,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// Refreshes <see cref="FreeBytes"/>. If disk space is low, also deletes the old segment files that are kept for
     /// reuse. Call it periodically, from any thread.
     /// </summary>
-    public void LookForRoom()
+    internal void LookForRoom()
     {
         _freeSpace.Refresh();
         _syncer.Maintenance.DeleteSpares();

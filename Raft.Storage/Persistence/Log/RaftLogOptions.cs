@@ -4,10 +4,10 @@ namespace Raft.Storage;
 public sealed record RaftLogOptions
 {
     /// <summary>Smallest <see cref="SegmentBytes"/>.</summary>
-    public const int MinSegmentBytes = 8 * 1024;
+    internal const int MinSegmentBytes = 8 * 1024;
 
     /// <summary>Largest <see cref="SegmentBytes"/>.</summary>
-    public const int MaxSegmentBytes = 1024 * 1024 * 1024;
+    internal const int MaxSegmentBytes = 1024 * 1024 * 1024;
 
     /// <summary>The id of the log's cluster, at most 32 ASCII characters. Stored in every segment header.</summary>
     public required string ClusterId { get; init; }
@@ -16,40 +16,40 @@ public sealed record RaftLogOptions
     public required int NodeId { get; init; }
 
     /// <summary>Files are named <c>FileName.0000000001</c> and so on. Default redisraft.db.</summary>
-    public string FileName { get; init; } = "redisraft.db";
+    internal string FileName { get; init; } = "redisraft.db";
 
     /// <summary>The size of one file in bytes. A larger entry gets a file of its own. Default 16 MiB.</summary>
-    public int SegmentBytes { get; init; } = 16 * 1024 * 1024;
+    internal int SegmentBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>
     /// How many payload bytes of committed entries are kept in memory. Older entries are read from disk. Default
     /// 64,000,000.
     /// </summary>
-    public long MaxCacheBytes { get; init; } = 64_000_000;
+    internal long MaxCacheBytes { get; init; } = 64_000_000;
 
     /// <summary>
     /// Whether writes are synced. If false, entries count as durable once written, and a power failure can lose them.
     /// </summary>
-    public bool Fsync { get; init; } = true;
+    internal bool Fsync { get; init; } = true;
 
     /// <summary>
     /// How long the log must be idle before it appends a mark. The mark lets recovery detect corruption of the last
     /// batch of entries. Default 100 ms.
     /// </summary>
-    public TimeSpan IdleMark { get; init; } = TimeSpan.FromMilliseconds(100);
+    internal TimeSpan IdleMark { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
     /// New segments are filled with zeros in advance while the log's write rate is at most this many bytes per second.
     /// Filling shortens syncs but doubles the bytes written. Default 8 MiB.
     /// </summary>
-    public long MaxFillRate { get; init; } = 8 * 1024 * 1024;
+    internal long MaxFillRate { get; init; } = 8 * 1024 * 1024;
 
     /// <summary>
     /// Disk space in bytes that the log leaves free. The log fails a write rather than use this space, so that the node
     /// can restart and take the snapshot that allows compaction. The reserve is capped at half of the free space at
     /// startup. Default 0.
     /// </summary>
-    public long Reserve { get; init; }
+    internal long Reserve { get; init; }
 
     /// <summary>False in tests that run the log's writes and syncs step by step, without a background thread.</summary>
     internal bool HasThread { get; init; } = true;

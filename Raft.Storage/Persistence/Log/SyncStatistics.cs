@@ -1,12 +1,9 @@
-using System.ComponentModel;
-
 namespace Raft.Storage;
 
 /// <summary>
 /// The count and duration of the log's fsyncs. Written by the thread that syncs the log, and readable from any thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SyncStatistics
+internal sealed class SyncStatistics
 {
     private static readonly TimeSpan Window = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan SlowAverage = TimeSpan.FromMilliseconds(100);

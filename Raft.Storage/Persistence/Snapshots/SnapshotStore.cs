@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage.Disk;
 using Raft.Storage.Snapshots;
@@ -21,8 +20,7 @@ namespace Raft.Storage;
 public sealed class SnapshotStore : IDisposable
 {
     /// <summary>Suffix of the old snapshot while it is being replaced on Windows.</summary>
-    [Experimental(LowLevelApi.Id)]
-    public const string DisplacedSuffix = ".displaced";
+    internal const string DisplacedSuffix = ".displaced";
 
     // Temporary files: a snapshot that this node is taking, one from the leader, and a replaced one being deleted.
     private const string TakenSuffix = ".taken.tmp";
@@ -111,7 +109,7 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>Bytes of chunks stored since the store was opened. Readable from any thread.</summary>
-    public long ReceivedBytes => _incoming.ReceivedBytes;
+    internal long ReceivedBytes => _incoming.ReceivedBytes;
 
     /// <summary>Opens the store and removes what an interrupted snapshot left behind.</summary>
     /// <param name="directory">The data directory.</param>
@@ -145,7 +143,7 @@ public sealed class SnapshotStore : IDisposable
     /// <summary>Durably renames the snapshot file, so that the node no longer uses it.</summary>
     /// <param name="suffix">The suffix to append to the file name.</param>
     /// <returns>The new path, or null if there was no snapshot.</returns>
-    public string? SetAside(string suffix)
+    internal string? SetAside(string suffix)
     {
         lock (_replacing)
         {

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Raft.Core;
 using Raft.Storage.Disk;
 
@@ -8,7 +7,6 @@ namespace Raft.Storage;
 /// A snapshot being written to a temporary file, by one thread. <see cref="Commit"/> makes it the node's snapshot;
 /// disposing it without a commit discards it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SnapshotStream : Stream
 {
     private const int BufferSize = 256 * 1024;

@@ -66,37 +66,37 @@ public abstract class ApplyLoop : IDisposable
     }
 
     /// <summary>The index of the last applied entry. Readable from any thread.</summary>
-    public long AppliedIndex => Volatile.Read(ref _appliedIndex);
+    internal long AppliedIndex => Volatile.Read(ref _appliedIndex);
 
     /// <summary>The id of the last applied entry. Outside the loop, its term and index may not match.</summary>
-    public EntryId LastApplied { get; private set; }
+    internal EntryId LastApplied { get; private set; }
 
     /// <summary>
     /// The leader's timestamp in the last applied entry. It never decreases. Readable from any thread.
     /// </summary>
-    public long ClusterTime => Volatile.Read(ref _lastEntryTime);
+    internal long ClusterTime => Volatile.Read(ref _lastEntryTime);
 
     /// <summary>How often inline work has moved to the dedicated thread. Readable from any thread.</summary>
-    public long HandOverCount => Volatile.Read(ref _handOvers);
+    internal long HandOverCount => Volatile.Read(ref _handOvers);
 
     /// <summary>
     /// Whether a snapshot from the leader is replacing the state. No read may run meanwhile. Early in the installation,
     /// a read would see incomplete state. Later in the installation, a read could see writes that were submitted after
     /// the read itself. Outside the loop, the value may be stale.
     /// </summary>
-    public bool IsInstallingSnapshot { get; internal set; }
+    internal bool IsInstallingSnapshot { get; set; }
 
     /// <summary>
     /// Whether a comparison of digests (<see cref="StateDigests"/>) has shown that this node's state differs from the
     /// majority's. No read may run then. Outside the loop, the value may be stale.
     /// </summary>
-    public bool IsDiverged { get; internal set; }
+    internal bool IsDiverged { get; set; }
 
     /// <summary>
     /// Whether this node has run a command that the group then skipped at an operator's request. Until a snapshot has
     /// replaced the state, no read may run and no entry may be applied. Outside the loop, the value may be stale.
     /// </summary>
-    public bool DiscardsEntries { get; internal set; }
+    internal bool DiscardsEntries { get; set; }
 
     /// <summary>Records which command is running, and knows which commands the group has skipped.</summary>
     internal ApplyGate Gate { get; } = new();
@@ -124,7 +124,7 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>The replica that this loop belongs to.</summary>
     /// <exception cref="InvalidOperationException">No replica has been created with this loop yet.</exception>
-    protected RaftReplica Replica =>
+    private protected RaftReplica Replica =>
         _replica ?? throw new InvalidOperationException("The apply loop belongs to no replica yet.");
 
     private protected long ExecutedCount { get; set; }
@@ -140,7 +140,7 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>
     /// Lets the queued work run, possibly on this thread. Must not be called under the consensus lock.
     /// </summary>
-    public void Signal()
+    internal void Signal()
     {
         Affinity.Forbid(ThreadRole.Consensus);
         if (!HasQueuedWork || _executor is not { } executor)
@@ -154,7 +154,7 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>
     /// Runs an action on the loop, without waiting for it. Must not be called under the consensus lock.
     /// </summary>
-    public void Post(Action action)
+    internal void Post(Action action)
     {
         Enqueue(action);
         Signal();
@@ -164,7 +164,7 @@ public abstract class ApplyLoop : IDisposable
     /// Runs an action on the loop, waits for it, and throws what it threw. Must not be called on the loop.
     /// </summary>
     /// <exception cref="OperationCanceledException">The loop has stopped.</exception>
-    public void Invoke(Action action)
+    internal void Invoke(Action action)
     {
         if (_executor is null)
         {
@@ -203,7 +203,7 @@ public abstract class ApplyLoop : IDisposable
     /// Whether to pause even if the loop is idle, for example because the job's output buffer is full.
     /// </param>
     /// <exception cref="OperationCanceledException">The loop has stopped.</exception>
-    public void InvokeInSlices(Func<bool> slice, Func<bool> mustPause)
+    internal void InvokeInSlices(Func<bool> slice, Func<bool> mustPause)
     {
         bool isDone = false;
         bool hadOtherWork = false;
@@ -229,7 +229,7 @@ public abstract class ApplyLoop : IDisposable
 
     /// <summary>Runs all queued work on this thread. Only for <see cref="ApplyThreading.Manual"/>.</summary>
     /// <returns>False if the loop has failed.</returns>
-    public bool RunPending()
+    internal bool RunPending()
     {
         if (_executor is not null)
             throw new InvalidOperationException("This apply loop runs by itself.");
@@ -269,19 +269,19 @@ public abstract class ApplyLoop : IDisposable
     /// <returns>
     /// False if the command is skipped. <see cref="ConfirmCommand"/> and <see cref="EndCommand"/> must still be called.
     /// </returns>
-    protected bool BeginCommand(long index, int ordinal) => Gate.Begin(index, ordinal);
+    private protected bool BeginCommand(long index, int ordinal) => Gate.Begin(index, ordinal);
 
     /// <summary>
     /// Called when the command has run, and before anybody can see its result. From then on it cannot be skipped, so
     /// this waits while a leader is deciding whether to skip it.
     /// </summary>
-    protected void ConfirmCommand(long index, int ordinal) => Gate.Confirm(index, ordinal);
+    private protected void ConfirmCommand(long index, int ordinal) => Gate.Confirm(index, ordinal);
 
     /// <summary>Records that the process has survived the command.</summary>
-    protected void EndCommand() => Gate.Mark.End(isApplied: true);
+    private protected void EndCommand() => Gate.Mark.End(isApplied: true);
 
     /// <summary>Called instead of <see cref="EndCommand"/> for a command that is postponed or abandoned.</summary>
-    protected void CancelCommand() => Gate.Mark.End(isApplied: false);
+    private protected void CancelCommand() => Gate.Mark.End(isApplied: false);
 
     /// <summary>
     /// Records that an entry has been applied. Call it for every entry, before replying to the entry's client.
@@ -297,14 +297,14 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>
     /// Records that one of an entry's several commands has been applied, so that the loop does not count as stalled.
     /// </summary>
-    protected void ReportProgress() => Volatile.Write(ref _progressReports, _progressReports + 1);
+    private protected void ReportProgress() => Volatile.Write(ref _progressReports, _progressReports + 1);
 
     /// <summary>
     /// Measures the time spent applying entries, so that a snapshot can be taken when the log would take long to
     /// replay. Call it before each item. The clock is read only where a series of entries begins or ends.
     /// </summary>
     /// <param name="isEntry">Whether the item is an entry, and not a read or an action.</param>
-    protected void MeasureEntries(bool isEntry)
+    private protected void MeasureEntries(bool isEntry)
     {
         if (isEntry == _isMeasuring)
             return;

@@ -19,9 +19,7 @@ public enum WorkResult
 }
 
 /// <summary>Inspects a queued item.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public delegate void WorkVisitor<TWork>(in TWork work);
+internal delegate void WorkVisitor<TWork>(in TWork work);
 
 /// <summary>
 /// Runs the state machine's work items one at a time, in order. Short work runs inline, that is, on the network or disk
@@ -67,7 +65,7 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     }
 
     /// <summary>The items of the current batch that have not begun. Readable only on the loop.</summary>
-    public ReadOnlySpan<TWork> RestOfBatch
+    internal ReadOnlySpan<TWork> RestOfBatch
     {
         get
         {
@@ -101,7 +99,7 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     /// How many items the running item has already visited; they are skipped. The call updates this count.
     /// </param>
     /// <param name="visitor">Called for each further item, under the queue's lock.</param>
-    public void VisitQueued(ref int visited, WorkVisitor<TWork> visitor)
+    internal void VisitQueued(ref int visited, WorkVisitor<TWork> visitor)
     {
         lock (_lock)
         {
@@ -119,7 +117,7 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
 
     /// <summary>Lets the state machine load what the next items need into the processor's cache.</summary>
     /// <returns>How many of the items were prefetched; at least one.</returns>
-    protected virtual int Prefetch(ReadOnlySpan<TWork> upcoming) => upcoming.Length;
+    private protected virtual int Prefetch(ReadOnlySpan<TWork> upcoming) => upcoming.Length;
 
     /// <summary>Whether all queued items meet a condition, and are few enough to run inline.</summary>
     private protected bool CanRunInline(Func<TWork, bool> condition)

@@ -1,20 +1,13 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The digest of a member's state.</summary>
 /// <param name="Version">Identifies the code that computed it. Only digests of equal versions are compared.</param>
 /// <param name="Value">Is equal on all members that have applied the same entries.</param>
 /// <param name="Cost">The time that was spent computing it, which determines the pause until the next one.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSpan Cost);
+internal readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSpan Cost);
 
 /// <summary>Computes digests of a state machine for <see cref="StateDigests"/>.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IDigestSource
+internal interface IDigestSource
 {
     /// <summary>
     /// Whether all members run a release that compares digests (0.3.0 or later). An older member would close the

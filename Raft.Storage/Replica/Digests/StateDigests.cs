@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Digests;
@@ -25,9 +23,7 @@ namespace Raft.Storage.LowLevel;
 /// counts towards the quorum and nothing that it has acknowledged is lost.
 /// </para>
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class StateDigests
+internal sealed class StateDigests
 {
     /// <summary>The empty file that is in a member's data directory while <see cref="IsDiverged"/> is true.</summary>
     public const string MarkerFileName = "raft.diverged";

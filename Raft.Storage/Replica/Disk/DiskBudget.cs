@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Driver;
@@ -28,9 +26,7 @@ namespace Raft.Storage.LowLevel;
 /// </code>
 /// Methods and properties need the consensus lock unless they are documented as thread-safe.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class DiskBudget
+internal sealed class DiskBudget
 {
     private const long Megabyte = 1 << 20;
 

@@ -104,7 +104,7 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <summary>The cluster id, node id, term and vote.</summary>
-    public Metadata Identity => _metadata?.Current ?? _lostMetadata.Owner;
+    internal Metadata Identity => _metadata?.Current ?? _lostMetadata.Owner;
 
     /// <summary>Whether the files belong to a member of a cluster.</summary>
     public bool IsMember => Identity.ClusterId.Length > 0;
@@ -121,13 +121,13 @@ public sealed class ReplicaFiles : IDisposable
     internal DataDirectory Directory => _directory;
 
     /// <summary>The snapshot file.</summary>
-    public SnapshotStore Snapshots { get; } = null!;
+    internal SnapshotStore Snapshots { get; } = null!;
 
     /// <summary>The size of the disk in bytes; <see cref="long.MaxValue"/> if unknown.</summary>
     internal long DiskSize => _directory.Disk.TotalBytes(_directory.Path);
 
     /// <summary>Free bytes on that disk; <see cref="long.MaxValue"/> if unknown.</summary>
-    public long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
+    internal long FreeBytes => _directory.Disk.FreeBytes(_directory.Path);
 
     /// <summary>
     /// Whether this node is a witness: a voter whose log holds no payloads. The log does not show this node's role
@@ -149,10 +149,10 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <summary>The path of the data directory.</summary>
-    public string Path => _directory.Path;
+    internal string Path => _directory.Path;
 
     /// <summary>The log; null until the replica has opened it.</summary>
-    public RaftLog? Log { get; private set; }
+    internal RaftLog? Log { get; private set; }
 
     /// <summary>A random id for a new cluster.</summary>
     public static string NewClusterId() => Metadata.NewClusterId();
@@ -175,14 +175,14 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <summary>Durably records that the bootstrap is complete.</summary>
-    public void MarkBootstrapComplete() => MetadataFile.Update(static saved => saved with { IsFounding = false });
+    internal void MarkBootstrapComplete() => MetadataFile.Update(static saved => saved with { IsFounding = false });
 
     /// <summary>Durably records the oldest protocol version that the cluster accepts.</summary>
     internal void RequireProtocol(int version) =>
         MetadataFile.Update(saved => saved with { RequiredProtocol = version });
 
     /// <summary>Durably records the term and the vote.</summary>
-    public void SaveTermAndVote(long term, int votedFor)
+    internal void SaveTermAndVote(long term, int votedFor)
     {
         // First record that there is no log yet. Otherwise the next start would find a term without a log, and conclude
         // that the log is lost.
@@ -199,7 +199,7 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     /// <returns>A description of what is missing; null if nothing is known to be.</returns>
     /// <exception cref="StorageException">The remaining files are damaged, or do not fit together.</exception>
-    public string? AcceptLoss() => AcceptShorterLog(snapshot: EntryId.None, verify: null);
+    internal string? AcceptLoss() => AcceptShorterLog(snapshot: EntryId.None, verify: null);
 
     /// <summary>As <see cref="AcceptLoss"/>. <c>verify</c> may refuse by throwing, before any file changes.</summary>
     internal string? AcceptShorterLog(EntryId snapshot, Action<LogRecovery?>? verify)
@@ -275,7 +275,7 @@ public sealed class ReplicaFiles : IDisposable
         || IsLog(name));
 
     /// <summary>Closes the files. The directory stays locked.</summary>
-    public void Close()
+    internal void Close()
     {
         if (!_isClosed)
         {

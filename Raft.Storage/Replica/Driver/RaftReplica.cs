@@ -29,7 +29,7 @@ namespace Raft.Storage.LowLevel;
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
-public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
+public abstract class RaftReplica : IDriverOwner, IDisposable
 {
     // If other work occupies a socket thread for longer than this, a new thread takes over its sockets.
     private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
@@ -61,52 +61,52 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>Raised at the end of every tick, on the clock's thread and outside a step.</summary>
-    public event Action? Ticked;
+    internal event Action? Ticked;
 
     /// <summary>Raised periodically within a step, while the replica runs.</summary>
-    public event Action<RaftServer>? Housekeeping;
+    internal event Action<RaftServer>? Housekeeping;
 
     /// <summary>Raised on the log's thread after a sync, once the sync has been reported to Raft.</summary>
-    public event Action<RaftLog>? LogSynced;
+    internal event Action<RaftLog>? LogSynced;
 
     /// <summary>Raised within a step when the role, the term or the leader has changed.</summary>
-    public event Action<RaftChange>? StateChanged;
+    internal event Action<RaftChange>? StateChanged;
 
     /// <summary>The identity, log and snapshot on disk; null before <see cref="Open"/>.</summary>
-    public ReplicaFiles? Files { get; private set; }
+    internal ReplicaFiles? Files { get; private set; }
 
     /// <summary>The id of this member; 0 while it belongs to no cluster.</summary>
-    public int NodeId => Files?.Identity.NodeId ?? 0;
+    internal int NodeId => Files?.Identity.NodeId ?? 0;
 
     /// <summary>Whether Raft runs: from the start until the replica stops or a step fails.</summary>
-    public bool IsStarted => Steps.Server is not null;
+    internal bool IsStarted => Steps.Server is not null;
 
     /// <summary>The role, the term and the leader, as of their last change.</summary>
-    public abstract RaftChange State { get; }
+    internal abstract RaftChange State { get; }
 
     /// <summary>Runs the state machine.</summary>
-    public ApplyLoop Loop { get; }
+    internal ApplyLoop Loop { get; }
 
     /// <summary>Takes and installs snapshots.</summary>
     public SnapshotManager Snapshots { get; }
 
     /// <summary>Finds and repairs damage in the files.</summary>
-    public DiskScrubber Scrubber { get; }
+    internal DiskScrubber Scrubber { get; }
 
     /// <summary>Compares hashes of the members' states, and repairs this member if it has diverged.</summary>
-    public abstract StateDigests Digests { get; }
+    internal abstract StateDigests Digests { get; }
 
     /// <summary>
     /// Stops this member before an entry that it cannot apply, and lets an operator skip that entry. Null without
     /// <see cref="ReplicaOptions.HoldHost"/>.
     /// </summary>
-    public EntryHolds? Holds { get; private protected init; }
+    internal EntryHolds? Holds { get; private protected init; }
 
     /// <summary>Tells whether the disks have space for more entries.</summary>
-    public DiskBudget Disk { get; }
+    internal DiskBudget Disk { get; }
 
     /// <summary>Compares the wall clocks of the members.</summary>
-    public PeerClocks Clocks { get; }
+    internal PeerClocks Clocks { get; }
 
     /// <summary>The clock for the timestamps of entries, which keeps running if the wall clocks are set back.</summary>
     public ClusterClock ClusterClock { get; }
@@ -114,7 +114,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     internal TimeProvider Time => _options.TimeProvider;
 
     /// <summary>Whether this member leads, or has a connection on which it can forward proposals.</summary>
-    public abstract bool ReachesLeader { get; }
+    internal abstract bool ReachesLeader { get; }
 
     /// <summary>How often proposals or reads have timed out.</summary>
     internal abstract long Timeouts { get; }
@@ -153,7 +153,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// Recovers the log, or creates it. The files must have an identity (a cluster id and a node id).
     /// </summary>
     /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
-    public RaftLog OpenLog()
+    internal RaftLog OpenLog()
     {
         ReplicaFiles files = Files ?? throw new InvalidOperationException("The replica is not open.");
         if (files.Log is { } opened)
@@ -203,7 +203,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public T Read<T>(Func<RaftServer, RaftLog, T> read, T otherwise) => Steps.Read(read, otherwise);
 
     /// <summary>The members as of an applied entry; empty while Raft is not running.</summary>
-    public ClusterConfiguration ConfigurationAt(long index)
+    internal ClusterConfiguration ConfigurationAt(long index)
     {
         using (Steps.Lock())
             return Steps.Server?.ConfigurationAt(index) ?? ClusterConfiguration.Empty;
@@ -213,7 +213,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// Runs an action under the lock of the steps, even if Raft has not started, and then sends the messages that the
     /// action has queued. Use it to change the links to other members.
     /// </summary>
-    public void Synchronize(Action action)
+    internal void Synchronize(Action action)
     {
         using (Steps.Lock())
             action();
@@ -224,7 +224,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     /// <summary>Handles a frame from another member. Its bytes need to be valid only during the call.</summary>
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
-    public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
+    internal void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
         // Applying entries on this thread would stall the connection, which is not read until this call returns.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
@@ -235,7 +235,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// Reports that a long frame is still arriving, and passes its start. That counts as contact with its sender,
     /// unless this member ignores the sender for being slow.
     /// </summary>
-    public void Receiving(int from, ReadOnlyMemory<byte> start)
+    internal void Receiving(int from, ReadOnlyMemory<byte> start)
     {
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         if (PeerCodec.TermOfLongFrame(start) is not { } term)
@@ -254,7 +254,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>
     /// Reports that a member's connection has ended. If that member was the leader, an election begins early.
     /// </summary>
-    public void Disconnected(int from)
+    internal void Disconnected(int from)
     {
         Step(server =>
         {
@@ -268,7 +268,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// Stops Raft and the clock. Every pending proposal and read is refused or reported as lost. If the apply loop
     /// delivers those outcomes, the caller must signal the loop afterwards.
     /// </summary>
-    public void Stop()
+    internal void Stop()
     {
         using (Steps.Lock())
         {
@@ -282,7 +282,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>Stops the replica and its apply loop, and closes the files. The directory stays locked.</summary>
-    public void Close()
+    internal void Close()
     {
         Stop();
         Snapshots.Installer.Join(_stopTimeout);

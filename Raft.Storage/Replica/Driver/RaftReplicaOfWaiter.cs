@@ -11,15 +11,11 @@ namespace Raft.Storage.LowLevel;
 /// <summary>An input to Raft that may append an entry.</summary>
 /// <param name="server">The server.</param>
 /// <param name="id">The id of the entry, if it is accepted.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
+internal delegate ProposeResult EntryProposal(RaftServer server, out EntryId id);
 
 /// <summary>What a batch of requests needs from Raft.</summary>
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum BatchContent
+internal enum BatchContent
 {
     /// <summary>The batch only needs the lock, so that it runs in order with the host's callbacks.</summary>
     None = 0,
@@ -59,11 +55,21 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <param name="host">Receives the committed entries and the outcomes of requests.</param>
     /// <param name="loop">Runs the state machine. It is disposed with the replica.</param>
     /// <param name="format">Writes and reads snapshots.</param>
+    public RaftReplica(ReplicaOptions options, IReplicaHost<TWaiter> host, ApplyLoop loop, ISnapshotFormat format)
+        : this(options, host, loop, format, mesh: null)
+    {
+    }
+
+    /// <summary>Creates a replica that is not open yet, and may have peers.</summary>
+    /// <param name="options">Its settings.</param>
+    /// <param name="host">Receives the committed entries and the outcomes of requests.</param>
+    /// <param name="loop">Runs the state machine. It is disposed with the replica.</param>
+    /// <param name="format">Writes and reads snapshots.</param>
     /// <param name="mesh">The connections to the other members; null if there will be none.</param>
     /// <param name="admission">Decides whether a proposal may enter the log. By default, if the disk has space.</param>
-    public RaftReplica(
+    internal RaftReplica(
         ReplicaOptions options, IReplicaHost<TWaiter> host, ApplyLoop loop, ISnapshotFormat format,
-        PeerMesh? mesh = null, IProposalAdmission<TWaiter>? admission = null)
+        PeerMesh? mesh, IProposalAdmission<TWaiter>? admission = null)
         : this(options, host, admission, loop, format, (IPeerLinks?)mesh ?? new NoLinks())
     {
     }
@@ -87,49 +93,49 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     }
 
     /// <inheritdoc/>
-    public override RaftChange State => Driver.State;
+    internal override RaftChange State => Driver.State;
 
     /// <inheritdoc/>
-    public override StateDigests Digests { get; }
+    internal override StateDigests Digests { get; }
 
     /// <inheritdoc/>
-    public override bool ReachesLeader => Driver.Forwarding.ReachesLeader;
+    internal override bool ReachesLeader => Driver.Forwarding.ReachesLeader;
 
     /// <summary>
     /// Identifies this run of the node, from start to exit. With a sequence number it forms a <see cref="ProposalId"/>,
     /// by which the leader drops duplicates. It is 0 before the start.
     /// </summary>
-    public long Session => Driver.Forwarding.Session;
+    internal long Session => Driver.Forwarding.Session;
 
     /// <summary>Statistics since the start.</summary>
-    public ReplicaCounters Counters => Driver.Counters;
+    internal ReplicaCounters Counters => Driver.Counters;
 
     /// <summary>The number of waiters for entries that this member has appended as the leader.</summary>
-    public int PendingCount => Driver.PendingCount;
+    internal int PendingCount => Driver.PendingCount;
 
     /// <summary>
     /// A follower's estimate of the leader's wall clock, in Unix milliseconds; null if no leader has confirmed a read.
     /// It is never ahead of the leader, and never behind the leader's time at the last confirmed read.
     /// </summary>
-    public long? LeaderTime => Driver.LeaderTime.Now;
+    internal long? LeaderTime => Driver.LeaderTime.Now;
 
     /// <summary>
     /// Within a step: whether earlier proposals are still queued for a leader or on their way to it. If so, a new
     /// proposal must go through <see cref="Forward"/> even on the leader, so that it does not overtake them.
     /// </summary>
-    public bool IsForwarding => ForwarderOfStep().HasProposals;
+    internal bool IsForwarding => ForwarderOfStep().HasProposals;
 
     /// <summary>Within a step: the size of the proposals that are queued or forwarded.</summary>
-    public long ForwardedBytes => ForwarderOfStep().Bytes;
+    internal long ForwardedBytes => ForwarderOfStep().Bytes;
 
     /// <summary>Within a step: whether a leader is reachable, or was within the request timeout.</summary>
-    public bool ExpectsLeader => ForwarderOfStep().ExpectsLeader;
+    internal bool ExpectsLeader => ForwarderOfStep().ExpectsLeader;
 
     /// <summary>
     /// For how long this member has reached no leader, or its requests have made no progress; otherwise zero. A lack of
     /// progress shows only once a request has timed out. Thread-safe.
     /// </summary>
-    public TimeSpan OutageDuration => Driver.Outage.Elapsed;
+    internal TimeSpan OutageDuration => Driver.Outage.Elapsed;
 
     internal RaftDriver<TWaiter> Driver { get; }
 
@@ -148,7 +154,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// that leader applies the entry itself and computes its result. If not, it may be deposed and get the entry only
     /// in a snapshot, so that it never computes the result for its client.
     /// </summary>
-    public bool IsCommittedByItsLeader(EntryId entry) =>
+    internal bool IsCommittedByItsLeader(EntryId entry) =>
         entry.Term == Driver.LeaderCommit.Term && entry.Index <= Driver.LeaderCommit.Index;
 
     /// <summary>Proposes a payload through the current or next leader.</summary>
@@ -167,13 +173,13 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     /// <summary>On the leader: runs a step that appends an entry, such as a change of the members.</summary>
     /// <returns>The result of <paramref name="append"/>. A callback follows only if it is accepted.</returns>
-    public ProposeResult Propose(EntryProposal append, TWaiter waiter) => Driver.Propose(append, waiter);
+    internal ProposeResult Propose(EntryProposal append, TWaiter waiter) => Driver.Propose(append, waiter);
 
     /// <summary>
     /// Whether this member has the entry on disk (IsLocal), and how many other members are known to have it (Others).
     /// </summary>
     /// <remarks>A follower asks the leader in the background, so only a later call has current figures.</remarks>
-    public (bool IsLocal, int Others) CountCopies(long index) => Driver.CountCopies(index);
+    internal (bool IsLocal, int Others) CountCopies(long index) => Driver.CountCopies(index);
 
     /// <summary>
     /// Runs a batch of <see cref="Append"/>, <see cref="Forward"/> and <see cref="RequestRead"/> calls as one step, and
@@ -186,7 +192,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// The delegate that makes the calls. Its server argument is null if the replica is not running. If the delegate
     /// throws, the replica fails.
     /// </param>
-    public void Submit<TState>(BatchContent content, TState state, Action<RaftServer?, TState> batch)
+    internal void Submit<TState>(BatchContent content, TState state, Action<RaftServer?, TState> batch)
     {
         bool isDeferred = SocketLoop.TryDefer(Driver);
         using (_steps.Lock())
@@ -219,7 +225,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// Within a batch: space for a payload in a pooled block, for <see cref="Append"/> or <see cref="Forward"/>. Needs
     /// <see cref="ReplicaOptions.PoolsPayloads"/>.
     /// </summary>
-    public Memory<byte> AllocatePayload(int length)
+    internal Memory<byte> AllocatePayload(int length)
     {
         Affinity.Require(ThreadRole.Consensus);
         return MemoryMarshal.AsMemory(_packer.BlockFor(length).Advance(length));
@@ -235,7 +241,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="id">The id of the entry.</param>
     /// <returns>Whether the entry was accepted. Only then does a callback follow.</returns>
-    public ProposeResult Append(ReadOnlyMemory<byte> payload, in TWaiter waiter, out EntryId id)
+    internal ProposeResult Append(ReadOnlyMemory<byte> payload, in TWaiter waiter, out EntryId id)
     {
         ProposeResult result = ServerOfStep().Propose(payload, out id);
         if (result == ProposeResult.Accepted)
@@ -253,7 +259,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <see cref="Session"/>.
     /// </param>
     /// <param name="waiter">Identifies the proposal.</param>
-    public void Forward(Memory<byte> payload, in TWaiter waiter)
+    internal void Forward(Memory<byte> payload, in TWaiter waiter)
     {
         ServerOfStep(); // throws if the replica is not running
         Driver.Counters.Proposals++;
@@ -264,7 +270,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// Within a batch: requests a linearizable read. It is confirmed before any entry that is proposed after it.
     /// </summary>
     /// <returns>True if the read was confirmed during this call, as when this member is the only voter.</returns>
-    public bool RequestRead(in TWaiter reader)
+    internal bool RequestRead(in TWaiter reader)
     {
         Driver.Counters.Reads++;
         Driver.Reads.Request(ServerOfStep(), reader);

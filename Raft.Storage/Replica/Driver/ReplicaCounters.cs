@@ -1,12 +1,7 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Statistics of a replica since its start. Readable from any thread.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class ReplicaCounters
+internal sealed class ReplicaCounters
 {
     /// <summary>Proposals that were submitted at this member through the replica's batch API.</summary>
     public long Proposals { get; internal set; }

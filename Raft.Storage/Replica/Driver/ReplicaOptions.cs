@@ -17,31 +17,31 @@ public sealed record ReplicaOptions
     /// Whether received payloads are copied into pooled blocks instead of new arrays. A program that keeps a payload
     /// beyond a callback must then retain it in its <see cref="PayloadBlock"/>, and release it later.
     /// </summary>
-    public bool PoolsPayloads { get; init; }
+    internal bool PoolsPayloads { get; init; }
 
     /// <summary>Computes the digests of the state. If null, this member takes no part in the comparison.</summary>
-    public IDigestSource? DigestSource { get; init; }
+    internal IDigestSource? DigestSource { get; init; }
 
     /// <summary>Enables <see cref="RaftReplica.Holds"/>, the way past an entry that cannot be applied.</summary>
-    public IHoldHost? HoldHost { get; init; }
+    internal IHoldHost? HoldHost { get; init; }
 
     /// <summary>Adjusts the settings of the log when it is opened.</summary>
-    public Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
+    internal Func<RaftLogOptions, RaftLogOptions>? ConfigureLog { get; init; }
 
     /// <summary>The clock and the timers. Default: the system's, which keeps counting during sleep.</summary>
-    public TimeProvider TimeProvider { get; init; } = Platform.Time;
+    internal TimeProvider TimeProvider { get; init; } = Platform.Time;
 
     /// <summary>The wall clock, in Unix milliseconds. Default: that of <see cref="TimeProvider"/>.</summary>
-    public Func<long>? WallClock { get; init; }
+    internal Func<long>? WallClock { get; init; }
 
     /// <summary>Draws election timeouts.</summary>
-    public Random Random { get; init; } = Platform.NewRandom();
+    internal Random Random { get; init; } = Platform.NewRandom();
 
     /// <summary>Receives the replica's log messages.</summary>
-    public ILogger Logger { get; init; } = NullLogger.Instance;
+    internal ILogger Logger { get; init; } = NullLogger.Instance;
 
     /// <summary>Logs each Raft message and step. Default: off.</summary>
-    public RaftTracing Tracing { get; init; } = new(static () => RaftTrace.Off, NullLogger.Instance);
+    internal RaftTracing Tracing { get; init; } = new(static () => RaftTrace.Off, NullLogger.Instance);
 
     /// <summary>
     /// Given the size of the latest snapshot, returns by how many bytes the log may grow before the next snapshot is

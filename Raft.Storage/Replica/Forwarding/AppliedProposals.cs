@@ -28,7 +28,7 @@ public sealed class AppliedProposals
     private readonly SortedDictionary<int, List<ProposalId>> _sessions = [];
 
     /// <summary>Whether any proposal is recorded.</summary>
-    public bool HasRecords => _sessions.Count > 0;
+    internal bool HasRecords => _sessions.Count > 0;
 
     /// <summary>
     /// Records an applied entry. Call it for every entry; those without a sequence number (0 or less) are ignored.
@@ -55,7 +55,7 @@ public sealed class AppliedProposals
     }
 
     /// <summary>Drops the sessions of removed nodes. Call it when a configuration entry is applied.</summary>
-    public void ForgetRemoved(ClusterConfiguration members) => _sessions.ForgetRemoved(members);
+    internal void ForgetRemoved(ClusterConfiguration members) => _sessions.ForgetRemoved(members);
 
     /// <summary>
     /// Returns an upper bound for a session's applied sequence numbers. This is normally the latest applied number, or

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -8,9 +6,7 @@ namespace Raft.Storage.LowLevel;
 /// A precondition that the leader checks before it appends a proposal. A follower sends it along with the forwarded
 /// proposal; it is not stored in the log.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IProposalCondition
+internal interface IProposalCondition
 {
     /// <summary>The size of its encoding in bytes.</summary>
     int Length { get; }
@@ -26,9 +22,7 @@ public interface IProposalCondition
 /// consensus lock.
 /// </summary>
 /// <typeparam name="TWaiter">Identifies a request.</typeparam>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IProposalAdmission<TWaiter>
+internal interface IProposalAdmission<TWaiter>
 {
     /// <summary>On the leader: checks a proposal of any member.</summary>
     /// <param name="server">The leader's server.</param>

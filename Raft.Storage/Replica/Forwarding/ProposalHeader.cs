@@ -30,16 +30,16 @@ public sealed class ProposalHeader(byte[] marker)
     private readonly byte _first = marker[0];
 
     /// <summary>The size of the header in bytes.</summary>
-    public int Size { get; } = marker.Length + sizeof(long) + sizeof(long);
+    internal int Size { get; } = marker.Length + sizeof(long) + sizeof(long);
 
     /// <summary>Creates a session id: the node id in the upper 32 bits, and a random number in the lower 32.</summary>
     internal static long NewSession(int nodeId) => ((long)nodeId << 32) | (uint)Platform.RandomInt32(0, int.MaxValue);
 
     /// <summary>The node that a session belongs to.</summary>
-    public static int NodeOf(long session) => (int)(session >> 32);
+    internal static int NodeOf(long session) => (int)(session >> 32);
 
     /// <summary>Writes a header without a sequence number, which is added when the proposal is sent.</summary>
-    public void Write(Span<byte> to, long session)
+    internal void Write(Span<byte> to, long session)
     {
         marker.CopyTo(to);
         BinaryPrimitives.WriteInt64LittleEndian(to[marker.Length..], session);
@@ -51,7 +51,7 @@ public sealed class ProposalHeader(byte[] marker)
         MemoryMarshal.AsMemory(payload).Span[(marker.Length + sizeof(long))..], sequence);
 
     /// <summary>Copies a payload and puts a header before it.</summary>
-    public byte[] Wrap(long session, ReadOnlySpan<byte> payload)
+    internal byte[] Wrap(long session, ReadOnlySpan<byte> payload)
     {
         byte[] wrapped = GC.AllocateUninitializedArray<byte>(Size + payload.Length);
         Write(wrapped, session);
@@ -65,7 +65,7 @@ public sealed class ProposalHeader(byte[] marker)
         : throw new FormatException("A forwarded proposal has no id.");
 
     /// <summary>Removes the header and returns its id, or the default value if there is no header.</summary>
-    public ProposalId Remove(ref ReadOnlyMemory<byte> payload)
+    internal ProposalId Remove(ref ReadOnlyMemory<byte> payload)
     {
         ReadOnlySpan<byte> span = payload.Span;
         if (!Has(span))
@@ -76,7 +76,7 @@ public sealed class ProposalHeader(byte[] marker)
     }
 
     /// <summary>The payload without its header.</summary>
-    public ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> payload) => Has(payload) ? payload[Size..] : payload;
+    internal ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> payload) => Has(payload) ? payload[Size..] : payload;
 
     /// <summary>
     /// Whether the payload begins with a header. The first byte decides most cases, and is cheap to test.

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Holds;
@@ -33,9 +31,7 @@ namespace Raft.Storage.LowLevel;
 /// while it was stopped, and a promise. Only the first two make it <c>Held</c>.
 /// </para>
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class EntryHolds
+internal sealed class EntryHolds
 {
     /// <summary>The file in a member's data directory that records skips.</summary>
     public const string FileName = HoldFile.FileName;

@@ -1,6 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
@@ -9,9 +6,7 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <param name="index">The entry's index.</param>
 /// <param name="ordinal">The command's place in the entry, from 0 to 254; or <see cref="Whole"/>.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class EntryPart(long index, int ordinal)
+internal sealed class EntryPart(long index, int ordinal)
 {
     /// <summary>The ordinal that stands for all commands of the entry.</summary>
     public const int Whole = 255;

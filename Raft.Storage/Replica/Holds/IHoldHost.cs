@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -9,9 +7,7 @@ namespace Raft.Storage.LowLevel;
 /// methods are called under the consensus lock. The program's apply loop must call <see cref="ApplyLoop.BeginCommand"/>
 /// for each command.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IHoldHost
+internal interface IHoldHost
 {
     /// <summary>
     /// The first byte of the entries that record a skip. No other payload may begin with it, and the state machine
@@ -51,9 +47,7 @@ public interface IHoldHost
 }
 
 /// <summary>How a request to skip an entry has ended. The values are part of the wire format.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum SkipOutcome
+internal enum SkipOutcome
 {
     /// <summary>No leader has decided in time. The entry may still be skipped.</summary>
     Unknown = 0,

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Membership;
@@ -10,9 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// Manages a node's membership: forms or joins a cluster, handles configuration changes on the leader, transfers
 /// leadership, and monitors addresses, clocks, dead members and readiness. Thread-safe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class ClusterMembership : IDisposable
+internal sealed class ClusterMembership : IDisposable
 {
     private const int CheckIntervalMilliseconds = 500;
 

@@ -1,13 +1,9 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The stage that a node has reached in becoming a member of a cluster.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum MembershipPhase
+internal enum MembershipPhase
 {
     /// <summary>The node belongs to no cluster and is not looking for one.</summary>
     None,
@@ -25,9 +21,7 @@ public enum MembershipPhase
 /// <summary>
 /// What a <see cref="ClusterMembership"/> needs from the program that hosts it. Implementations must be thread-safe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IMembershipHost
+internal interface IMembershipHost
 {
     /// <summary>The node's phase. <see cref="ClusterMembership"/> sets it only before the node is a member.</summary>
     MembershipPhase Phase { get; set; }

@@ -1,6 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
@@ -8,9 +5,7 @@ namespace Raft.Storage.LowLevel;
 /// implements this interface. Every method throws <see cref="IOException"/> if it gets no reply, even if the cause is
 /// cancellation.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IMembershipProtocol
+internal interface IMembershipProtocol
 {
     /// <summary>
     /// Whether the wire format can request a change of a member's address (<see cref="MembershipChange.Move"/>). If it

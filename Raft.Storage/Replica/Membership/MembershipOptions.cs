@@ -1,13 +1,9 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The settings of a <see cref="ClusterMembership"/>.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed record MembershipOptions
+internal sealed record MembershipOptions
 {
     /// <summary>
     /// The addresses of the nodes that form a cluster automatically. The first one bootstraps it. Empty: the program
@@ -86,9 +82,7 @@ public sealed record MembershipOptions
 /// <param name="RemoveDeadAfter">The name of <see cref="MembershipOptions.RemoveDeadAfter"/>.</param>
 /// <param name="Remove">The operation that removes a member.</param>
 /// <param name="Join">The operation that joins a cluster explicitly.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed record SettingNames(
+internal sealed record SettingNames(
     string Seeds = "Seeds",
     string Address = "Address",
     string ClusterName = "ClusterName",

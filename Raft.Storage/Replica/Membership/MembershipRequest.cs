@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -7,9 +5,7 @@ namespace Raft.Storage.LowLevel;
 /// <summary>
 /// The kinds of <see cref="MembershipRequest"/>. The numbers are sent to peers, so they must not change.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum MembershipChange
+internal enum MembershipChange
 {
     /// <summary>A node with an empty directory asks to become a member.</summary>
     Join = 0,
@@ -40,9 +36,7 @@ public enum MembershipChange
 /// <param name="Change">What to do.</param>
 /// <param name="NodeId">The member concerned. For a new member, 0 means the next unused id.</param>
 /// <param name="Address">The address of a member that is added or moved.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed record MembershipRequest(MembershipChange Change, int NodeId, string Address = "")
+internal sealed record MembershipRequest(MembershipChange Change, int NodeId, string Address = "")
 {
     /// <summary>The role of a new member, or the new role of an existing one.</summary>
     public MemberRole Role { get; init; }
@@ -80,9 +74,7 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
 }
 
 /// <summary>The outcome of a <see cref="MembershipRequest"/>.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum MembershipStatus
+internal enum MembershipStatus
 {
     /// <summary>The change is committed.</summary>
     Done,
@@ -112,9 +104,7 @@ public enum MembershipStatus
 /// <param name="Status">The outcome.</param>
 /// <param name="Text">The reason for a failure, the leader's address, or on success the cluster id.</param>
 /// <param name="NodeId">On success, the id of the member concerned.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed record MembershipReply(MembershipStatus Status, string Text = "", int NodeId = 0)
+internal sealed record MembershipReply(MembershipStatus Status, string Text = "", int NodeId = 0)
 {
     /// <summary>
     /// If the request failed because Raft accepts no proposals at the moment, Raft's reason; otherwise null.

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Disk;
 using Raft.Storage.Log;
@@ -19,9 +17,7 @@ namespace Raft.Storage.LowLevel;
 /// on the size of the files.
 /// Damage that an ordinary read finds is repaired in the same way, even while scrubbing is off.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class DiskScrubber
+internal sealed class DiskScrubber
 {
     // The pause after a pass is at least this multiple of the pass's duration. Scrubbing is therefore active for at
     // most a fifth of the time.

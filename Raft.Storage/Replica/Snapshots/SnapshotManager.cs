@@ -62,15 +62,15 @@ public sealed class SnapshotManager
     }
 
     /// <summary>The latest snapshot; the default value if there is none.</summary>
-    public SnapshotId Latest => _replica.Files?.Snapshots.Id ?? default;
+    internal SnapshotId Latest => _replica.Files?.Snapshots.Id ?? default;
 
     /// <summary>Whether a snapshot is being taken.</summary>
-    public bool IsInProgress => Volatile.Read(ref _isBusy) != 0;
+    internal bool IsInProgress => Volatile.Read(ref _isBusy) != 0;
 
     /// <summary>
     /// Whether the last attempt failed, or the log is over its limit although no snapshot runs or waits for its turn.
     /// </summary>
-    public bool IsOverdue
+    internal bool IsOverdue
     {
         get
         {
@@ -87,26 +87,26 @@ public sealed class SnapshotManager
     }
 
     /// <summary>The last entry of the snapshot that is being taken, or <see cref="EntryId.None"/>.</summary>
-    public EntryId InProgress { get; private set; }
+    internal EntryId InProgress { get; private set; }
 
     /// <summary>How long the snapshot in progress has taken so far; null if there is none.</summary>
-    public TimeSpan? CurrentDuration =>
+    internal TimeSpan? CurrentDuration =>
         IsInProgress ? TimeSpan.FromMilliseconds(_time.Milliseconds() - _startedAt) : null;
 
     /// <summary>How long the last successful snapshot took; null before the first.</summary>
-    public TimeSpan? LastDuration { get; private set; }
+    internal TimeSpan? LastDuration { get; private set; }
 
     /// <summary>When the last successful snapshot ended; before the first, when the replica was created.</summary>
-    public DateTimeOffset LastTakenAt { get; private set; }
+    internal DateTimeOffset LastTakenAt { get; private set; }
 
     /// <summary>The number of failed attempts since the last successful one.</summary>
-    public int ConsecutiveFailures => _schedule.ConsecutiveFailures;
+    internal int ConsecutiveFailures => _schedule.ConsecutiveFailures;
 
     /// <summary>The number of snapshots taken since the start.</summary>
-    public long TakenCount { get; private set; }
+    internal long TakenCount { get; private set; }
 
     /// <summary>The number of snapshots received from a leader, and found intact, since the start.</summary>
-    public long ReceivedCount => Installer.ReceivedCount;
+    internal long ReceivedCount => Installer.ReceivedCount;
 
     /// <summary>
     /// Returns the index after which a reader outside the cluster, such as an archiver, still needs the entries. These
@@ -114,7 +114,7 @@ public sealed class SnapshotManager
     /// postponed for them, as for a lagging follower. Both the retention and the postponement are limited, so a slow
     /// reader never fills the disk.
     /// </summary>
-    public Func<long>? RetainAfter { get; set; }
+    internal Func<long>? RetainAfter { get; set; }
 
     /// <summary>Whether the host wants a snapshot, once it is this member's turn. Called by any thread.</summary>
     internal Func<bool>? IsRequested { get; set; }
@@ -147,7 +147,7 @@ public sealed class SnapshotManager
 
     /// <summary>Opens the file of the latest snapshot.</summary>
     /// <exception cref="StorageException">There is none.</exception>
-    public Stream OpenLatest() => Store.OpenRead();
+    internal Stream OpenLatest() => Store.OpenRead();
 
     /// <summary>Begins a snapshot if the log is too long or too slow to replay. Call it outside a step.</summary>
     internal void TakeIfDue()

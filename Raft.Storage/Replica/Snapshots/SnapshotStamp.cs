@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 
 namespace Raft.Storage.LowLevel;
@@ -12,9 +10,7 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// It has four lines: the cluster id, and the snapshot's last index, modification time in ticks, and file name.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class SnapshotStamp
+internal static class SnapshotStamp
 {
     internal const string FileName = "raft.stamp";
 

@@ -39,13 +39,13 @@ public sealed class ClusterClock
     /// The current cluster time, as far as this node can tell. On a leader it equals <see cref="Now"/>. On a follower
     /// it also follows the timestamps of applied entries, if they are ahead of the wall clock.
     /// </summary>
-    public long Estimate => Advance(_ofLeader ?? _ofFollower, _wallClock());
+    internal long Estimate => Advance(_ofLeader ?? _ofFollower, _wallClock());
 
     /// <summary>
     /// How many milliseconds <see cref="Estimate"/> is ahead of the wall clock; 0 within the tolerance for clocks. It
     /// stays ahead for twice that time. On a follower, the cause may also be that its own clock is behind.
     /// </summary>
-    public long Ahead
+    internal long Ahead
     {
         get
         {

@@ -1,6 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
@@ -8,9 +5,7 @@ namespace Raft.Storage.LowLevel;
 /// completed in that time. The owner samples the queue at every tick, so that enqueuing an item need not read the
 /// clock.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class StallTimer(TimeProvider time)
+internal sealed class StallTimer(TimeProvider time)
 {
     // Large items get extra time, assuming a transfer rate of about 1 MB/s.
     private const int BytesPerMillisecond = 1024;

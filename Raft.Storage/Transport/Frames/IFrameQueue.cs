@@ -1,12 +1,7 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Fills all of <paramref name="destination"/> from <paramref name="state"/>.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public delegate void SpanWriter<TState>(Span<byte> destination, in TState state)
+internal delegate void SpanWriter<TState>(Span<byte> destination, in TState state)
     where TState : allows ref struct;
 
 internal interface IFrameQueue

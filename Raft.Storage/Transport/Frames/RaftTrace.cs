@@ -1,13 +1,8 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The categories of <see cref="RaftTracing"/>, as in RedisRaft's trace option.</summary>
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum RaftTrace
+internal enum RaftTrace
 {
     /// <summary>No tracing.</summary>
     Off = 0,

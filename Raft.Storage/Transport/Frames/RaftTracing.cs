@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
@@ -9,9 +7,7 @@ namespace Raft.Storage.LowLevel;
 /// <summary>Logs trace lines by category. A line of a disabled category is not formatted.</summary>
 /// <param name="enabled">Returns the categories that are enabled now.</param>
 /// <param name="logger">Receives the lines at trace level.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class RaftTracing(Func<RaftTrace> enabled, ILogger logger)
+internal sealed class RaftTracing(Func<RaftTrace> enabled, ILogger logger)
 {
     /// <summary>Whether a category is enabled.</summary>
     public bool IsEnabled(RaftTrace kind) => (enabled() & kind) != 0;

@@ -1,12 +1,7 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>The purpose of a connection to another member.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public enum PeerLane
+internal enum PeerLane
 {
     /// <summary>All ordinary messages.</summary>
     Main,
@@ -19,17 +14,13 @@ public enum PeerLane
 /// <param name="Transport">The connection.</param>
 /// <param name="Version">The negotiated protocol version.</param>
 /// <param name="Receiver">Handles the frames that the peer sends on it; null if the protocol is one-way.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public readonly record struct PeerConnection(Transport Transport, int Version, IPeerReceiver? Receiver = null);
+internal readonly record struct PeerConnection(Transport Transport, int Version, IPeerReceiver? Receiver = null);
 
 /// <summary>
 /// Supplies the handshake and the addresses to a <see cref="PeerMesh"/>, which keeps this node connected to the other
 /// members. Must be thread-safe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IPeerHost
+internal interface IPeerHost
 {
     /// <summary>The delay between two attempts to connect.</summary>
     TimeSpan ReconnectInterval { get; }

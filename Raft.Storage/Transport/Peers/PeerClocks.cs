@@ -1,6 +1,4 @@
 using System.Collections.Concurrent;
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 
 namespace Raft.Storage.LowLevel;
@@ -12,9 +10,7 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 /// <param name="wallClock">This node's wall clock, in milliseconds since the Unix epoch. It may jump.</param>
 /// <param name="monotonicClock">A monotonic clock, in milliseconds.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
+internal sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 {
     /// <summary>Clock differences below this many milliseconds are ignored, because messages take time.</summary>
     internal const long Tolerance = 5000;

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Links;
 
@@ -14,9 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// Frames are sent on the outbound connection, which this link dials, or else on the inbound one, which the peer has
 /// dialed. Large frames use a lane, so that they do not delay the heartbeats.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class PeerLink : IPeerLink, IDisposable
+internal sealed class PeerLink : IPeerLink, IDisposable
 {
     // Frames are dropped while this many bytes are queued. The limit exceeds Raft's largest send window, so it is
     // reached only if the peer does not read and Raft's flow control fails.

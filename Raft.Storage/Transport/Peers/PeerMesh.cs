@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Links;
@@ -11,9 +9,7 @@ namespace Raft.Storage.LowLevel;
 /// connected to this node. Methods that change the mesh or query its inbound connections need the consensus lock. Any
 /// thread may read the links.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable
+internal sealed class PeerMesh(IPeerHost host, RaftTracing tracing, ILogger logger) : IPeerLinks, IDisposable
 {
     private readonly Dictionary<int, InboundPeer> _inbound = [];
     private volatile PeerAddressBook _addresses = PeerAddressBook.Empty;

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
@@ -8,9 +6,7 @@ using Raft.Storage.Links;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Handles the frames that other nodes send.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public interface IPeerReceiver
+internal interface IPeerReceiver
 {
     /// <summary>Handles one frame, including its header. Its bytes are valid only during the call.</summary>
     /// <exception cref="FormatException">The frame is malformed or of an unknown kind.</exception>
@@ -34,9 +30,7 @@ public interface IPeerReceiver
 }
 
 /// <summary>State that an incoming connection reuses for each of its frames.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class PeerFrameContext
+internal sealed class PeerFrameContext
 {
     internal LogEntry[] Entries = new LogEntry[64];
 
@@ -53,9 +47,7 @@ public sealed class PeerFrameContext
 /// counting this field (4 bytes, little-endian), and its kind (1 byte). The kinds 10 to 12 are reserved for messages of
 /// the application that hosts the node.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class PeerReader
+internal static class PeerReader
 {
     private const int MinCapacity = 64 * 1024;
 

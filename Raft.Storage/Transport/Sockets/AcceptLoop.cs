@@ -1,14 +1,10 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Accepts connections from a listening socket, and survives the errors of single connections.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class AcceptLoop
+internal static class AcceptLoop
 {
     // Prevents a busy loop while the process has no free file descriptor.
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);

@@ -1,6 +1,4 @@
-using System.ComponentModel;
 using System.Diagnostics;
-using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
@@ -25,9 +23,7 @@ internal interface IDeferredWork
 /// The loop's thread may run work of unknown cost inline (<see cref="BeginInlineWork"/>). If that takes too long, a new
 /// thread takes over the loop, so that heartbeats still flow.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class SocketLoop
+internal sealed class SocketLoop
 {
     /// <summary>
     /// The runtime's environment variable for its number of socket threads. It also sets the number of socket loops.

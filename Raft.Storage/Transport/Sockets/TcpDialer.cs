@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
@@ -8,9 +6,7 @@ using Raft.Storage.Links;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Opens outbound TCP and TLS connections.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class TcpDialer
+internal static class TcpDialer
 {
     // The Connection Attempt Delay of RFC 8305.
     private static readonly TimeSpan AttemptDelay = TimeSpan.FromMilliseconds(250);

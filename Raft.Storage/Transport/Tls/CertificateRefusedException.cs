@@ -1,12 +1,7 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>A TLS handshake failed because the peer's certificate is missing or not trusted.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class CertificateRefusedException : IOException
+internal sealed class CertificateRefusedException : IOException
 {
     internal CertificateRefusedException(string reason, Exception cause)
         : base($"TLS handshake: {reason}", cause) => Reason = reason;

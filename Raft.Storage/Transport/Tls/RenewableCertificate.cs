@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -15,9 +13,7 @@ namespace Raft.Storage.LowLevel;
 /// It compares the files' content, because renewals arrive through swapped links and with old modification times. A
 /// pair that is unusable never replaces the loaded one. It is examined again at each poll, since it may become valid.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed class RenewableCertificate
+internal sealed class RenewableCertificate
 {
     private readonly Lock _lock = new();
     private readonly string _certificateFile;

@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
@@ -9,9 +8,7 @@ using Raft.Storage.Links;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>Runs the TLS handshake on a connected socket. If it fails, the socket is closed.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class TlsHandshake
+internal static class TlsHandshake
 {
     /// <summary>Runs the server's side of the handshake.</summary>
     /// <exception cref="CertificateRefusedException">The client's certificate is missing or not trusted.</exception>

@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Net.Security;
 using System.Security.Authentication;
@@ -13,9 +12,7 @@ namespace Raft.Storage.LowLevel;
 /// handshake in memory. That applies every check that a real peer would apply, including those of the system's TLS
 /// library, such as its minimum key size.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public static class TlsRehearsal
+internal static class TlsRehearsal
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
 

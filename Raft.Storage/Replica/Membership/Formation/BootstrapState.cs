@@ -1,6 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.LowLevel;
 
 /// <summary>What a node reports to other nodes that want to form or join a cluster.</summary>
@@ -11,9 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// Its seeds as text. All initial members must report the same text; null skips that comparison.
 /// </param>
 /// <param name="ClusterName">Its <see cref="MembershipOptions.ClusterName"/>.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public sealed record BootstrapState(
+internal sealed record BootstrapState(
     string Instance, string Phase, string ClusterId, string? Seeds, string ClusterName = "")
 {
     /// <summary>The node has no cluster, and waits for its seeds.</summary>

@@ -1,5 +1,3 @@
-using System.ComponentModel;
-using System.Diagnostics.CodeAnalysis;
 using Raft.Core;
 using Raft.Storage.Membership;
 
@@ -16,9 +14,7 @@ namespace Raft.Storage.LowLevel;
 /// Whether the node was ready within about the last request timeout. A load balancer uses this to keep a node through a
 /// short election, during which its requests just wait, and to drop a node that stays partitioned.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-[Experimental(LowLevelApi.Id)]
-public readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReason, bool WasRecentlyReady);
+internal readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReason, bool WasRecentlyReady);
 
 /// <summary>
 /// Decides a node's <see cref="NodeReadiness"/>. A node is ready if it is not waiting to be promoted to voter, has

@@ -248,7 +248,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     // Loads the next items' keys into the processor's cache, and returns the number of items covered. It takes the
     // first item, and further ones up to a total of MaxKeys requests.
-    protected override int Prefetch(ReadOnlySpan<Work> upcoming)
+    private protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
         int count = 0;
         int requests = 0;
