@@ -30,20 +30,20 @@ public interface IRaftLog
     /// <summary>
     /// Like <see cref="Slice"/>, but tolerates disk damage that the host will repair by compacting the log: if the
     /// first entry is damaged, the result is empty. A leader can then keep running, and send the follower a snapshot
-    /// once the log is compacted.
+    /// once the log is compacted. An entry that is yet to be applied sets <see cref="RaftServer.DamagedAt"/>.
     /// </summary>
     ReadOnlyMemory<LogEntry> SliceIfIntact(long first, int maxCount, long maxBytes) => Slice(first, maxCount, maxBytes);
 
     /// <summary>
     /// Whether <see cref="Slice"/> can return an entry without a long wait, during which a leader would send no
-    /// heartbeats. If not, the log begins to load it. The leader tries again at the next
+    /// heartbeats. If not, the log begins to load it. The server tries again at the next
     /// <see cref="RaftServer.Replicate"/>, or reply of the member that needs it. True for an index outside the log.
     /// </summary>
     bool TryPrefetch(long index) => true;
 
     /// <summary>
-    /// Returns the payload size of an entry, or a slight overestimate. Compaction calls this for thousands of entries
-    /// in descending order, so a log on disk should answer from its index.
+    /// Returns the payload size of an entry, or a slight overestimate. Compaction and a new leader call this for
+    /// thousands of entries, so a log on disk should answer from its index.
     /// </summary>
     long SizeOf(long index) => Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
 

@@ -780,6 +780,24 @@ public sealed class RaftServer
     /// <summary>The index that was last passed to <see cref="HoldAt"/>.</summary>
     public long HeldAt => _state.HeldAt;
 
+    /// <summary>
+    /// A committed entry for which <see cref="IRaftLog.SliceIfIntact"/> returned nothing; 0 if there is none. Delivery
+    /// stops before it, until a snapshot includes it. The host must have a leader call <see cref="SendSnapshot"/>, and
+    /// so transfer the leadership if this server has it.
+    /// </summary>
+    public long DamagedAt => _state.DamagedAt;
+
+    /// <summary>Sets <see cref="DamagedAt"/>, for a host that reads the log ahead of its state machine.</summary>
+    /// <param name="index">The damaged entry. It is ignored if it is delivered already, or not yet committed.</param>
+    public void EntryDamaged(long index)
+    {
+        BeginInput();
+        if (index > _state.Delivered && index <= _state.Committed && _state.DamagedAt == 0)
+            _state.DamagedAt = index;
+
+        FinishInput();
+    }
+
     // Optional: optimizations.
 
     /// <summary>

@@ -49,6 +49,7 @@ public sealed class HostContractTests
         ["RequireSnapshot"] = s => s.RequireSnapshot("wrong"),
         ["SendSnapshot"] = s => s.SendSnapshot(3),
         ["HoldAt"] = s => s.HoldAt(5),
+        ["EntryDamaged"] = s => s.EntryDamaged(5),
         ["TransferLeadership"] = s => s.TransferLeadership(3),
         ["Campaign"] = s => s.Campaign(),
         ["CompactLog"] = s => s.CompactLog(1),

@@ -14,6 +14,10 @@ internal sealed class Leadership
     // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
 
+    // The waiting bytes of earlier terms, which the log only estimates, and of this term.
+    private long _inheritedBytes;
+    private long _ownBytes;
+
     private bool _isSelfVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
@@ -35,7 +39,7 @@ internal sealed class Leadership
     public long Announced { get; set; }
 
     /// <summary>Payload bytes of the entries that have not yet been passed to the state machine.</summary>
-    public long WaitingBytes { get; set; }
+    public long WaitingBytes => _inheritedBytes + _ownBytes;
 
     /// <summary>Numbers the requests, so that a majority's replies can confirm this leadership for reads.</summary>
     public HeartbeatRounds Rounds { get; } = new();
@@ -97,9 +101,25 @@ internal sealed class Leadership
 
     public void AddWaiting(in LogEntry entry)
     {
-        WaitingBytes += entry.Payload.Length;
-        if (!entry.Payload.IsEmpty)
-            _lastOfSizeClass[BitOperations.Log2((uint)entry.Payload.Length)] = entry.Index;
+        _ownBytes += entry.Payload.Length;
+        RecordSizeClass(entry.Index, entry.Payload.Length);
+    }
+
+    /// <summary>Counts an undelivered entry of an earlier term, by <see cref="IRaftLog.SizeOf"/>.</summary>
+    public void AddInherited(long index, long size)
+    {
+        _inheritedBytes += size;
+        RecordSizeClass(index, size);
+    }
+
+    public void RemoveWaiting(in LogEntry entry)
+    {
+        if (entry.Index > FirstIndex)
+            _ownBytes -= entry.Payload.Length;
+        else if (entry.Index < FirstIndex)
+            _inheritedBytes = Math.Max(0, _inheritedBytes - entry.Payload.Length);
+        else
+            _inheritedBytes = 0; // the rest was overestimated
     }
 
     /// <summary>The index of the last entry that is in a payload's size class or a higher one; 0 if none is.</summary>
@@ -216,6 +236,12 @@ internal sealed class Leadership
 
     /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
+
+    private void RecordSizeClass(long index, long size)
+    {
+        if (size > 0)
+            _lastOfSizeClass[BitOperations.Log2(uint.CreateSaturating(size))] = index;
+    }
 
     private int MaxDepthOfVotersThatAnswered(long round)
     {

@@ -28,11 +28,9 @@ internal sealed class LeaderReplication(
     public void Begin()
     {
         // Entries of earlier terms that are not applied yet count toward the backlog of the state machine.
-        foreach (ReadOnlyMemory<LogEntry> entries in EntriesFrom(state.Delivered + 1))
-        {
-            foreach (ref readonly LogEntry entry in entries.Span)
-                Leadership.AddWaiting(entry);
-        }
+        // Reading them could take longer than an election timeout.
+        for (long index = state.Delivered + 1; index <= state.Log.Last.Index; index++)
+            Leadership.AddInherited(index, state.Log.SizeOf(index));
 
         Leadership.FirstIndex = state.AppendOwn(EntryType.Noop, default).Index;
         SendToAll();
@@ -216,15 +214,5 @@ internal sealed class LeaderReplication(
             peer.ResetProgress(next);
         else if (rejectsLatestRequest && Leadership.Rounds.Latest <= peer.MatchRound)
             BeginRound();
-    }
-
-    private IEnumerable<ReadOnlyMemory<LogEntry>> EntriesFrom(long first)
-    {
-        while (first <= state.Log.Last.Index)
-        {
-            ReadOnlyMemory<LogEntry> entries = state.Log.Slice(first, int.MaxValue, long.MaxValue);
-            yield return entries;
-            first += entries.Length;
-        }
     }
 }

@@ -2,8 +2,9 @@ namespace Raft.Core;
 
 /// <summary>
 /// Passes committed entries to the state machine, in order and once each. Delivery pauses while
-/// <see cref="RaftOptions.MaxUnappliedBytes"/> of delivered entries are not yet applied. Confirmed reads are released
-/// to the host between the entries, so a read sees exactly the entries delivered before it.
+/// <see cref="RaftOptions.MaxUnappliedBytes"/> of delivered entries are not yet applied, while the log loads a large
+/// entry, and before a damaged one. Confirmed reads are released to the host between the entries, so a read sees
+/// exactly the entries delivered before it.
 /// </summary>
 internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads, FollowerReads followerReads)
 {
@@ -29,8 +30,16 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     {
         while (state.Delivered < state.Deliverable && !IsPaused)
         {
+            long next = state.Delivered + 1;
+            if (!state.Log.TryPrefetch(next))
+                break;
+
             int count = (int)Math.Min(state.Deliverable - state.Delivered, BatchEntries);
-            DeliverBatch(state.Log.Slice(state.Delivered + 1, count, BatchBytes).Span);
+            ReadOnlySpan<LogEntry> entries = state.Log.SliceIfIntact(next, count, BatchBytes).Span;
+            if (entries.IsEmpty)
+                state.DamagedAt = next;
+            else
+                DeliverBatch(entries);
         }
 
         leaderReads.Release();
@@ -55,12 +64,10 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
         {
             leaderReads.ReleaseBefore(entry.Index);
             bytes += entry.Payload.Length;
+            state.Leadership?.RemoveWaiting(entry);
             state.Callbacks.Apply(entry);
             state.Delivered = entry.Index;
         }
-
-        if (state.Leadership is { } leadership)
-            leadership.WaitingBytes -= bytes;
 
         long batchBytes = bytes + (entries.Length * EntryOverhead);
         _batches.Add((state.Delivered, batchBytes));

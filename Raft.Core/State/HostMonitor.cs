@@ -109,6 +109,12 @@ internal sealed class HostMonitor(RaftState state)
                 + "its progress with EntriesApplied, even if it applies each entry within Apply.");
         }
 
+        if (state.DamagedAt != 0)
+        {
+            warnings.Add("No more entries are delivered, because one is damaged in the log. The host must have a "
+                + "leader send this server a snapshot that includes the entry DamagedAt.");
+        }
+
         if (state.Installing is not null && _installWait >= Timeout)
         {
             warnings.Add("A received snapshot has waited for two election timeouts. After InstallSnapshot, the host "

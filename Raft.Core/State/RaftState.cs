@@ -119,8 +119,11 @@ internal sealed class RaftState
     /// <summary>An entry that the state machine cannot apply, before which delivery stops; 0 if none.</summary>
     public long HeldAt { get; set; }
 
+    /// <summary>An undelivered entry that the log cannot read, before which delivery stops; 0 if none.</summary>
+    public long DamagedAt { get; set; }
+
     /// <summary>The last entry that may be delivered.</summary>
-    public long Deliverable => HeldAt == 0 ? Committed : Math.Min(Committed, HeldAt - 1);
+    public long Deliverable => Math.Min(LastCommittedBefore(HeldAt), LastCommittedBefore(DamagedAt));
 
     public ConfigurationHistory Configurations { get; private set; } = null!;
 
@@ -404,14 +407,15 @@ internal sealed class RaftState
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 
     /// <summary>
-    /// Whether a snapshot that ends at <paramref name="last"/> lets a faulty or held state machine continue. It must
-    /// cover every delivered entry, or installing it would roll the state back.
+    /// Whether a snapshot that ends at <paramref name="last"/> lets a faulty or stopped state machine continue. It
+    /// must cover every delivered entry, or installing it would roll the state back.
     /// </summary>
     public bool IsRepairedBy(EntryId last)
     {
         bool replacesFaultyState = NeedsSnapshot && last.Index >= Delivered;
         bool includesHeldEntry = HeldAt != 0 && last.Index >= HeldAt && last.Index > Delivered;
-        return replacesFaultyState || includesHeldEntry;
+        bool includesDamagedEntry = DamagedAt != 0 && last.Index >= DamagedAt;
+        return replacesFaultyState || includesHeldEntry || includesDamagedEntry;
     }
 
     /// <summary>Replaces the log up to the last entry of a snapshot that the host has installed.</summary>
@@ -420,6 +424,7 @@ internal sealed class RaftState
         EntryId last = snapshot.Id.Last;
         Check.That(Delivered < last.Index || IsRepairedBy(last), "an installed snapshot is ahead of the state machine");
         NeedsSnapshot = false;
+        DamagedAt = 0; // if it lies after the snapshot, delivery finds it again
         bool isInLog = Contains(last);
         if (isInLog)
         {
@@ -451,6 +456,8 @@ internal sealed class RaftState
             Callbacks.StateChanged(_notified);
         }
     }
+
+    private long LastCommittedBefore(long stop) => stop == 0 ? Committed : Math.Min(Committed, stop - 1);
 
     // Entry ids are ordered by term and then by index, as in Raft's comparison of logs.
     private bool IsKnownToBeLost(EntryId id) => id <= LostEntry;

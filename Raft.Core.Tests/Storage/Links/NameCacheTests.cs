@@ -51,8 +51,11 @@ internal sealed class NameCacheTests
     }
 
     [Test]
-    public async Task AnAddress_SurvivesAnOutage_ButNotTheRemovalOfItsName()
+    public async Task AnAddress_SurvivesAnOutage_ButNotTheRemovalOfItsName([Values] bool hasHint)
     {
+        if (hasHint)
+            _cache.AddHint(Host, New[0]);
+
         await AnswerAsync(Old);
 
         Assert.That(await FailAsync(SocketError.TryAgain), Is.EqualTo(Old));

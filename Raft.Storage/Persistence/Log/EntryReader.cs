@@ -14,8 +14,10 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     public const int WindowSize = 64 * 1024;
 
     private readonly List<LogEntry> _loading = [];
+
+    // One for the state machine and one for replication, so that neither discards the other's read.
+    private readonly BackgroundRead?[] _background = new BackgroundRead?[2];
     private LogEntry[] _window = [];
-    private BackgroundRead? _background;
 
     public bool IsInWindow(long index) =>
         _window.Length > 0 && index >= _window[0].Index && index <= _window[^1].Index;
@@ -42,7 +44,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     public void Invalidate()
     {
         _window = [];
-        _background = null;
+        Array.Clear(_background);
     }
 
     /// <summary>
@@ -57,20 +59,23 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     {
         LogPosition position = entries.PositionAt(index);
 
+        int slot = SlotFor(position);
+
         // A running read of another entry must end first. A finished one is replaced, and its result is dropped.
-        if (_background is null || (_background.IsDone && _background.Position != position))
+        BackgroundRead? read = _background[slot];
+        if (read is null || (read.IsDone && read.Position != position))
         {
-            BackgroundRead started = new(SegmentOf(position, index), position, size);
-            _background = started;
-            schedule(() => started.Run(onRead));
+            read = new BackgroundRead(SegmentOf(position, index), position, size);
+            _background[slot] = read;
+            schedule(() => read.Run(onRead));
         }
 
-        bool isStillRunning = _background.TryRequestCallback();
-        if (isStillRunning || _background.Position != position)
+        bool isStillRunning = read.TryRequestCallback();
+        if (isStillRunning || read.Position != position)
             return false;
 
-        _window = _background.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
-        _background = null;
+        _window = read.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
+        _background[slot] = null;
         return true;
     }
 
@@ -83,6 +88,16 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             throw ReportDamage(segment, position.Offset, $"entry {index} cannot be read there any more");
 
         return record;
+    }
+
+    /// <summary>The slot that reads this position, or else a free one, or else one whose read has ended.</summary>
+    private int SlotFor(LogPosition position)
+    {
+        int slot = Array.FindIndex(_background, read => read?.Position == position);
+        if (slot < 0)
+            slot = Array.IndexOf(_background, null);
+
+        return slot >= 0 ? slot : Math.Max(0, Array.FindIndex(_background, static read => read!.IsDone));
     }
 
     private SegmentFile SegmentOf(LogPosition position, long index) => segments.Find(position.Segment)

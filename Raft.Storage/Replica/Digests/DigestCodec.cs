@@ -20,6 +20,17 @@ internal static class DigestCodec
 
     public static void WriteEmpty(IFrameQueue? queue, PeerFrame kind) => Write(queue, kind, []);
 
+    /// <summary>
+    /// Requests a snapshot that includes an entry. A leader that ignores the index takes the member for a diverged one,
+    /// and sends the snapshot after a comparison.
+    /// </summary>
+    public static void WriteSnapshotWanted(IFrameQueue? queue, long index)
+    {
+        byte[] body = new byte[8];
+        new ByteWriter(body).Put(index).End();
+        Write(queue, PeerFrame.ReloadWanted, body);
+    }
+
     /// <summary>Writes a request: the leader's term, and the log index at which to compute the digest.</summary>
     public static void WriteRequest(IFrameQueue? queue, long term, long index)
     {

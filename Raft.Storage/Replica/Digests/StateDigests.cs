@@ -197,7 +197,12 @@ internal sealed class StateDigests
                 _coordinator?.OnComparisonRequested(server);
                 break;
             case PeerFrame.ReloadWanted:
-                _coordinator?.OnSnapshotRequested(server, from);
+                long damaged = reader.OptionalLong();
+                if (damaged == 0)
+                    _coordinator?.OnSnapshotRequested(server, from);
+                else
+                    _replica.Snapshots.Provide(server, from, damaged);
+
                 break;
         }
     }

@@ -105,6 +105,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public ReplicaCounters Counters { get; } = new();
 
+    /// <summary>The last entry that the host has got; 0 if none since the start or since a snapshot arrived.</summary>
+    public long Delivered => _lastGivenToHost;
+
     public EntryId LeaderCommit => _dispatcher.LeaderCommit;
 
     /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
@@ -522,7 +525,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// </summary>
     private static bool IsApplyLagging(RaftServer server, in LogCursors cursors)
     {
-        bool mayApply = !server.NeedsSnapshot && cursors.Applied + 1 != server.HeldAt;
+        long next = cursors.Applied + 1;
+        bool mayApply = !server.NeedsSnapshot && next != server.HeldAt && server.DamagedAt == 0;
         return mayApply && cursors.Applied < cursors.Committed;
     }
 

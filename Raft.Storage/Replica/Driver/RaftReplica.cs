@@ -162,7 +162,7 @@ public abstract class RaftReplica : IDriverOwner, IDisposable
         RaftLog log = files.OpenLog(ConfigureLog, _options.Logger);
         log.Synced = () => OnLogSynced(log);
         log.Failed = OnLogFailed;
-        log.Prefetched = () => Step(static server => server.Replicate()); // a large entry was loaded and can be sent
+        log.Prefetched = () => Step(static server => server.Replicate()); // sends or delivers the large entry
         return log;
     }
 

@@ -5,6 +5,7 @@ using Raft.Core;
 using Raft.Storage.Driver;
 using Raft.Storage.Limping;
 using Raft.Storage.Links;
+using Raft.Storage.Scrubbing;
 
 namespace Raft.Storage.LowLevel;
 
@@ -88,6 +89,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         _steps = Driver.Steps;
         Driver.Digests = Digests = new StateDigests(this, links, options);
         Driver.Limping = Limping = new LimpDetector(this, links, Driver, options);
+        Housekeeping += new UnappliedEntryRepair(this, links, options.Logger).OnTick;
         if (options.HoldHost is { } holdHost)
             Driver.Holds = Holds = new EntryHolds(this, holdHost, links, options);
     }

@@ -159,6 +159,24 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
             return Server is { } server ? read(server, Log!) : otherwise;
     }
 
+    /// <summary>
+    /// Reads a batch of committed entries ahead of the state machine. The result is empty while a large entry is being
+    /// loaded, and at a damaged one, which makes this member request a snapshot. Under the lock.
+    /// </summary>
+    public ReadOnlySpan<LogEntry> ReadAhead(RaftServer server, long first, long maxBytes)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        int count = int.CreateSaturating(server.Cursors.Committed - first + 1);
+        if (count <= 0 || first == server.DamagedAt || !Log!.TryPrefetch(first))
+            return default;
+
+        ReadOnlySpan<LogEntry> entries = Log.SliceIfIntact(first, count, maxBytes).Span;
+        if (entries.IsEmpty)
+            server.EntryDamaged(first);
+
+        return entries;
+    }
+
     /// <summary>Prepares the server for an input. Under the lock.</summary>
     public void Begin(RaftServer server)
     {

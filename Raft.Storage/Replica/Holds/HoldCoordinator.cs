@@ -122,7 +122,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     {
         long index = EntryPart.IndexOf(report.CurrentPosition);
         if (report.WantsSnapshot && replica.Loop.AppliedIndex >= index)
-            ProvideSnapshot(server, member, index);
+            replica.Snapshots.Provide(server, member, index);
         else if (IsHeldEarlierThan(report))
             replica.Acknowledgers.TryTransfer(server, member);
     }
@@ -251,15 +251,6 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
             ownHolds.OnAnswer(server, answer);
         else
             HoldCodec.Write(links.LinkTo(member)?.Queue, answer);
-    }
-
-    /// <summary>Sends a snapshot that includes an entry, or first takes one for the member's next report.</summary>
-    private void ProvideSnapshot(RaftServer server, int member, long index)
-    {
-        if ((server.Status().Snapshot?.Last.Index ?? 0) < index)
-            replica.Loop.Enqueue(replica.Snapshots.TakeUnlessPaused);
-        else if (!server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
-            server.SendSnapshot(member);
     }
 
     /// <summary>Whether this leader is held, and the other member is not, or only at a later entry.</summary>

@@ -40,10 +40,10 @@ internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHo
             holds.OnSkip(skipped, entry.Index);
     }
 
-    public void ScanNextBatch(RaftServer server) => ReadAhead(server.Cursors.Committed, BatchBytes);
+    public void ScanNextBatch(RaftServer server) => ReadAhead(server, server.Cursors.Committed, BatchBytes);
 
     /// <summary>For an offline member, which only replays its log.</summary>
-    public void ScanWholeLog(RaftServer server) => ReadAhead(server.Cursors.Last, byteBudget: long.MaxValue);
+    public void ScanWholeLog(RaftServer server) => ReadAhead(server, server.Cursors.Last, byteBudget: long.MaxValue);
 
     /// <summary>Scans at most one batch, and returns whether the scan has reached the index.</summary>
     public bool TryScanThrough(RaftServer server, long index)
@@ -68,14 +68,19 @@ internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHo
         }
     }
 
-    private void ReadAhead(long through, long byteBudget)
+    private void ReadAhead(RaftServer server, long through, long byteBudget)
     {
         RaftLog log = replica.Files!.Log!;
         _scannedThrough = Math.Max(_scannedThrough, Math.Max(replica.Loop.AppliedIndex, log.Base.Index));
         while (_scannedThrough < through && byteBudget > 0)
         {
-            int remaining = int.CreateSaturating(through - _scannedThrough);
-            foreach (ref readonly LogEntry entry in log.Slice(_scannedThrough + 1, remaining, BatchBytes).Span)
+            ReadOnlySpan<LogEntry> entries = host.IsOffline
+                ? log.Slice(_scannedThrough + 1, int.MaxValue, BatchBytes).Span
+                : replica.Steps.ReadAhead(server, _scannedThrough + 1, BatchBytes);
+            if (entries.IsEmpty)
+                return;
+
+            foreach (ref readonly LogEntry entry in entries)
             {
                 byteBudget -= entry.Payload.Length + EntryOverhead;
                 Examine(entry);

@@ -108,7 +108,7 @@ internal sealed class SelfMonitor(
     private bool CanLead(RaftServer server)
     {
         bool isEligible = server.Configuration.Find(server.NodeId)?.CanLead() == true;
-        bool hasSoundData = !server.NeedsSnapshot && server.HeldAt == 0; // 0: no entry has stopped the applying
+        bool hasSoundData = server is { NeedsSnapshot: false, HeldAt: 0, DamagedAt: 0 }; // nothing stops the applying
         bool hasUsableDisk = !replica.Disk.IsFull && !replica.Acknowledgers.IsOwnDiskStalled;
         return isEligible && hasSoundData && hasUsableDisk;
     }

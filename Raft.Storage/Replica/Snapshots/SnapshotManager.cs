@@ -178,6 +178,21 @@ public sealed class SnapshotManager
             _ = BeginAttempt(keepsTail: true);
     }
 
+    /// <summary>
+    /// Within a step: sends a member a snapshot that includes an entry, or first takes one for its next request.
+    /// </summary>
+    internal void Provide(RaftServer server, int member, long index)
+    {
+        if (server.Role != RaftRole.Leader || _loop.AppliedIndex < index)
+            return;
+
+        RaftStatus status = server.Status();
+        if ((status.Snapshot?.Last.Index ?? 0) < index)
+            _loop.Enqueue(TakeUnlessPaused);
+        else if (!status.Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
+            server.SendSnapshot(member);
+    }
+
     /// <summary>Writes the state to another file. The node's own snapshot and its log stay as they are.</summary>
     /// <returns>Null when the file is on disk; otherwise the reason why it was not written.</returns>
     internal Task<string?> ExportAsync(string path) => BeginAttempt(keepsTail: true, exportPath: path);

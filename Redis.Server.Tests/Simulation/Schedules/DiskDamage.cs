@@ -42,7 +42,7 @@ internal sealed class DiskDamage(SimulatedNode node)
     {
         switch (file)
         {
-            case DamagedFile.Log when AppliedRecords() is { Count: > 0 } records:
+            case DamagedFile.Log when ProvenRecords(prefersUnapplied: place % 3 != 0) is { Count: > 0 } records:
                 (string path, LogRecord record) = records[place % records.Count];
                 Flip(path, record.Position.Offset + (place % record.Size));
                 break;
@@ -97,14 +97,19 @@ internal sealed class DiskDamage(SimulatedNode node)
     }
 
     /// <summary>
-    /// The records whose content is in memory, and that a later record proves to have been durable. Without that proof,
-    /// recovery cannot tell damage from a torn write.
+    /// The records that a later record proves to have been durable. Without that proof, recovery cannot tell damage
+    /// from a torn write.
     /// </summary>
-    private List<(string Path, LogRecord Record)> AppliedRecords()
+    private List<(string Path, LogRecord Record)> ProvenRecords(bool prefersUnapplied)
     {
         List<(string Path, LogRecord Record)> records = [.. Records()];
         LogPosition proven = records.Select(one => one.Record.Durable).DefaultIfEmpty().Max();
-        return records.FindAll(one => one.Record.End <= proven && one.Record.Id.Index <= node.AppliedIndex);
+        records.RemoveAll(one => one.Record.End > proven);
+
+        // Few entries wait to be applied, so an even choice would rarely hit one.
+        List<(string Path, LogRecord Record)> unapplied =
+            records.FindAll(one => one.Record.Id.Index > node.AppliedIndex);
+        return prefersUnapplied && unapplied.Count > 0 ? unapplied : records;
     }
 
     private IEnumerable<(string Path, LogRecord Record)> Records()

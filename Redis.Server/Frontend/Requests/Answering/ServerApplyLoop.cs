@@ -32,7 +32,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private (int Ordinal, int Offset) _nextRequest;
 
     public ServerApplyLoop(IGroupView group, IProposer proposer, IReadBarrier readBarrier, IRequestSubmitter submitter,
-        Action<bool> liftUnappliedLimit, CommandRunner runner, CommandMeter meter, UserDirectory users,
+        IAnswerLog answerLog, CommandRunner runner, CommandMeter meter, UserDirectory users,
         ServerOptions options)
         : base("application", ApplyThreading.Inline)
     {
@@ -46,8 +46,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             options.Raft);
         _pops = PopReplies.Of(_context);
         MissedWrites = new MissedWrites(this, _pops);
-        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, proposer, liftUnappliedLimit,
-            options.Raft);
+        ScriptAnswers = new ScriptAnswers(Scripts.Of(_context).Monitor, group, answerLog, options.Raft);
         ScriptAnswers.Waiting += _pops.OnScriptWaits;
         Scripts.Of(_context).Monitor.Host =
             new ScriptHost(this, runner, Responder, ScriptAnswers, meter, group, options.Data);

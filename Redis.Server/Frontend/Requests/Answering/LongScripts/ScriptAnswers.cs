@@ -4,6 +4,22 @@ using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Requests;
 
+/// <summary>The log, as a script that waits for an answer needs it.</summary>
+internal interface IAnswerLog
+{
+    /// <summary>
+    /// Proposes without forwarding, and past the limit on waiting entries, which do not drain while the script waits.
+    /// False if this node does not lead, or its disk is full.
+    /// </summary>
+    bool TryPropose(byte[] answer);
+
+    /// <summary>
+    /// Passes a batch of committed entries that Raft has not delivered yet to <see cref="ScriptAnswers.OnCommitted"/>.
+    /// Returns the last of them, or <paramref name="after"/> if there is none beyond that index.
+    /// </summary>
+    long SearchAhead(long after);
+}
+
 /// <summary>
 /// Lets all nodes agree on what a running Lua script cannot decide deterministically: whether it may continue, and what
 /// a node-local command replies. Every node runs the script and pauses at each such question. The leader proposes its
@@ -14,11 +30,12 @@ namespace Redis.Server.Frontend.Requests;
 /// answer is therefore read as soon as it is committed, while the apply thread waits in the middle of the script. A
 /// question is identified by the index of the script's entry and a number that counts across all scripts of that entry.
 /// </remarks>
-internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView group, IProposer proposer,
-    Action<bool> liftUnappliedLimit, RaftSection options)
+internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView group, IAnswerLog log, RaftSection options)
 {
-    // In milliseconds: one wait for the answer, and the time after which the answer is proposed again.
+    // In milliseconds: one wait for the answer, one between two searches of a backlog, and the time after which the
+    // answer is proposed again.
     private const int WaitInterval = 10;
+    private const int SearchInterval = 1;
     private const int RepeatInterval = 500;
     private const long LongAgo = long.MinValue / 2; // halved, so that subtracting it cannot overflow
 
@@ -30,9 +47,9 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     private volatile bool _hasUnapplied;
     private bool _expectsNoMoreAnswers;
 
-    // Whether Await has lifted Raft's limit on unapplied entries. It stays lifted until the script ends, because the
-    // script's later answers lie beyond the limit too. Apply thread only.
-    private bool _isLimitLifted;
+    // Raft delivers only a limited amount of committed entries ahead of the apply thread. Answers beyond that limit are
+    // read from the log, and have been up to this index. Apply thread only.
+    private long _searchedThrough;
 
     // The entry of the last skipped request, and the offset that is added to the numbers of its later questions.
     private (long Entry, int Offset) _lastSkip;
@@ -166,18 +183,13 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             _answers.Clear();
         }
 
+        _searchedThrough = 0;
         IsStale = false;
     }
 
-    /// <summary>Called after each request has run. Restores Raft's limit, and forgets an answer once applied.</summary>
+    /// <summary>Called after each request has run. Forgets an answer once it is applied.</summary>
     public void OnApplied(in LogEntry applied)
     {
-        if (_isLimitLifted)
-        {
-            _isLimitLifted = false;
-            liftUnappliedLimit(false);
-        }
-
         if (IsAnswer(applied))
         {
             (long entry, int number, _) = ScriptAnswerPayload.Read(applied.Payload.Span);
@@ -189,26 +201,17 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         }
     }
 
-    private bool TryProposeAnswer(long entry, int number, byte[] reply) => proposer.ProposeAsLeader(
-        ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
+    private bool TryProposeAnswer(long entry, int number, byte[] reply) =>
+        log.TryPropose(ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply));
 
     private void WaitBriefly(long entry, int number)
     {
+        bool hasBacklog = _searchedThrough > entry;
         lock (_lock)
-            Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
+            Platform.Wait(_lock, () => Find(entry, number) is not null, hasBacklog ? SearchInterval : WaitInterval);
 
         if (Find(entry, number) is null)
-            LiftLimit();
-    }
-
-    /// <summary>
-    /// Raft delivers only a limited amount of committed entries ahead of the apply thread, and a late answer may lie
-    /// beyond that limit. This is called after each wait, because a change of options restores the limit.
-    /// </summary>
-    private void LiftLimit()
-    {
-        _isLimitLifted = true;
-        liftUnappliedLimit(true);
+            _searchedThrough = log.SearchAhead(_searchedThrough);
     }
 
     private static OutageEvent EventAfter(int timeouts) =>
@@ -233,7 +236,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
     /// <summary>
     /// An attempt to propose an answer. LedTerm is the term in which this node led, or 0. WasRefused means that it led
-    /// but could not propose, for example because too many bytes waited to be committed.
+    /// but could not propose, for example because it was handing the leadership over.
     /// </summary>
     private readonly record struct ProposalAttempt(long Time, long LedTerm, bool WasRefused)
     {
