@@ -252,7 +252,7 @@ jobs:
           mkdir image
           tar xzf downloaded/redis-raft-server-*-linux-x64.tar.gz --strip-components=1 -C image
           docker build -f docs/deploy/Dockerfile -t redis-on-raft:ci image
-      - name: The chart, and a rollout that adds a password
+      - name: The chart, and a rollout that changes the password
         run: |
           kind create cluster --wait 5m
           kind load docker-image redis-on-raft:ci

@@ -21,7 +21,7 @@ internal sealed class HelmChartTests
         Assert.That(code, Is.Zero, output);
     }
 
-    /// <summary>With REWRITE_DOCS=1 the file is regenerated below its opening comment, without the Secret.</summary>
+    /// <summary>With REWRITE_DOCS=1 the file is regenerated below its opening comment, without the Secrets.</summary>
     [Test]
     [Category("Long")]
     public async Task KubernetesYml_IsTheChartWithItsDefaults()
@@ -62,6 +62,19 @@ internal sealed class HelmChartTests
             .And.Contain("\n      serviceAccountName: \"backups\"\n").And.Not.Match("preStop|rollingUpdate|affinity"));
     }
 
+    [TestCase("--set replicas=3", "app-redis-raft-clients", true)]
+    [TestCase("--set passwordSecret=login", "login", false)]
+    [TestCase("--set allowAnonymous=true,nodeSecret=nodes", "", false)]
+    [TestCase("--is-upgrade", "", false)]
+    [Category("Long")]
+    public async Task OnlyANewInstallation_GeneratesAPassword(string options, string secret, bool isGenerated)
+    {
+        string text = await RenderAsync("app", options.Split(' '));
+
+        Assert.That(Regex.Match(text, "REQUIREPASS\n.*\n.*name: \"(.*)\"").Groups[1].Value, Is.EqualTo(secret));
+        Assert.That(Regex.IsMatch(text, "resource-policy: keep\ndata:\n  password: .{64}"), Is.EqualTo(isGenerated));
+    }
+
     [TestCase("replicas=3", "no")]
     [TestCase("standalone=null", "no")] // as --reuse-values leaves it
     [TestCase("standalone=no", "no")]
@@ -73,6 +86,8 @@ internal sealed class HelmChartTests
     [TestCase("redis-raft", "replicas=1", "bootstrapReplicas must be between 1 and replicas")]
     [TestCase("redis-raft", "backup.claim=a,backup.program=b", "only one of")]
     [TestCase("redis-raft", "standalone=true,slots=", "standalone is for a single group")]
+    [TestCase("redis-raft", "nodeSecret=nodes", "name the clients' Secret")]
+    [TestCase("further", "slots=", "name the clients' Secret")]
     [TestCase("my.app", "replicas=3", "cannot name a StatefulSet")]
     [Category("Long")]
     public async Task ValuesThatFormNoCluster_AreRefused(string release, string value, string message)

@@ -3,15 +3,16 @@
 # nodes that are ready. Updates replace one node after the other, each when the one before is ready.
 # The image of docs/deploy/Dockerfile must be on the machines; or put your registry in front of its name.
 #
-# Give the nodes a password of their own, so that one for clients can later be added or changed pod by pod:
-#   openssl rand -hex 32 | kubectl create secret generic redis-raft-nodes --from-file=password=/dev/stdin
+# The pods start only once the passwords of the clients and of the nodes exist:
+#   kubectl create secret generic redis-raft-clients --from-literal=password=$(openssl rand -hex 32)
+#   kubectl create secret generic redis-raft-nodes --from-literal=password=$(openssl rand -hex 32)
 # docs/kubernetes.md describes passwords, TLS and backups.
 #
 # To grow, raise replicas and leave raft.bootstrap as it is. To shrink, call RAFT.NODE REMOVE for the last node, and then
 # lower replicas. If the set grows again, that node joins as a new one, and its volume keeps the old files.
 #
 # To add a group, start the same under another name, without slots and with the same passwords:
-#   sed 's/redis-raft/redis-raft-b/g; s/0:16383//' docs/deploy/kubernetes.yml | kubectl apply -f -
+#   sed '/secretKeyRef/!s/redis-raft/redis-raft-b/g; s/0:16383//' docs/deploy/kubernetes.yml | kubectl apply -f -
 #   kubectl exec redis-raft-0 -- redis-raft-server rebalance redis-raft-0.redis-raft:6379 redis-raft-b-0.redis-raft-b:6379
 #
 # Everything below is generated from the chart in docs/deploy/helm (HelmChartTests, with REWRITE_DOCS=1).
@@ -109,7 +110,13 @@ spec:
               value: $(POD_NAME).redis-raft.$(POD_NAMESPACE).svc:6379
             - name: RAFT_CLUSTER_PASSWORD
               valueFrom:
-                secretKeyRef: {name: redis-raft-nodes, key: password, optional: true}
+                secretKeyRef: {name: "redis-raft-nodes", key: password}
+            - name: REQUIREPASS
+              valueFrom:
+                secretKeyRef: {name: "redis-raft-clients", key: password}
+            - name: REDISCLI_AUTH
+              valueFrom:
+                secretKeyRef: {name: "redis-raft-clients", key: password}
           ports:
             - {name: redis, containerPort: 6379}
           # The service routes to a deleted pod for a moment longer, so pause. The update of a Parallel set stops this pod

@@ -1,10 +1,13 @@
+# openssl rand -hex 32 | tee password | docker secret create redisraft_password -
+# openssl rand -hex 32 | docker secret create redisraft_nodes_password -
 # docker stack deploy -c docs/deploy/stack.yml redisraft
 # This runs one node on each machine with the label: docker node update --label-add redisraft=true MACHINE
 # They form a cluster by themselves when three of them are there. Machines that get the label later join it. With another
 # number of machines to begin with, change the 3 behind raft.bootstrap: more than half of them, so that there are never
 # two clusters.
 #
-# Clients on the network redisraft use redisraft.internal:6379: redis-cli -h redisraft.internal INFO raft
+# Clients on the network redisraft use redisraft.internal:6379, with the first password:
+#   REDISCLI_AUTH=$(cat password) redis-cli -h redisraft.internal INFO raft
 #
 # A second group runs on the machines with the label redisraft2, which may be the same ones. Give it half of the slots:
 #   redis-raft-server rebalance redisraft.internal:6379 redisraft2.internal:6379
@@ -18,6 +21,10 @@ services:
     image: redis-on-raft
     hostname: "{{.Node.ID}}.redisraft.internal"
     command: --raft.follower-proxy yes --raft.sharding yes --raft.bootstrap tasks.redisraft.internal:6379/3
+    environment: &passwords
+      REQUIREPASS_FILE: /run/secrets/redisraft_password
+      RAFT_CLUSTER_PASSWORD_FILE: /run/secrets/redisraft_nodes_password
+    secrets: &secrets [redisraft_password, redisraft_nodes_password]
     networks:
       redisraft:
         aliases:
@@ -51,6 +58,8 @@ services:
     image: redis-on-raft
     hostname: "{{.Node.ID}}.redisraft2.internal"
     command: ["--raft.follower-proxy", "yes", "--raft.sharding", "yes", "--raft.slot-config", "", "--raft.bootstrap", "tasks.redisraft2.internal:6379/3"]
+    environment: *passwords
+    secrets: *secrets
     networks:
       redisraft:
         aliases:
@@ -74,6 +83,12 @@ networks:
     attachable: true
     driver_opts:
       encrypted: "true"
+
+secrets:
+  redisraft_password:
+    external: true
+  redisraft_nodes_password:
+    external: true
 
 volumes:
   data:

@@ -267,6 +267,7 @@ internal sealed class ContainerTests
         Assert.That(other, Does.Contain("redis-raft-b-0.redis-raft-b.$(POD_NAMESPACE).svc:6379,redis-raft-b-1."));
         Assert.That(Regex.Matches(other, "app: ([a-z-]+)").Select(app => app.Groups[1].Value),
             Is.All.EqualTo("redis-raft-b"));
+        Assert.That(other, Does.Contain("name: \"redis-raft-clients\"").And.Contain("name: \"redis-raft-nodes\""));
     }
 
     /// <summary>

@@ -18,8 +18,11 @@ slots: "0:16383"
 # raft.standalone member: every pod appears as a Redis master without cluster support, as programs that check the role
 # expect. This excludes cluster clients and a second group.
 standalone: false
-# Name of a Secret whose key "password" becomes requirepass. Empty: every pod that reaches the service has access.
+# Name of a Secret whose key "password" becomes requirepass. Empty: a new installation generates the Secret
+# NAME-clients, and an upgrade adds none. Name one for several groups, and if you deploy with "helm template".
 passwordSecret: ""
+# true: without passwordSecret, clients need no password, and every pod that reaches the service has access.
+allowAnonymous: false
 # Name of a Secret whose key "password" becomes raft.cluster-password, with which the nodes log in to each other.
 # Empty: the chart generates one. Name one for several groups, which share it, and if you deploy with "helm template".
 nodeSecret: ""

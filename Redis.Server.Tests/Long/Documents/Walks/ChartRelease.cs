@@ -27,7 +27,7 @@ internal sealed class ChartRelease(Machines machines)
     /// <summary>The image's server.</summary>
     public string Program { get; set; } = ServerProcess.Program;
 
-    private JsonNode Set => _live["StatefulSet"]!["spec"]!;
+    private JsonNode Set => _live["StatefulSet/redis-raft"]!["spec"]!;
 
     /// <summary>Converts YAML documents to JSON, with a chart that it creates in the given folder.</summary>
     public static async Task<JsonNode[]> ParseAsync(string folder, string manifests)
@@ -62,21 +62,22 @@ internal sealed class ChartRelease(Machines machines)
         foreach (string file in Directory.GetFiles(source, "*", SearchOption.AllDirectories))
         {
             await File.WriteAllTextAsync(Path.Combine(chart, Path.GetRelativePath(source, file)), Regex.Replace(
-                await File.ReadAllTextAsync(file), """lookup "\S+" "(\w+)" \S+ \S+""",
-                """(.Files.Get "live" | fromJson).$1 | default dict"""));
+                await File.ReadAllTextAsync(file), """lookup "\S+" "(\w+)" \S+ (\S+)""",
+                """get (.Files.Get "live" | fromJson) (print "$1/" $2) | default dict"""));
         }
 
         await File.WriteAllTextAsync(Path.Combine(chart, "live"), _live.ToJsonString());
-        string manifests = await RenderAsync(chart, "--set", string.Join(',', _values.Append(values)));
+        string manifests = await RenderAsync(chart,
+            ["--set", string.Join(',', _values.Append(values)), $"--is-upgrade={_values.Count > 0}"]);
         _values.Add(values);
 
         _live = new JsonObject();
         foreach (JsonNode manifest in await ParseAsync(machines.Root, manifests))
-            _live[$"{manifest["kind"]}"] = manifest;
-        if (_live["Secret"] is { } secret)
         {
-            Put($"{secret["metadata"]!["name"]}", "password",
-                Encoding.UTF8.GetString(Convert.FromBase64String($"{secret["data"]!["password"]}")));
+            string name = $"{manifest["metadata"]!["name"]}";
+            _live[$"{manifest["kind"]}/{name}"] = manifest;
+            if (manifest["data"]?["password"] is { } password)
+                Put(name, "password", Encoding.UTF8.GetString(Convert.FromBase64String($"{password}")));
         }
 
         _image = Folder(chart, "image");

@@ -21,7 +21,7 @@ internal sealed class ChartWalkTests
             Assert.Ignore("This system has no IPv6.");
         using Machines machines = await Machines.StartAsync(3, i => $"fd00:7::{i}", i => [HostOf(i)]);
         ChartRelease release = new(machines);
-        await InstallAsync(release, "clusterName=production");
+        await InstallAsync(release, "clusterName=production,allowAnonymous=true");
         foreach (string password in (string[])["first-secret", "second-secret \"$ä\\"])
         {
             release.Put("login", "password", password);
@@ -42,6 +42,8 @@ internal sealed class ChartWalkTests
         using Machines machines = await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i)]);
         ChartRelease release = new(machines);
         await InstallAsync(release, "bootstrapReplicas=2");
+        Assert.That(await machines.TypeAsync(1, "redis-cli GET key"), Does.StartWith("NOAUTH"));
+        string password = await release.ExecAsync(2, "printenv REQUIREPASS");
         async Task<string> RemovalAsync() =>
             $"{Cli} -c RAFT.NODE REMOVE {new RaftInfo(await release.ExecAsync(2, $"{Cli} INFO raft")).NodeId}";
 
@@ -50,6 +52,7 @@ internal sealed class ChartWalkTests
         await release.ExpectAsync(0, removal, "OK");
         await ApplyAsync(release, "replicas=3");
         await release.ExpectAsync(2, $"{Cli} GET key", "kept");
+        Assert.That(await release.ExecAsync(2, "printenv REQUIREPASS"), Is.EqualTo(password), "upgrades keep it");
 
         await ApplyAsync(release, "replicas=2");
         await ApplyAsync(release, "replicas=3");

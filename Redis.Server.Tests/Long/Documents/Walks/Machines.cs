@@ -40,6 +40,9 @@ internal sealed class Machines : IDisposable
     /// <summary>A directory that all machines see, also as $ROOT.</summary>
     public string Root => _root;
 
+    /// <summary>Shell code that precedes each typed command.</summary>
+    public string Profile { get; set; } = "";
+
     /// <summary>Creates machines 1, 2, ... Skips the test if namespaces are unavailable.</summary>
     /// <param name="count">The number of machines.</param>
     /// <param name="address">Each machine's address.</param>
@@ -67,7 +70,7 @@ internal sealed class Machines : IDisposable
     /// <summary>Runs a line on a machine and returns its output.</summary>
     public async Task<string> TypeAsync(int machine, string command, string input = "")
     {
-        string answer = await AskAsync($"machine {machine} {Quoted(command)} <<< {Quoted(input)}");
+        string answer = await AskAsync($"machine {machine} {Quoted(Profile + command)} <<< {Quoted(input)}");
         Note(machine, $"{command}\n{answer}");
         return answer;
     }

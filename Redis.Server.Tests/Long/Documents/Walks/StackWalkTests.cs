@@ -38,8 +38,12 @@ internal sealed partial class StackWalkTests
         async Task DeployAsync(int machine)
         {
             string container = $"hostname {HostOf(machine)}; exec sh {SourceTree.PathOf("docs", "deploy", "entrypoint.sh")} {command}";
+            machines.Write(machine, "redisraft_password", "of-clients\n");
+            machines.Write(machine, "redisraft_nodes_password", "of-nodes\n");
+            string secrets = Regex.Replace(
+                string.Join(' ', Regex.Matches(stack, @"\w+_FILE: \S+")), ": /run/secrets/", "=");
             await machines.LeaveRunningAsync(machine,
-                new Example($"env DATA_DIR=/var/lib/redis-raft unshare --uts sh -c '{container}'", ""));
+                new Example($"env DATA_DIR=/var/lib/redis-raft {secrets} unshare --uts sh -c '{container}'", ""));
         }
 
         foreach (int machine in (int[])[1, 2, 3])
@@ -53,6 +57,8 @@ internal sealed partial class StackWalkTests
                     StringComparison.Ordinal));
         }
 
+        await machines.ExpectAsync(1, "redis-cli GET from", "NOAUTH");
+        machines.Profile = "export REDISCLI_AUTH=of-clients; ";
         Example info = page.Find(Swarm, "redis-cli -h redisraft.internal INFO");
         await Eventually.TrueAsync("three voters",
             async () => (await machines.TypeAsync(2, info.Command)).Contains("raft_num_voting_nodes:3",

@@ -15,6 +15,29 @@ The name of all objects. It ends the pods' short host names, and "redis-raft" in
 {{ include "redis-raft.name" . }}.$(POD_NAMESPACE).svc{{ with .Values.clusterDomain }}.{{ . }}{{ end }}
 {{- end -}}
 
+{{/*
+The name of the Secret with the clients' password; empty for none. The chart generates one for a new installation, and
+an upgrade keeps using that.
+*/}}
+{{- define "redis-raft.passwordSecret" -}}
+{{- $name := include "redis-raft.name" . -}}
+{{- $generated := printf "%s-clients" $name -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace $generated -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if .Values.passwordSecret -}}
+{{- .Values.passwordSecret -}}
+{{- else if has (toString .Values.allowAnonymous) (list "true" "yes") -}}
+{{- else if or $secret (contains (printf "\"name\":%q" $generated) (toJson $set)) -}}
+{{- $generated -}}
+{{- else if .Release.IsInstall -}}
+{{- /* These values mark a group among several, or a tool that renders the chart anew for each deploy. */ -}}
+{{- if or .Values.nodeSecret (not .Values.slots) -}}
+{{- fail "with nodeSecret or without slots, name the clients' Secret in passwordSecret, or set allowAnonymous=true" -}}
+{{- end -}}
+{{- $generated -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Pods with and without TLS cannot talk to each other, so a rolling update would stall at its first pod. */}}
 {{- define "redis-raft.checkTlsChange" -}}
 {{- $name := include "redis-raft.name" . -}}

@@ -118,13 +118,8 @@ spec:
               value: $(POD_NAME).{{ include "redis-raft.domain" . }}:6379
             - name: RAFT_CLUSTER_PASSWORD
               valueFrom:
-                {{- with .Values.nodeSecret }}
-                secretKeyRef: {name: {{ . | quote }}, key: password}
-                {{- else }}
-                {{- /* Optional for kubernetes.yml, which cannot contain a password. */}}
-                secretKeyRef: {name: {{ $name }}-nodes, key: password, optional: true}
-                {{- end }}
-            {{- with .Values.passwordSecret }}
+                secretKeyRef: {name: {{ .Values.nodeSecret | default (printf "%s-nodes" $name) | quote }}, key: password}
+            {{- with include "redis-raft.passwordSecret" . }}
             - name: REQUIREPASS
               valueFrom:
                 secretKeyRef: {name: {{ . | quote }}, key: password}
