@@ -94,6 +94,13 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
         return lookup.IsCompletedSuccessfully;
     }
 
+    /// <summary>Whether the last answer of a name server for the host had this address.</summary>
+    public bool HasResolvedTo(string host, IPAddress address)
+    {
+        lock (_lock)
+            return _names.GetValueOrDefault(host)?.Addresses?.Contains(address) == true;
+    }
+
     /// <inheritdoc cref="TcpDialer.AddHint"/>
     public void AddHint(string host, IPAddress address)
     {

@@ -84,21 +84,28 @@ internal sealed class TlsEndpoint : IDisposable
         return await TlsHandshake.AcceptAsync(socket, Settings.Server(), limit.Token).ConfigureAwait(false);
     }
 
-    /// <summary>Connects to another server, optionally with TLS.</summary>
+    /// <summary>Connects to another node, optionally with TLS.</summary>
     /// <param name="address">The server's address as host:port.</param>
     /// <param name="timeout">Applies separately to connecting and to the handshake.</param>
     /// <param name="usesTls">Whether to use TLS.</param>
     /// <param name="cancellation">Cancels the attempt.</param>
     /// <exception cref="SocketException">The connection was refused.</exception>
     /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
-    public async Task<Transport> DialAsync(
-        string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation)
+    public Task<Transport> DialAsync(string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation) =>
+        ConnectAsync(address, timeout, host => usesTls ? Settings.ClientTo(host) : null, cancellation);
+
+    /// <summary>Like <see cref="DialAsync"/>, for a Redis that the cluster follows.</summary>
+    public Task<Transport> DialRedisAsync(
+        string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation) =>
+        ConnectAsync(address, timeout, host => usesTls ? Settings.ClientToRedis(host) : null, cancellation);
+
+    private static async Task<Transport> ConnectAsync(string address, TimeSpan timeout,
+        Func<string, SslClientAuthenticationOptions?> tls, CancellationToken cancellation)
     {
         if (!HostPort.TryParse(address, out string host, out int port))
             throw new IOException($"'{address}' is not an address of the form host:port");
 
-        return await TcpDialer.ConnectAsync(host, port, timeout, usesTls ? Settings.ClientTo(host) : null, cancellation)
-            .ConfigureAwait(false);
+        return await TcpDialer.ConnectAsync(host, port, timeout, tls(host), cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Reads the CAs, and the node's certificates and keys, even if they have expired.</summary>
@@ -151,9 +158,13 @@ internal sealed class TlsEndpoint : IDisposable
             // Load the certificates anew only if one of their paths was set (even to the same value), a passphrase has
             // changed, or none is loaded yet.
             bool keepsCertificates = !changed.Any(IsCertificateOrKey);
-            _settings = keepsCertificates && _settings is { } current
+            TlsSettings loaded = keepsCertificates && _settings is { } current
                 ? LoadKeepingCertificates(current)
                 : LoadAllFiles();
+            if (_settings is { } previous)
+                loaded.InheritIdentities(previous);
+
+            _settings = loaded;
             SchedulePolling();
             return null;
         }

@@ -18,6 +18,9 @@ namespace Redis.Server.Frontend.Security;
 /// </remarks>
 internal sealed class TlsSettings
 {
+    // Nodes renew a shared certificate one after another, so the names of earlier ones still count.
+    private const int MaxOwnIdentities = 8;
+
     private static readonly Oid ServerUsage = new("1.3.6.1.5.5.7.3.1");
     private static readonly Oid ClientUsage = new("1.3.6.1.5.5.7.3.2");
 
@@ -36,7 +39,9 @@ internal sealed class TlsSettings
     private readonly CipherSuitesPolicy? _ciphers;
     private readonly X509ChainPolicy _trust;
     private readonly TrustedAuthorities _authorities;
+    private readonly string[] _seedHosts;
     private volatile CertificateExpiry[] _expiries;
+    private volatile ServerNames _peerNames;
 
     private TlsSettings(ServerOptions options, TlsSettings? previous)
     {
@@ -60,6 +65,10 @@ internal sealed class TlsSettings
         _clientPair = _clientCertFile.Length == 0 ? _serverPair
             : Copy(reusable?._clientPair) ?? LoadClientPair(options, _trust);
         _expiries = ComputeExpiries();
+        _seedHosts = options.Raft.BootstrapName is { } seed ? [seed.Host]
+            : [.. options.Raft.Bootstrap.Select(address => HostPort.Parse(address).Host)];
+        _peerNames = new ServerNames(tls.PeerNames, Own: []);
+        RecordOwnIdentities(earlier: []);
     }
 
     /// <summary>When the certificates of this node's chains expire.</summary>
@@ -115,34 +124,71 @@ internal sealed class TlsSettings
     /// <summary>
     /// Builds client options for the command-line tools, as a function of the target host. A tool presents a
     /// certificate if one is configured. It trusts the CAs of tls-ca-cert-*, or else the system's CAs.
-    /// <paramref name="trustsAnyone"/> turns verification off.
+    /// <paramref name="trustsAnyone"/> turns verification off. A certificate for <paramref name="serverName"/> is
+    /// accepted from any host.
     /// </summary>
     /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
-    public static Func<string, SslClientAuthenticationOptions> ForTool(ServerOptions options, bool trustsAnyone)
+    public static Func<string, SslClientAuthenticationOptions> ForTool(
+        ServerOptions options, bool trustsAnyone, string? serverName = null)
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
             ? TrustPolicy(new TrustedAuthorities(options)) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? pair = tls.CertFile.Length > 0
             ? LoadServerPair(options, trust).Current : null;
+        ServerNames names = new(serverName is null ? [] : [serverName],
+            pair is null ? [] : [ServerNames.IdentityOf(pair.TargetCertificate)]);
         return host => new SslClientAuthenticationOptions
         {
-            TargetHost = host,
+            TargetHost = serverName ?? host,
             ClientCertificateContext = pair,
             CertificateChainPolicy = trust,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
             AllowTlsResume = false,
-            RemoteCertificateValidationCallback = (_, certificate, _, errors) => trustsAnyone
-                || IsTrustedIgnoringName(certificate, errors),
+            RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
+            {
+                if (trustsAnyone)
+                    return true;
+
+                // SslStream would only report that a callback has rejected the certificate.
+                if (FindTrustFault(certificate, chain, errors) is { } fault)
+                    throw new AuthenticationException($"{fault}; check --cacert");
+                if (names.FindMismatch((X509Certificate2)certificate!, host) is { } mismatch)
+                    throw new AuthenticationException($"{mismatch}; if that is the right server, name it with --sni");
+                return true;
+            },
         };
     }
 
     /// <summary>The options for an inbound connection.</summary>
     public SslServerAuthenticationOptions Server() => Server(_serverPair.Current, _authClients);
 
-    /// <summary>The options for an outbound connection.</summary>
-    public SslClientAuthenticationOptions ClientTo(string host) =>
+    /// <summary>The options for a connection to another node.</summary>
+    public SslClientAuthenticationOptions ClientTo(string host) => Client(host, _clientPair.Current, verifies: true,
+        _seedHosts.Aggregate(_peerNames, (names, seed) => names.WithSeed(seed, host)));
+
+    /// <summary>The options for a connection to a Redis, which is verified only by its CA, as Redis does.</summary>
+    public SslClientAuthenticationOptions ClientToRedis(string host) =>
         Client(host, _clientPair.Current, verifies: true);
+
+    /// <summary>
+    /// The hosts by which other nodes dial this one, and for which they accept its certificate only if they share it.
+    /// </summary>
+    public IEnumerable<string> FindUncoveredHosts(ServerOptions options)
+    {
+        X509Certificate2 certificate = _serverPair.Current.TargetCertificate;
+        if (!_peersUseTls || _peerNames.Expected.Any(name => ServerNames.Covers(certificate, name)))
+            return [];
+
+        string own = HostPort.Parse(options.AdvertisedAddress).Host;
+        bool namesAnyAddress = certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>()
+            .Any(names => names.EnumerateIPAddresses().Any());
+        string[] hosts = options.Raft.BootstrapName is { } seed && !namesAnyAddress ? [own, seed.Host] : [own];
+        return hosts.Distinct().Where(host => !ServerNames.Covers(certificate, host));
+    }
+
+    /// <summary>Keeps accepting the certificates that this node presented under its previous settings.</summary>
+    public void InheritIdentities(TlsSettings previous) => RecordOwnIdentities(previous._peerNames.Own);
 
     /// <summary>
     /// Loads renewed pairs that peers would accept (<see cref="RenewableCertificate.Poll"/>). With isImmediate, the
@@ -162,6 +208,17 @@ internal sealed class TlsSettings
         }
 
         _expiries = ComputeExpiries();
+        RecordOwnIdentities(_peerNames.Own);
+    }
+
+    private void RecordOwnIdentities(IReadOnlyList<string> earlier)
+    {
+        string[] all =
+        [
+            ServerNames.IdentityOf(_serverPair.Current.TargetCertificate),
+            ServerNames.IdentityOf(_clientPair.Current.TargetCertificate), .. earlier,
+        ];
+        _peerNames = _peerNames with { Own = [.. all.Distinct().Take(MaxOwnIdentities)] };
     }
 
     /// <summary>
@@ -250,7 +307,8 @@ internal sealed class TlsSettings
             },
         };
 
-    private SslClientAuthenticationOptions Client(string host, SslStreamCertificateContext? pair, bool verifies) =>
+    private SslClientAuthenticationOptions Client(
+        string host, SslStreamCertificateContext? pair, bool verifies, ServerNames? names = null) =>
         new()
         {
             TargetHost = host,
@@ -260,14 +318,13 @@ internal sealed class TlsSettings
             CipherSuitesPolicy = _ciphers,
             AllowRenegotiation = false,
             AllowTlsResume = false,
-
-            // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
             RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
             {
-                if (!verifies || IsTrustedIgnoringName(certificate, errors))
-                    return true;
-                SslPolicyErrors relevant = errors & ~SslPolicyErrors.RemoteCertificateNameMismatch;
-                return Reject(stream, CertificateCheck.DescribeError(certificate, chain, relevant));
+                if (verifies && FindTrustFault(certificate, chain, errors) is { } fault)
+                    return Reject(stream, fault);
+                if (names?.FindMismatch((X509Certificate2)certificate!, host) is { } mismatch)
+                    return Reject(stream, $"{mismatch}; if that is the right node, add its name to tls-peer-names");
+                return true;
             },
         };
 
@@ -276,8 +333,10 @@ internal sealed class TlsSettings
         .OfType<X509EnhancedKeyUsageExtension>()
         .All(extension => extension.EnhancedKeyUsages.Cast<Oid>().Any(usage => usage.Value == ClientUsage.Value));
 
-    private static bool IsTrustedIgnoringName(X509Certificate? certificate, SslPolicyErrors errors) =>
-        certificate is not null && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == SslPolicyErrors.None;
+    /// <summary>Why a server's certificate is not trusted, apart from its names; null if it is.</summary>
+    private static string? FindTrustFault(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors) =>
+        certificate is null ? "it showed no certificate"
+        : CertificateCheck.DescribeError(certificate, chain, errors & ~SslPolicyErrors.RemoteCertificateNameMismatch);
 
     /// <summary>Stores the rejection reason on the stream, and returns false for the validation callback.</summary>
     private static bool Reject(object stream, string? reason)

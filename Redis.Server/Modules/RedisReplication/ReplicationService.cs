@@ -26,8 +26,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         _replicas = new Replicas(node);
         node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Group, node.Status, _replicas));
         _connector = new SourceConnector(node,
-            (address, cancellation) =>
-                node.Tls.DialAsync(address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
+            (address, cancellation) => node.Tls.DialRedisAsync(
+                address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
             node.Loggers.CreateRaftLogger<SourceConnector>());
         ReplicaOfFilter filter =
             new(_group, _state, node.NodeClient, options, node.Loggers.CreateLogger<ReplicationService>());

@@ -1,6 +1,4 @@
 using System.Net.Security;
-using System.Security.Authentication;
-using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Tools.Subcommands;
 
@@ -16,23 +14,7 @@ internal sealed class RenewedTls(TlsArguments arguments, ILogger logger)
     private Func<string, SslClientAuthenticationOptions> _options = arguments.Load()!;
     private long _checkedAt = Environment.TickCount64;
 
-    public SslClientAuthenticationOptions OptionsFor(string host)
-    {
-        SslClientAuthenticationOptions options = Current()(host);
-        RemoteCertificateValidationCallback isTrusted = options.RemoteCertificateValidationCallback!;
-
-        // SslStream would only report that a callback has rejected the certificate. The name is not verified.
-        options.RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
-        {
-            SslPolicyErrors relevant = errors & ~SslPolicyErrors.RemoteCertificateNameMismatch;
-            return isTrusted(stream, certificate, chain, errors) || Reject(certificate, chain, relevant);
-        };
-        return options;
-    }
-
-    private static bool Reject(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors) =>
-        throw new AuthenticationException(
-            $"{CertificateCheck.DescribeError(certificate, chain, errors)}; check --cacert");
+    public SslClientAuthenticationOptions OptionsFor(string host) => Current()(host);
 
     private static byte[] Read(IEnumerable<string> paths)
     {

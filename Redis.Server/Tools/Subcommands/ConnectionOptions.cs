@@ -51,6 +51,8 @@ internal static class ConnectionOptions
     {
         Lazy<bool> tls = syntax.Flag("--tls", "Connect with TLS.");
         Lazy<string?>[] paths = [.. Files.Select(file => syntax.Text(file.Name, file.ValueName, file.Description))];
+        Lazy<string?> serverName = syntax.Text("--sni", "host",
+            "A name that the nodes' certificates may have instead of the host in their addresses.");
         Lazy<bool> insecure = syntax.Flag("--insecure", "Accept any server certificate.");
         return new(() =>
         {
@@ -59,6 +61,8 @@ internal static class ConnectionOptions
                 arguments.Add("--tls");
             if (insecure.Value)
                 arguments.Add("--insecure");
+            if (serverName.Value is { } name)
+                arguments.AddRange(["--sni", name]);
 
             for (int i = 0; i < Files.Length; i++)
             {
@@ -80,7 +84,7 @@ internal static class ConnectionOptions
                         options.Table.Find(Files[i].ServerOption)!.Set([path]);
                 }
 
-                return tls.Value ? TlsSettings.ForTool(options, insecure.Value) : null;
+                return tls.Value ? TlsSettings.ForTool(options, insecure.Value, serverName.Value) : null;
             }
             catch (FormatException exception)
             {

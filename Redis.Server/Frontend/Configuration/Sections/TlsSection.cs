@@ -66,6 +66,12 @@ internal sealed class TlsSection(OptionTable table)
 
     public bool Cluster => _cluster.Value;
 
+    private readonly WordsOption _peerNames = table.Add(new WordsOption(
+        "tls-peer-names", [], ' ', "name name ...", OptionFlags.NotInRedis,
+        "Names that another node's certificate may have instead of the host in that node's address."));
+
+    public IReadOnlyList<string> PeerNames => _peerNames.Value;
+
     private readonly WordsOption _protocols = table.Add(new WordsOption(
         "tls-protocols", [], ' ', "TLSv1.2 TLSv1.3", None, "Versions of TLS; empty: both."));
 

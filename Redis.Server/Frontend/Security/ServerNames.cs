@@ -1,0 +1,66 @@
+using System.Formats.Asn1;
+using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using Raft.Storage.Links;
+
+namespace Redis.Server.Frontend.Security;
+
+/// <summary>
+/// Decides whether a trusted certificate belongs to the server that was meant. Otherwise anyone with a certificate from
+/// the same authority could answer in that server's place, and would be sent passwords.
+/// </summary>
+/// <param name="Expected">Names that count beside the dialed host.</param>
+/// <param name="Own">
+/// The <see cref="IdentityOf"/> each certificate that this process presents. Many set-ups share one certificate among
+/// all nodes and clients, and it need not name any host.
+/// </param>
+internal sealed record ServerNames(IReadOnlyList<string> Expected, IReadOnlyList<string> Own)
+{
+    private const string AlternativeNamesOid = "2.5.29.17";
+
+    /// <summary>The subject and the alternative names of every kind, in any order. A renewal keeps them.</summary>
+    public static string IdentityOf(X509Certificate2 certificate)
+    {
+        List<string> names = [];
+        if (certificate.Extensions[AlternativeNamesOid] is { } extension)
+        {
+            for (AsnReader all = new AsnReader(extension.RawData, AsnEncodingRules.BER).ReadSequence(); all.HasData;)
+                names.Add(Convert.ToHexString(all.ReadEncodedValue().Span));
+        }
+
+        return string.Join('\n', [certificate.Subject, .. names.Distinct().Order(StringComparer.Ordinal)]);
+    }
+
+    /// <summary>Whether a certificate is valid for a host name or an IP address.</summary>
+    public static bool Covers(X509Certificate2 certificate, string host)
+    {
+        try
+        {
+            return certificate.MatchesHostname(host);
+        }
+        catch (Exception exception) when (exception is ArgumentException or CryptographicException)
+        {
+            return false; // the host or the certificate's list of names is malformed
+        }
+    }
+
+    /// <summary>Why a certificate is not that of the host; null if it is.</summary>
+    public string? FindMismatch(X509Certificate2 certificate, string host)
+    {
+        if (Expected.Prepend(host).Any(name => Covers(certificate, name)) || Own.Contains(IdentityOf(certificate)))
+            return null;
+
+        string[] names = [.. certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(NamesIn)];
+        string listed = names.Length > 0 ? $" is for {string.Join(", ", names)}, and" : " is";
+        return $"its certificate '{certificate.Subject}'{listed} not for {string.Join(" or ", [host, .. Expected])}";
+    }
+
+    /// <summary>Also expects the seed's name, if the host is an address to which that name has resolved.</summary>
+    public ServerNames WithSeed(string seed, string host) =>
+        IPAddress.TryParse(host, out IPAddress? address) && NameCache.Shared.HasResolvedTo(seed, address)
+            ? this with { Expected = [.. Expected, seed] } : this;
+
+    private static IEnumerable<string> NamesIn(X509SubjectAlternativeNameExtension extension) =>
+        [.. extension.EnumerateDnsNames(), .. extension.EnumerateIPAddresses().Select(address => address.ToString())];
+}
