@@ -19,7 +19,8 @@ internal static class Released
     public const string V0100 = "42944ab6";
     public const string V0110 = "74a18ce1";
     public const string V0120 = "6790ae84";
+    public const string V0130 = "98704dbc";
 
-    public const string Previous = V0120;
+    public const string Previous = V0130;
     public const int PreviousGroupVersion = 12;
 }

@@ -1,5 +1,3 @@
-using System.Formats.Tar;
-using System.IO.Compression;
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
@@ -24,6 +22,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf0100 = "+51f52b570fb8998cc2dfba085695d1fa592d4876";
     private const string DigestOf0110 = "+292a815e41ca54023fa3b966ab5c57edea9603ef";
     private const string DigestOf0120 = "+6ad1fe2f4ed88a6710e9f8d9a1495465ef91de02";
+    private const string DigestOf0130 = "+d85592ba1bd2d2b90c4a5266e1411e7afa93ccc3";
     private const string SeenBy0110 = "$3/49c1e4 64/5c4f16 62/dd0b08 200/5c4f16 600/5c4f16 64/5c4f16 1/148 4098 2";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
@@ -194,6 +193,16 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE released-log INCR v12:log:twice", ":3"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf0130 =
+    [
+        ("DBSIZE", ":1029"),
+        ("MGET v12p:snap:count v12p:log:count v12p:log:watched", "[$6, $6, $yes]"),
+        ("LRANGE v12p:log:jobs 0 -1", "[$c]"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE kept-v12p:snap INCR v12p:visits", ":1"),
+        ("RAFT.ONCE kept-v12p:log INCR v12p:visits", ":2"),
+    ];
+
     [TestCase(Released.V010, "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase(Released.V010Later, "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase(Released.V020, "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -304,9 +313,26 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. The log releases tokens before and after the raise to group version 12.</summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease0120_ReplaysToTheSameResults() =>
         AssertReplayAsync(Released.V0120, DigestOf0120, ReadsOf0120, "v12:none");
+
+    /// <summary>Upgraded once more. All its writes came through the proxy, with tokens and their releases.</summary>
+    [Test]
+    [Category("Smoke")]
+    public Task TheLogOfRelease0130_ReplaysToTheSameResults() =>
+        AssertReplayAsync(Released.V0130, DigestOf0130, ReadsOf0130, "v12p:none");
+
+    [Test]
+    public async Task TheBackupOfRelease0130_IsRestored()
+    {
+        await UnpackAsync(Released.V0130);
+        TestNode node = await Cluster.AddAsync("--once-retention", "1000000000");
+
+        await Tool.RunAsync(ExitCode.Success, "restore", node.Address, "--from", Path.Combine(Cluster.Root, "backups"));
+
+        Assert.That(await node.AskAsync("MGET", "v12p:snap:count", "v12p:log:count"), Is.EqualTo("[$6, (nil)]"));
+        Assert.That(await node.AskAsync("RAFT.ONCE", "kept-v12p:snap", "INCR", "v12p:visits"), Is.EqualTo(":1"));
+    }
 
     [Test]
     public async Task TheBackupOfRelease0120_IsRestored_WithItsKeptTokensOnly()
@@ -402,10 +428,5 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         await Task.WhenAll(Cluster.Nodes.Select(node => node.ReadyAsync()));
     }
 
-    private async Task UnpackAsync(string commit)
-    {
-        string archive = Path.Combine(AppContext.BaseDirectory, "Releases", $"{commit}.tar.gz");
-        await using GZipStream content = new(File.OpenRead(archive), CompressionMode.Decompress);
-        await TarFile.ExtractToDirectoryAsync(content, Cluster.Root, overwriteFiles: false);
-    }
+    private Task UnpackAsync(string commit) => ReleasedData.UnpackAsync(commit, Cluster.Root);
 }

@@ -3,9 +3,9 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Releases;
 
-/// <summary>While a group has a member of release 0.1.0, every member applies entries as that release does.</summary>
+/// <summary>The entries of release 0.1.0 are applied as that release applied them.</summary>
 [TestFixture]
-internal sealed class MixedGroupTests
+internal sealed class FirstVersionTests
 {
     [TestCase(GroupVersion.Oldest, "ERR timeout is negative")]
     [TestCase(GroupVersion.Newest, "ERR timeout is out of range")]
