@@ -41,7 +41,7 @@ checks_of_part() {
 checks_of_subject() {
     prepare_long_tests
     case $part in
-        upgrades | rollbacks) build_earlier_releases ;;
+        upgrades) build_earlier_releases ;;
         walks) check "Build the previous release" build_previous_release ;;
         publishing) prepare_base_image ;;
         image)
@@ -61,7 +61,7 @@ checks_of_subject() {
 # A fixture would build its release itself, but the compiler would then compete with the servers of other fixtures.
 build_earlier_releases() {
     local names name
-    names=$(grep -ohP 'TestFixture\(Released\.\K\w+' Redis.Server.Tests/Long/Releases/*UpgradeTests.cs | sort -u)
+    names=$(grep -ohP '(TestFixture|ServerAsync)\(Released\.\K\w+' Redis.Server.Tests/Long/Releases/*.cs | sort -u)
     for name in $names; do check "Build the release $name" build_release "$name"; done
 }
 

@@ -1,11 +1,12 @@
-# For a running stack whose names end in .host (release 0.2.0 and earlier). Deploy it once, on top of stack.yml:
-#   docker stack deploy -c docs/deploy/stack.yml -c docs/deploy/stack-upgrade.yml redisraft
-# 1. Deploy an image of 0.3.0 to 0.5.0 with -c stack.yml -c stack-upgrade.yml. Each node restarts under its new name, and
-#    redisraft.host still works for clients. Until step 3, nodes resolve no names outside the Swarm, which affects
-#    backups to a cloud and REPLICAOF.
-# 2. Wait until "status" shows only addresses in .internal. Change the clients to redisraft.internal.
-# 3. Deploy stack.yml alone, with the image of this release.
-# 4. If the nodes have a password, renew it (docs/security.md).
+# For a stack whose names end in .host (release 0.2.0 and earlier). The nodes have stored those names.
+# 1. Stop all nodes with "docker stack rm redisraft", which keeps the volumes. Copy the volumes.
+# 2. Deploy the image of this release:
+#      docker stack deploy -c docs/deploy/stack.yml -c docs/deploy/stack-upgrade.yml redisraft
+#    The nodes find each other under their new names, and redisraft.host still works for clients. Until step 4, nodes
+#    resolve no names outside the Swarm, which affects backups to a cloud and REPLICAOF.
+# 3. Wait until "status" shows only addresses in .internal. Change the clients to redisraft.internal.
+# 4. Deploy stack.yml alone.
+# 5. If the nodes have a password, renew it (docs/security.md).
 version: "3.8"
 
 services:

@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// Release 0.10.0 has the plain algorithms, and keeps expiring fields in tables. It shares a cluster with nodes of this
-/// release that use all vector instructions, only those of 128 bits as on Arm, and none.
+/// The previous release shares a cluster with nodes of this one that use all vector instructions, only those of
+/// 128 bits as on Arm, and none.
 /// </summary>
 [Category("Long")]
 internal sealed class MixedClusterResultTests
@@ -13,13 +13,13 @@ internal sealed class MixedClusterResultTests
     // The counter shows how often the command ran before the script had used up its instructions.
     private const string Repeat = "while true do redis.call(unpack(ARGV)) redis.call('incr', 'calls') end";
 
-    // The releases report different sizes, so all nodes must store that of the leader.
+    // The releases may report different sizes, so all nodes must store that of the leader.
     private const string StoreSize = "redis.call('set', 'size', redis.call('memory', 'usage', KEYS[1]) or 0)";
 
     [Test]
     public async Task AllNodes_GiveTheSameReplies_StoreTheSameBytes_AndChargeScriptsAlike()
     {
-        string earlier = await ReleaseBuild.ServerAsync(Released.V0100);
+        string earlier = await ReleaseBuild.ServerAsync(Released.Previous);
         using TestCluster cluster = new("--enable-debug-command", "yes", "--script-max-instructions", "1000000");
         using TestClient old = await StartAsync(cluster, earlier);
         using TestClient wide = await StartAsync(cluster, program: null);

@@ -5,15 +5,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>A clean stop loses no job even while older members keep the group on their version.</summary>
-[TestFixture(Released.V030, Category = "Nightly")]
-[TestFixture(Released.V040, Category = "Nightly")]
-[TestFixture(Released.V050, Category = "Nightly")]
-[TestFixture(Released.V060, Category = "Nightly")]
-[TestFixture(Released.V070, Category = "Nightly")]
-[TestFixture(Released.V080, Category = "Nightly")]
-[TestFixture(Released.V090, Category = "Nightly")]
-[TestFixture(Released.V0100, Category = "Nightly")]
-[TestFixture(Released.V0110, Category = "Nightly")]
+[TestFixture(Released.V0120, Category = "Nightly")]
 [TestFixture(Released.Previous)]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)

@@ -1,13 +1,14 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// A cluster goes from 0.12.0 to this release and back, without any option, while clients that never retry write and
-/// pop through the proxy. No call fails, and each takes effect once.
+/// A cluster goes to this release and back with its group version held, and is then upgraded for good. Meanwhile,
+/// clients that never retry write and pop through the previous release's proxy. No call fails, and each runs once.
 /// </summary>
 [Category("Long")]
-internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
+internal sealed class RollbackProxyTests() : RollingUpgrade(Released.Previous)
 {
     private const int Clients = 4;
     private const int RoundsOfProgress = 40;
@@ -19,15 +20,22 @@ internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
     public async Task NoCallFails_WhileTheClusterIsUpgraded_AndRolledBack()
     {
         int port = LoopbackPorts.Next();
-        using ServerProcess proxy = ServerProcess.Start(
-            ["proxy", .. Cluster.Nodes.Select(node => node.Address), "--port", $"{port}"]);
+        using ServerProcess proxy = ServerProcess.Start(new Dictionary<string, string>(),
+            ["proxy", .. Cluster.Nodes.Select(node => node.Address), "--port", $"{port}"], 0, Earlier);
         await proxy.PrintedAsync($"{port}");
         using CancellationTokenSource stop = new();
         Task[] clients = [.. Enumerable.Range(0, Clients).Select(client => CallAsync(port, $"{client}", stop.Token))];
         try
         {
-            await ReplaceAllAsync(clients, program: null);
+            await ReplaceAllAsync(clients, program: null,
+                "--raft.max-group-version", $"{Released.PreviousGroupVersion}");
             await ReplaceAllAsync(clients, Earlier);
+            await AwaitVersionAsync(Released.PreviousGroupVersion);
+
+            await ReplaceAllAsync(clients, program: null);
+            await AwaitVersionAsync(GroupVersion.Newest);
+            (await Cluster.LeaderAsync()).Process.Kill();
+            await ProgressAsync(clients);
         }
         finally
         {
@@ -36,10 +44,16 @@ internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
         }
 
         await Task.WhenAll(clients);
-        foreach (TestNode node in Cluster.Nodes)
-            await Eventually.TrueAsync("group version 12", async () => await VersionAsync(node) == 12);
-
+        TestNode killed = Cluster.Nodes.Single(node => !node.IsRunning);
+        killed.Start();
+        await killed.ReadyAsync();
         await Cluster.AssertAlikeAsync();
+    }
+
+    private async Task AwaitVersionAsync(int version)
+    {
+        foreach (TestNode node in Cluster.Nodes)
+            await Eventually.TrueAsync($"group version {version}", async () => await VersionAsync(node) == version);
     }
 
     /// <summary>Each reply shows that the client's earlier calls have run exactly once.</summary>
@@ -58,7 +72,7 @@ internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
     }
 
     /// <summary>Kills the leader, and stops the others cleanly. Every second node restarts from a snapshot.</summary>
-    private async Task ReplaceAllAsync(Task[] clients, string? program)
+    private async Task ReplaceAllAsync(Task[] clients, string? program, params string[] options)
     {
         foreach ((int index, TestNode node) in Cluster.Nodes.Index())
         {
@@ -73,7 +87,7 @@ internal sealed class RollbackProxyTests() : RollingUpgrade(Released.V0120)
 
             await ProgressAsync(clients);
             node.Program = program;
-            node.Start();
+            node.Start(options);
             await node.ReadyAsync();
         }
 

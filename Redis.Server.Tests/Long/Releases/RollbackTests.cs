@@ -12,15 +12,8 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion, 1)]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion, 2, Category = "Nightly")]
-[TestFixture(Released.V0110, 11, 1, Category = "Nightly")]
-[TestFixture(Released.V0110, 11, 2, Category = "Nightly")]
-[TestFixture(Released.V0100, 10, 1, Category = "Nightly")]
-[TestFixture(Released.V0100, 10, 2, Category = "Nightly")]
-[TestFixture(Released.V090, 9, 1, Category = "Nightly")]
-[TestFixture(Released.V090, 9, 2, Category = "Nightly")]
-[TestFixture(Released.V080, 9, 1, Category = "Nightly")]
-[TestFixture(Released.V070, 8, 1, Category = "Nightly")]
-[TestFixture(Released.V070, 8, 2, Category = "Nightly")]
+[TestFixture(Released.V0120, 12, 1, Category = "Nightly")]
+[TestFixture(Released.V0120, 12, 2, Category = "Nightly")]
 internal sealed class RollbackTests(string release, int version, int groupCount)
 {
     // A hash tag of each group's slots.

@@ -9,15 +9,7 @@ namespace Redis.Server.Tests.Releases;
 /// differ between group versions work at every node, and all nodes keep the same data.
 /// </summary>
 [Category("Long")]
-[TestFixture(Released.V030, 4, Category = "Nightly")]
-[TestFixture(Released.V040, 5, Category = "Nightly")]
-[TestFixture(Released.V050, 6, Category = "Nightly")]
-[TestFixture(Released.V060, 7, Category = "Nightly")]
-[TestFixture(Released.V070, 8, Category = "Nightly")]
-[TestFixture(Released.V080, 9, Category = "Nightly")]
-[TestFixture(Released.V090, 9, Category = "Nightly")]
-[TestFixture(Released.V0100, 10, Category = "Nightly")]
-[TestFixture(Released.V0110, 11, Category = "Nightly")]
+[TestFixture(Released.V0120, 12, Category = "Nightly")]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {

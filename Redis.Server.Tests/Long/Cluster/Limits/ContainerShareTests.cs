@@ -2,7 +2,6 @@ using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Memory;
-using Redis.Server.Tests.Releases;
 
 namespace Redis.Server.Tests.Cluster.Limits;
 
@@ -15,7 +14,6 @@ namespace Redis.Server.Tests.Cluster.Limits;
 [NonParallelizable] // the scripts take seconds, and a snapshot in a full heap has a deadline
 internal sealed class ContainerShareTests() : FreshCluster(0)
 {
-    private const string Previous = Released.V060;
     private const long Container = 256 << 20;
 
     // It keeps ARGV[1] megabytes in small blocks, and makes as much garbage.
@@ -71,50 +69,17 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
         }
     }
 
-    [Test]
-    [Category("Nightly")]
-    public async Task DuringAnUpgrade_TheGroupStoresOnlyWhatThePreviousReleaseHolds()
-    {
-        Cluster = new TestCluster() { Program = await ReleaseBuild.ServerAsync(Previous) };
-        Cluster.Variables["DOTNET_GCTotalPhysicalMemory"] = $"{Container:X}";
-        await Cluster.AddAsync(3);
-        await Cluster.FormAsync();
-        foreach (TestNode node in Cluster.Nodes)
-        {
-            await AssertLimitAsync(96);
-            Assert.That(await node.TerminateAsync(), Is.Zero);
-            node.Program = null;
-            node.Start(Cluster.Variables);
-            await node.ReadyAsync();
-            await Cluster.SettledAsync();
-        }
-
-        await AssertLimitAsync(126);
-        Assert.That(Cluster.Nodes.Select(node => node.Output), Has.None.Contains("too small"));
-
-        async Task AssertLimitAsync(long megabytes)
-        {
-            foreach (TestNode node in Cluster.Nodes)
-            {
-                await Eventually.TrueAsync($"a limit of {megabytes} MB",
-                    async () => await NumberAsync(node, "maxmemory") == megabytes << 20);
-            }
-        }
-    }
-
     /// <summary>The sizes are the largest that 0.6.0 admits, less a megabyte or two.</summary>
-    [TestCase(false)]
-    [TestCase(true, Category = "Nightly")]
-    public async Task WithTheDataOfThePreviousRelease_ItsLargestRequestsAreServed(bool isPrevious)
+    [Test]
+    public async Task WithTheDataOfRelease060_ItsLargestRequestsAreServed()
     {
         using TestAuthority authority = new("shares");
         Cluster = new TestCluster([.. Options, .. authority.ServerOptions("node"), "--tls-cluster", "yes"])
         {
             Profile = new ClientProfile(authority, authority.Issue("client")),
-            Program = isPrevious ? await ReleaseBuild.ServerAsync(Previous) : null,
         };
         using ResidentPeak peak = new();
-        TestNode node = await StartAsync(peak, isPrevious ? Container / 4 * 3 : HeapBudget.HeapFor(Container));
+        TestNode node = await StartAsync(peak, HeapBudget.HeapFor(Container));
         using TestClient client = await node.ConnectAsync();
         Assert.That(await client.AskAsync("EVAL", Hold, "0", "60"), Is.EqualTo(":1"));
         await FillAsync(node, "'set', ARGV[1] .. i, v", 95 << 20);
@@ -141,8 +106,7 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
             idle.ForEach(other => other.Dispose());
         }
 
-        if (!isPrevious)
-            AssertFits(peak);
+        AssertFits(peak);
     }
 
     [Test]

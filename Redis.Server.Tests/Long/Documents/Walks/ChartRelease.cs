@@ -22,10 +22,7 @@ internal sealed class ChartRelease(Machines machines)
     private string _image = "";
 
     /// <summary>The folder with the chart and the image's scripts.</summary>
-    public string Deploy { get; set; } = SourceTree.PathOf("docs", "deploy");
-
-    /// <summary>The image's server.</summary>
-    public string Program { get; set; } = ServerProcess.Program;
+    private static string Deploy { get; } = SourceTree.PathOf("docs", "deploy");
 
     private JsonNode Set => _live["StatefulSet/redis-raft"]!["spec"]!;
 
@@ -82,7 +79,7 @@ internal sealed class ChartRelease(Machines machines)
 
         _image = Folder(chart, "image");
         await machines.TypeAsync(1, $"install {Machines.Quoted(Deploy)}/*.sh {_image}");
-        File.CreateSymbolicLink(Path.Combine(_image, "redis-raft-server"), Program);
+        File.CreateSymbolicLink(Path.Combine(_image, "redis-raft-server"), ServerProcess.Program);
     }
 
     /// <summary>Creates and deletes pods until there are as many as the set says.</summary>

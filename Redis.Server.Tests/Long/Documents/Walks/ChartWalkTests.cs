@@ -1,6 +1,5 @@
 using System.Runtime.Versioning;
 using NUnit.Framework;
-using Redis.Server.Tests.Releases;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Documents.Walks;
@@ -174,33 +173,6 @@ internal sealed class ChartWalkTests
             + "extraVolumeMounts[0].name=far,extraVolumeMounts[0].mountPath=/far");
         await release.ExpectAsync(0, "ls /far", ".tar\n");
         await release.ExpectAsync(0, "entrypoint.sh backup list --from /backup/store", ".tar");
-    }
-
-    [Test]
-    [Category("Nightly")]
-    public async Task TheChartOf030_WithAPassword_UpgradesPodByPod()
-    {
-        using Machines machines =
-            await Machines.StartAsync(3, i => $"10.0.0.{i}", i => [HostOf(i), $"redis-raft-{i - 1}.redis-raft"]);
-        ChartRelease release = new(machines);
-        (string, string) current = (release.Program, release.Deploy);
-        release.Program = await ReleaseBuild.ServerAsync(Released.V030);
-        string sources = Machines.Quoted(SourceTree.Root);
-        await machines.TypeAsync(
-            1, $"git -C {sources} archive {Released.V030} docs/deploy | tar --no-same-owner -xC $ROOT");
-        release.Deploy = Path.Combine(machines.Root, "docs", "deploy");
-        release.Put("login", "password", "secret");
-        await InstallAsync(release, "passwordSecret=login");
-
-        (release.Program, release.Deploy) = current;
-        await release.UpgradeAsync("tls=null,backup=null,tmpVolume=null"); // as --reuse-values leaves them
-        await release.RollAsync();
-
-        foreach (int pod in (int[])[0, 1, 2])
-        {
-            await release.ExpectAsync(pod, $"{Cli} GET key", "kept");
-            await release.ExpectAsync(pod, $"{Cli} CLUSTER NODES", $"{HostOf(pod + 1)}:6379");
-        }
     }
 
     /// <summary>The name of a machine's pod that resolves in every namespace.</summary>
