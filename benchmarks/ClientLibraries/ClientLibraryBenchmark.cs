@@ -8,8 +8,7 @@ namespace Benchmarks.ClientLibraries;
 /// <summary>
 /// Compares three nodes with one redis-server that syncs every write, for libraries that put all callers of a process
 /// on one connection. A request that holds up that connection shows here, and in no load of redis-benchmark. Also
-/// compares the three nodes' rates with and without the package for StackExchange.Redis, and the hooks in
-/// docs/examples/clients.
+/// compares the three nodes' rates with and without the package for StackExchange.Redis.
 /// </summary>
 internal static class ClientLibraryBenchmark
 {
@@ -24,18 +23,6 @@ internal static class ClientLibraryBenchmark
         "BullMQ: add and finish a job",
     ];
 
-    private static readonly Script NodeJs = new("node", "callers.js", "exactly-once.js");
-    private static readonly Script Python = // Debian installs redis-py only for its own Python
-        new(File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3", "callers.py", "exactly_once.py");
-    private static readonly Script Ruby = new("ruby", "callers.rb", "exactly_once.rb");
-
-    private static readonly (string Row, Script Script)[] HookRows =
-    [
-        ("ioredis: SET", NodeJs), ("ioredis: transaction", NodeJs), ("BullMQ: add a job", NodeJs),
-        ("redis-py: SET", Python), ("redis-py: transaction", Python),
-        ("redis-rb: SET", Ruby), ("redis-rb: transaction", Ruby),
-    ];
-
     /// <summary>Returns the exit code: 1 if a call failed, 2 if a goal was missed.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
@@ -43,11 +30,9 @@ internal static class ClientLibraryBenchmark
             "ClientLibraries", arguments, "--only", "--rounds", "--quick", "--server", "--baseline");
         string[] rows = [.. NodeJsRows.Concat(StackExchangeCallers.Rows.Keys)
             .Where(row => row.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
-        (string Row, Script Script)[] hookRows =
-            [.. HookRows.Where(one => $"hook of {one.Row}".Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
         string[] packageRows = [.. StackExchangeCallers.Rows.Keys
             .Where(row => $"package for {row}".Contains(plan.Only, StringComparison.OrdinalIgnoreCase))];
-        if (rows.Length + hookRows.Length + packageRows.Length == 0)
+        if (rows.Length + packageRows.Length == 0)
             throw new ArgumentException($"--only: no row's name contains '{plan.Only}'");
 
         return Scratch.Use("client-libraries", directory =>
@@ -73,17 +58,9 @@ internal static class ClientLibraryBenchmark
                     StackExchangeCallers.Run(row, host, port, Callers, duration, hasPackage));
             }
 
-            GoalTable hooks = new("each caller repeats", "with the hook, calls/s", "without, calls/s", "ratio");
-            foreach ((string row, Script script) in hookRows)
-            {
-                Compare(plan, targets, hooks, row,
-                    (hasHook, duration) => RunScript(script, row, host, port, duration, hasHook));
-            }
-
             Console.WriteLine($"\n{Callers} callers in one process, against Redis {Yardstick.Version()}; "
                 + $"rounds: {plan.Rounds}");
-            (int Rows, GoalTable Table)[] tables =
-                [(rows.Length, table), (packageRows.Length, package), (hookRows.Length, hooks)];
+            (int Rows, GoalTable Table)[] tables = [(rows.Length, table), (packageRows.Length, package)];
             return tables.Where(one => one.Rows > 0).Max(one => one.Table.Print());
         });
     }
@@ -111,7 +88,7 @@ internal static class ClientLibraryBenchmark
         return rates.ToDictionary(pair => pair.Key, pair => Medians.Of(pair.Value));
     }
 
-    /// <summary>Adds the median rates of interleaved rounds with and without a hook or the package.</summary>
+    /// <summary>Adds the median rates of interleaved rounds with and without the package.</summary>
     private static void Compare(
         BenchmarkPlan plan, Targets targets, GoalTable table, string row, Func<bool, TimeSpan, double> run)
     {
@@ -148,19 +125,16 @@ internal static class ClientLibraryBenchmark
         targets.Call(target, "FLUSHALL");
         (string host, int port) = targets.AddressOf(target);
         return NodeJsRows.Contains(row)
-            ? RunScript(NodeJs, row, host, port, duration, hasHook: false)
+            ? RunNodeJs(row, host, port, duration)
             : StackExchangeCallers.Run(row, host, port, Callers, duration, hasPackage: false);
     }
 
-    private static double RunScript(Script script, string row, string host, int port, TimeSpan duration, bool hasHook)
+    private static double RunNodeJs(string row, string host, int port, TimeSpan duration)
     {
-        string folder = Path.Combine(AppContext.BaseDirectory, "ClientLibraries");
-        List<string> arguments =
-            [Path.Combine(folder, script.File), row, host, $"{port}", $"{Callers}", $"{duration.TotalMilliseconds}"];
-        if (hasHook)
-            arguments.Add(Path.Combine(folder, script.Hook));
-        using Process process = Process.Start(
-            new ProcessStartInfo(script.Interpreter, arguments) { RedirectStandardOutput = true })!;
+        string script = Path.Combine(AppContext.BaseDirectory, "ClientLibraries", "callers.js");
+        string[] arguments = [script, row, host, $"{port}", $"{Callers}", $"{duration.TotalMilliseconds}"];
+        using Process process =
+            Process.Start(new ProcessStartInfo("node", arguments) { RedirectStandardOutput = true })!;
         if (!process.WaitForExit(TimeSpan.FromMinutes(1)))
         {
             process.Kill();
@@ -172,6 +146,4 @@ internal static class ClientLibraryBenchmark
 
         return double.Parse(process.StandardOutput.ReadToEnd(), CultureInfo.InvariantCulture);
     }
-
-    private sealed record Script(string Interpreter, string File, string Hook);
 }

@@ -1,13 +1,12 @@
-// node callers.js ROW HOST PORT CALLERS MILLISECONDS [HOOK]
+// node callers.js ROW HOST PORT CALLERS MILLISECONDS
 // Runs concurrent callers on one client with its defaults, and prints their calls a second. Any failure ends it.
 const assert = require('node:assert');
 const { setTimeout: sleep } = require('node:timers/promises');
 
 const [row, host] = process.argv.slice(2, 4);
 const [port, callers, milliseconds] = process.argv.slice(4, 7).map(Number);
-const hook = process.argv[7] ? require(process.argv[7]) : client => client;
 const connection = { host, port };
-const ioredis = () => hook(new (require('ioredis'))(connection));
+const ioredis = () => new (require('ioredis'))(connection);
 
 // Each row connects, and returns what one caller repeats.
 const rows = {

@@ -5,8 +5,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Applications;
 
 /// <summary>
-/// Libraries and frameworks connect to the proxy, without a hook. They have their default settings, except for those in
-/// the table of docs/clients.md.
+/// Libraries and frameworks connect to the proxy. They have their default settings, except for those in the table
+/// of docs/clients.md.
 /// </summary>
 [TestFixture]
 [Category("Long")]

@@ -1,6 +1,5 @@
 // node callers.js SAMPLE NAME LIBRARY [bullmq]: makes the calls that Callers.cs describes, with a sample of the manual.
 const { readFileSync } = require('fs');
-const { createRequire } = require('module');
 const { load, done, serve } = require('./lines');
 
 const [sample, name, library, framework] = process.argv.slice(2);
@@ -10,7 +9,7 @@ const ignore = () => {};
 
 // Runs the sample, which uses `given` and declares `result`.
 const evaluate = (given, value, result) =>
-  new Function('require', given, `${readFileSync(sample, 'utf8')}\nreturn ${result};`)(createRequire(sample), value);
+  new Function(given, `${readFileSync(sample, 'utf8')}\nreturn ${result};`)(value);
 
 function expectTwo(replies) {
   const error = replies.map((reply) => reply?.[0]).find(Boolean);

@@ -2,7 +2,6 @@
 version, and optionally "asyncio" or "rq"."""
 import asyncio
 import os
-import re
 import subprocess
 import sys
 import threading
@@ -15,7 +14,6 @@ LOG, JOBS = f"{NAME}:log", f"{NAME}:jobs"
 PUSH = "return redis.call('RPUSH', KEYS[1], ARGV[1])"
 CALLERS = 100
 
-sys.path.insert(0, os.getcwd())
 if VERSION == "7":
     sys.path.insert(0, os.environ.get("NEWER_PYTHONPATH") or missing("redis-py 7 (NEWER_PYTHONPATH)"))
 try:
@@ -74,11 +72,9 @@ async def serve_with_asyncio() -> NoReturn:
 
 
 def run_worker(address: dict[str, Any]) -> None:
-    """Gives the worker the sample's line for the hook in its settings file, as the manual says."""
-    hook = "".join(re.findall(r".*exactly_once.*\n", SAMPLE))
     settings = NAME.replace("-", "_")
     with open(f"{settings}.py", "w") as file:
-        file.write(f"{hook}REDIS_HOST = {address['host']!r}\nREDIS_PORT = {address['port']}\n")
+        file.write(f"REDIS_HOST = {address['host']!r}\nREDIS_PORT = {address['port']}\n")
     worker = subprocess.run([sys.executable, "-m", "rq.cli", "worker", "--quiet", "-c", settings, NAME],
                             stdin=subprocess.DEVNULL)
     raise RuntimeError(f"The worker has ended with code {worker.returncode}")

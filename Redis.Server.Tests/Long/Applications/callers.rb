@@ -85,6 +85,6 @@ if MODE
   Sidekiq::CLI.instance.parse(['-r', "./#{NAME}.rb", '-q', NAME, '-c', '5'])
   Sidekiq::CLI.instance.run
 else
-  connect # applies the hook before the threads start
+  connect # loads the library before the threads start
   serve { |number| call(Thread.current[:redis] ||= connect, number) }
 end

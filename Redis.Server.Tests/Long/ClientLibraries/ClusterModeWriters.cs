@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Globalization;
-using Clients;
 using NUnit.Framework;
 using StackExchange.Redis;
 
@@ -72,7 +71,6 @@ internal sealed class ClusterModeWriters
             options.EndPoints.Add(node.Address);
 
         await using ConnectionMultiplexer redis = await ConnectionMultiplexer.ConnectAsync(options);
-        RetryingClient client = new(redis);
         int writes = 0;
         await Task.WhenAll(Enumerable.Range(0, Writers).Select(async writer =>
         {
@@ -93,16 +91,19 @@ internal sealed class ClusterModeWriters
 
         async Task<RedisResult> CallAsync(string command, RedisKey key, params object[] arguments)
         {
+            string token = Guid.NewGuid().ToString("N");
             long start = Stopwatch.GetTimestamp();
             while (true)
             {
                 try
                 {
-                    return await client.CallAsync(command, [key, .. arguments]);
+                    return await redis.GetDatabase().ExecuteAsync("RAFT.ONCE", [token, command, key, .. arguments]);
                 }
-                catch (RedisException) when (Stopwatch.GetElapsedTime(start) < MaxWait)
+                catch (Exception exception) when (Stopwatch.GetElapsedTime(start) < MaxWait
+                    && exception is RedisException or RedisTimeoutException or TaskCanceledException)
                 {
-                    // The library's default timeout is too short for a busy machine.
+                    await Task.Delay(100);
+                    await redis.ConfigureAsync(); // find the new leader
                 }
             }
         }

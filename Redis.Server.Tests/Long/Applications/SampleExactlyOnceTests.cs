@@ -4,7 +4,7 @@ using Redis.Server.Tests.Documents.Walks;
 
 namespace Redis.Server.Tests.Applications;
 
-/// <summary>The samples of the manual, with and without their hooks.</summary>
+/// <summary>Libraries without the proxy: the samples of the manual, and plain clients of a balancer.</summary>
 /// <remarks>
 /// The balancer prefers the first node, and then the second. So the clients' node is known: they move to the second
 /// node when the first fails, and return when the second fails. Sentinel clients follow the leader.
@@ -12,10 +12,14 @@ namespace Redis.Server.Tests.Applications;
 [TestFixture]
 [Category("Long")]
 [Category("Nightly")]
-internal sealed class HookExactlyOnceTests : ExactlyOnceTests
+internal sealed class SampleExactlyOnceTests : ExactlyOnceTests
 {
-    private const string Balanced = "Apply a hook";
-    private const string Direct = "Libraries";
+    private const string Section = "Libraries";
+    private const string Ioredis = "const io = new Redis({ host: 'redis.example', port: 6379, "
+        + "maxRetriesPerRequest: null, blockingTimeoutGrace: 25000 });";
+
+    private const string RedisPy = "redis = Redis(host='redis.example', port=6379, socket_timeout=25)";
+    private const string RedisRb = "redis = Redis.new(host: 'redis.example', port: 6379, timeout: 25)";
     private const string DotNet = "dotnet";
     private const int WritesBeforeCut = 4;
 
@@ -24,44 +28,19 @@ internal sealed class HookExactlyOnceTests : ExactlyOnceTests
 
     private static readonly Row[] Rows =
     [
-        new("ioredis-5-hook", "node", "callers.js", Balanced, "// ioredis", "ioredis5") { HasHook = true },
-        new("ioredis-6-hook", "node", "callers.js", Balanced, "// ioredis", "ioredis") { HasHook = true },
-        new("ioredis-5-sentinel-hook", "node", "callers.js", Direct, "// ioredis", "ioredis5") { HasHook = true },
-        new("ioredis-6-sentinel-hook", "node", "callers.js", Direct, "// ioredis", "ioredis") { HasHook = true },
-        new("ioredis-5", "node", "callers.js", Balanced, "// ioredis", "ioredis5") { Resends = true },
-        new("ioredis-6", "node", "callers.js", Balanced, "// ioredis", "ioredis") { Resends = true },
-        new("ioredis-6-sentinel", "node", "callers.js", Direct, "// ioredis", "ioredis"),
-        new("BullMQ-hook", "node", "callers.js", Balanced, "// ioredis", "ioredis", "bullmq")
-            { HasHook = true, IsQueue = true },
-        new("BullMQ", "node", "callers.js", Balanced, "// ioredis", "ioredis", "bullmq") { IsQueue = true },
-        new("node-redis", "node", "callers.js", Direct, "// node-redis", "redis"),
-        new("redis-py-4-hook", "python3", "callers.py", Balanced, "# redis-py", "4") { HasHook = true },
-        new("redis-py-7-hook", "python3", "callers.py", Balanced, "# redis-py", "7") { HasHook = true },
-        new("redis-py-4-asyncio-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "asyncio")
-            { HasHook = true },
-        new("redis-py-7-asyncio-hook", "python3", "callers.py", Balanced, "# redis-py", "7", "asyncio")
-            { HasHook = true },
-        new("redis-py-4-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "4") { HasHook = true },
-        new("redis-py-7-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "7") { HasHook = true },
-        new("redis-py-7-asyncio-sentinel-hook", "python3", "callers.py", Direct, "# redis-py", "7", "asyncio")
-            { HasHook = true },
-        new("redis-py-4", "python3", "callers.py", Balanced, "# redis-py", "4"),
-        new("redis-py-7", "python3", "callers.py", Balanced, "# redis-py", "7") { Resends = true },
-        new("redis-py-7-sentinel", "python3", "callers.py", Direct, "# redis-py", "7"),
-        new("RQ-hook", "python3", "callers.py", Balanced, "# redis-py", "4", "rq") { HasHook = true, IsQueue = true },
-        new("redis-rb-4-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { HasHook = true },
-        new("redis-rb-5-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { HasHook = true },
-        new("redis-rb-4-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "4") { HasHook = true },
-        new("redis-rb-5-sentinel-hook", "ruby", "callers.rb", Direct, "# redis-rb", "5") { HasHook = true },
-        new("redis-rb-4", "ruby", "callers.rb", Balanced, "# redis-rb", "4") { Resends = true },
-        new("redis-rb-5", "ruby", "callers.rb", Balanced, "# redis-rb", "5") { Resends = true },
-        new("redis-rb-4-sentinel", "ruby", "callers.rb", Direct, "# redis-rb", "4"),
-        new("Sidekiq-6-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "4", "sidekiq")
-            { HasHook = true, IsQueue = true },
-        new("Sidekiq-7-hook", "ruby", "callers.rb", Balanced, "# redis-rb", "5", "sidekiq")
-            { HasHook = true, IsQueue = true },
-        new("Sidekiq-7", "ruby", "callers.rb", Balanced, "# redis-rb", "5", "sidekiq") { IsQueue = true },
-        new("StackExchange.Redis", DotNet, "", Direct, "ConnectionMultiplexer.Connect"),
+        new("ioredis-5", "node", "callers.js", Ioredis, "ioredis5") { Resends = true },
+        new("ioredis-6", "node", "callers.js", Ioredis, "ioredis") { Resends = true },
+        new("ioredis-6-sentinel", "node", "callers.js", "// ioredis", "ioredis"),
+        new("BullMQ", "node", "callers.js", Ioredis, "ioredis", "bullmq") { IsQueue = true },
+        new("node-redis", "node", "callers.js", "// node-redis", "redis"),
+        new("redis-py-4", "python3", "callers.py", RedisPy, "4"),
+        new("redis-py-7", "python3", "callers.py", RedisPy, "7") { Resends = true },
+        new("redis-py-7-sentinel", "python3", "callers.py", "# redis-py", "7"),
+        new("redis-rb-4", "ruby", "callers.rb", RedisRb, "4") { Resends = true },
+        new("redis-rb-5", "ruby", "callers.rb", RedisRb, "5") { Resends = true },
+        new("redis-rb-4-sentinel", "ruby", "callers.rb", "# redis-rb", "4"),
+        new("Sidekiq-7", "ruby", "callers.rb", RedisRb, "5", "sidekiq") { IsQueue = true },
+        new("StackExchange.Redis", DotNet, "", "ConnectionMultiplexer.Connect"),
     ];
 
     private static IEnumerable<string> Names => Rows.Select(row => row.Name).Where(IsChosenRow);
@@ -73,12 +52,10 @@ internal sealed class HookExactlyOnceTests : ExactlyOnceTests
         using HaProxy balancer = await HaProxy.StartAsync(cluster, "first");
         using Relay relay = new(long.MaxValue) { Target = balancer.Port, ForwardsHalfClose = true };
         relay.Begin();
-        foreach (string file in Directory.GetFiles(SourceTree.PathOf("docs", "examples", "clients")))
-            File.Copy(file, Path.Combine(cluster.Root, Path.GetFileName(file)));
         foreach (Row row in Rows.Where(row => IsChosenRow(row.Name)))
         {
             Callers callers = new(row.Name, row.IsQueue);
-            await AddAsync(row.Name, callers, row.IsExactAt, () => StartAsync(row, callers, cluster, relay.Port));
+            await AddAsync(row.Name, callers, fault => fault == Restart, () => StartAsync(row, callers, cluster, relay.Port));
         }
 
         await UnderLoadAsync(async () =>
@@ -97,17 +74,15 @@ internal sealed class HookExactlyOnceTests : ExactlyOnceTests
         Course course = Report(name);
         Row row = RowOf(name);
 
-        // Without a hook, a queue's worker may end at any fault but a clean restart.
-        bool mayEnd = row is { IsQueue: true, HasHook: false };
+        // A queue's worker may end at any fault but a clean restart.
+        bool mayEnd = row.IsQueue;
         Assert.That(course.Counts.Keys, Is.SupersetOf(Faults.Where(fault => !mayEnd || fault == Restart)), "survived");
         using (Assert.EnterMultipleScope())
         {
             foreach ((string fault, CallCounts counts) in course.Counts)
             {
-                if (row.IsExactAt(fault))
+                if (fault == Restart)
                     Assert.That((counts.Doubled, counts.Lost), Is.EqualTo((0, 0)), $"doubled and lost: {fault}");
-                if (row.HasHook)
-                    Assert.That(counts.Failed, Is.Zero, $"failed: {fault}");
                 if (row.Resends && fault == Cut)
                     Assert.That(counts.Doubled, Is.Positive, "the control finds a doubled write");
             }
@@ -118,21 +93,18 @@ internal sealed class HookExactlyOnceTests : ExactlyOnceTests
 
     private static async Task StartAsync(Row row, Callers callers, TestCluster cluster, int balancerPort)
     {
-        Page page = Page.ReadAll("hooks.md", "more-clients.md");
+        Page page = Page.ReadAll("more-clients.md");
         await callers.FillAsync(await cluster.LeaderAsync());
         if (row.Interpreter == DotNet)
         {
-            string call = WithAddresses(page.Inline(row.Heading, row.Beginning), cluster, balancerPort);
+            string call = WithAddresses(page.Inline(Section, row.Sample), cluster, balancerPort);
             await callers.StartStackExchangeAsync(call.Split('"')[1]);
             return;
         }
 
-        string sample = WithAddresses(page.Block(row.Heading, row.Beginning), cluster, balancerPort);
-        string withoutHook = Regex.Replace(sample, "(?im)^.*exactly.?once.*$", "");
-        if (row.HasHook && withoutHook == sample)
-            throw new InvalidOperationException($"The sample applies no hook:\n{sample}");
+        string sample = row.Sample is Ioredis or RedisPy or RedisRb ? row.Sample : page.Block(Section, row.Sample);
         string file = Path.Combine(cluster.Root, $"{row.Name}.sample");
-        await File.WriteAllTextAsync(file, row.HasHook ? sample : withoutHook);
+        await File.WriteAllTextAsync(file, WithAddresses(sample, cluster, balancerPort));
         await callers.StartScriptAsync(row.Interpreter, row.Script, file, row.Arguments);
     }
 
@@ -172,10 +144,8 @@ internal sealed class HookExactlyOnceTests : ExactlyOnceTests
     private async Task CutAfterCommitAsync(TestCluster cluster, Relay relay)
     {
         TestNode leader = await cluster.LeaderAsync();
-        Callers[] watched = [.. Running
-            .Where(course => RowOf(course.Name) is { Heading: Balanced, IsQueue: false })
-            .Where(course => RowOf(course.Name) is { HasHook: true } or { Resends: true })
-            .Select(course => course.Callers)];
+        Callers[] watched =
+            [.. Running.Where(course => RowOf(course.Name).Resends).Select(course => course.Callers)];
         Task<int[]> LengthsAsync() => Task.WhenAll(watched.Select(callers => callers.LogLengthAsync(leader)));
 
         IsLoaded = false;
@@ -191,18 +161,12 @@ internal sealed class HookExactlyOnceTests : ExactlyOnceTests
         await RecoverAsync();
     }
 
-    /// <summary>A program, and the section and first characters of its sample.</summary>
-    private sealed record Row(string Name, string Interpreter, string Script, string Heading, string Beginning,
-        params string[] Arguments)
+    /// <summary>A program, and its code or the first characters of its sample in the manual.</summary>
+    private sealed record Row(string Name, string Interpreter, string Script, string Sample, params string[] Arguments)
     {
-        /// <summary>If false, the lines that name the hook are removed from the sample.</summary>
-        public bool HasHook { get; init; }
-
         /// <summary>Whether the library resends without a token, so that the cut must double a write.</summary>
         public bool Resends { get; init; }
 
         public bool IsQueue { get; init; }
-
-        public bool IsExactAt(string fault) => HasHook || fault == Restart;
     }
 }
