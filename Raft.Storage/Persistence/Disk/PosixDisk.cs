@@ -1,8 +1,9 @@
 using Microsoft.Win32.SafeHandles;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage;
 
-/// <summary>The file system of the operating system. It has no state.</summary>
+/// <summary>The file system of the operating system. Other users cannot read the files that it creates.</summary>
 public sealed class PosixDisk : IDisk
 {
     /// <inheritdoc/>
@@ -30,6 +31,9 @@ public sealed class PosixDisk : IDisk
     /// <inheritdoc/>
     public IDiskFile Open(string path, DiskOpen how)
     {
+        if (how == DiskOpen.Create)
+            PrivateFile.EnsureExists(path);
+
         FileMode mode = how == DiskOpen.Create ? FileMode.Create : FileMode.Open;
         FileAccess access = how == DiskOpen.Read ? FileAccess.Read : FileAccess.ReadWrite;
         return new PosixFile(path, File.OpenHandle(path, mode, access, FileShare.ReadWrite | FileShare.Delete));
@@ -92,7 +96,7 @@ public sealed class PosixDisk : IDisk
         FileStream file;
         try
         {
-            file = new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
+            file = PrivateFile.Open(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
         }
         catch (IOException exception) when (IsLockedByOther(exception))
         {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage.Driver;
 
@@ -39,6 +40,7 @@ internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)
 
         try
         {
+            PrivateFile.EnsureExists(Path.Combine(files.Path, FileName));
             using StreamWriter writer = new(Open(files.Path, FileMode.Create, FileAccess.Write));
             writer.Write(string.Create(CultureInfo.InvariantCulture, $"{port}\n{note.LogName}\n{note.SnapshotName}\n"));
         }

@@ -42,6 +42,10 @@ public sealed class ReplicaFiles : IDisposable
         ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName, PeersName,
     ];
 
+    // How the names of the folders begin in which a node sets files aside.
+    private static readonly string[] AsideFolders =
+        [DivergenceFiles.FolderName, "before-recovery-", "damaged-node-", "removed-node-", "former-node-"];
+
     private readonly DataDirectory _directory;
     private readonly MetadataFile? _metadata;
 
@@ -67,6 +71,9 @@ public sealed class ReplicaFiles : IDisposable
         _directory = DataDirectory.Open(path, disk ?? Platform.Simulation?.Disk ?? new PosixDisk());
         try
         {
+            if (_directory.Disk is PosixDisk)
+                Array.ForEach(FindOwnFiles(_directory.Path, logName, snapshotName), PrivateFile.Restrict);
+
             if (!_directory.Disk.Exists(_directory.PathOf(MetadataFile.FileName)))
                 EnsureNoLog(); // now, because opening the metadata file would create it
 
@@ -284,6 +291,26 @@ public sealed class ReplicaFiles : IDisposable
             _noteWriter?.Dispose();
             _metadata?.Dispose();
             Snapshots?.Dispose();
+        }
+    }
+
+    /// <summary>
+    /// The paths of a node's files on the real disk, including those set aside. The directory may hold others too.
+    /// </summary>
+    internal static string[] FindOwnFiles(string directory, string logName, string snapshotName)
+    {
+        EnumerationOptions readable = new() { IgnoreInaccessible = true };
+        IEnumerable<string> aside = AsideFolders
+            .SelectMany(prefix => System.IO.Directory.GetDirectories(directory, $"{prefix}*", readable))
+            .SelectMany(folder => System.IO.Directory.GetFiles(folder, "*", readable));
+        return [.. System.IO.Directory.GetFiles(directory, "*", readable).Where(IsOwn), .. aside];
+
+        bool IsOwn(string path)
+        {
+            string name = System.IO.Path.GetFileName(path);
+            return name == DataDirectory.LockName || FixedNames.Contains(name)
+                || name.StartsWith($"{logName}.", StringComparison.Ordinal)
+                || name.StartsWith(snapshotName, StringComparison.Ordinal);
         }
     }
 

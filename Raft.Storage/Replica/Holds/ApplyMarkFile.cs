@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage.Holds;
 
@@ -24,6 +25,7 @@ internal sealed class ApplyMarkFile<TPage>(Func<TPage> currentPage)
     {
         if (directory.Disk is PosixDisk)
         {
+            PrivateFile.EnsureExists(directory.PathOf(ApplyMark.FileName));
             _file = File.OpenHandle(directory.PathOf(ApplyMark.FileName), FileMode.OpenOrCreate, FileAccess.Write,
                 FileShare.ReadWrite | FileShare.Delete);
         }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage.LowLevel;
 
@@ -55,6 +56,7 @@ internal static class SnapshotStamp
         try
         {
             DateTime time = store.Exists ? File.GetLastWriteTimeUtc(store.Path) : DateTime.UnixEpoch;
+            PrivateFile.EnsureExists(path);
             File.WriteAllText(path, string.Create(CultureInfo.InvariantCulture,
                 $"{files.Identity.ClusterId}\n{store.Id.Last.Index}\n{time.Ticks}\n{Path.GetFileName(store.Path)}\n"));
             if (store.Exists)

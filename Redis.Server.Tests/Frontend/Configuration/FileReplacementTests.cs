@@ -43,12 +43,13 @@ internal sealed class FileReplacementTests
     [TestCase(UnixFileMode.UserRead | UnixFileMode.UserWrite)]
     [TestCase(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite |
         UnixFileMode.OtherRead | UnixFileMode.OtherWrite)]
-    public void Permissions_ArePreserved(UnixFileMode mode)
+    public void Permissions_ArePreserved_ExceptThoseOfOtherUsers(UnixFileMode mode)
     {
         File.SetUnixFileMode(_file, mode);
         AtomicFile.Write(_file, "new"u8);
         Assert.That(File.ReadAllText(_file), Is.EqualTo("new"));
-        Assert.That(File.GetUnixFileMode(_file), Is.EqualTo(mode));
+        Assert.That(File.GetUnixFileMode(_file),
+            Is.EqualTo(mode & ~(UnixFileMode.OtherRead | UnixFileMode.OtherWrite)));
         Assert.That(Directory.GetFiles(_directory), Has.Length.EqualTo(1));
     }
 

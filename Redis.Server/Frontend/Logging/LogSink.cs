@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
+using Raft.Storage.Disk;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Logging;
@@ -53,6 +54,11 @@ internal sealed class LogSink : IDisposable
             _output = Console.OpenStandardOutput();
         else
             OpenFile(path).Dispose(); // fail at startup if the file is not writable
+
+        // A device or a pipe has no length, and must keep its mode.
+        if (path is not null && new FileInfo(path) is { LinkTarget: null, Length: > 0 })
+            PrivateFile.Restrict(path);
+
         _thread = new Thread(Run) { Name = "log", IsBackground = true };
         _thread.Start();
     }
@@ -146,7 +152,7 @@ internal sealed class LogSink : IDisposable
     }
 
     private static FileStream OpenFile(string path) =>
-        new(path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
+        PrivateFile.Open(path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
 
     private static char Letter(LogVerbosity verbosity) => verbosity switch
     {

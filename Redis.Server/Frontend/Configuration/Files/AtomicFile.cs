@@ -1,10 +1,11 @@
 using Raft.Storage;
+using Raft.Storage.Disk;
 
 namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
-/// Replaces a file atomically. Symbolic links to the file stay valid. Its permissions are preserved, and so are its
-/// owner and group if this process may set them.
+/// Replaces a file atomically. Symbolic links to the file stay valid. Its owner and group are preserved if this process
+/// may set them, and so are their permissions. Other users get none, because the file may hold passwords.
 /// </summary>
 internal static class AtomicFile
 {
@@ -42,7 +43,7 @@ internal static class AtomicFile
     private static void Create(string path, string? templatePath, ReadOnlySpan<byte> content)
     {
         FileStreamOptions options = new() { Mode = FileMode.Create, Access = FileAccess.Write };
-        if (templatePath is not null && !OperatingSystem.IsWindows())
+        if (!OperatingSystem.IsWindows())
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite; // private until the owner is set
 
         using FileStream file = new(path, options);
@@ -50,7 +51,7 @@ internal static class AtomicFile
         if (templatePath is not null && !OperatingSystem.IsWindows())
         {
             FileOwner.Copy(templatePath, path);
-            File.SetUnixFileMode(file.SafeFileHandle, File.GetUnixFileMode(templatePath));
+            File.SetUnixFileMode(file.SafeFileHandle, File.GetUnixFileMode(templatePath) & ~PrivateFile.Others);
         }
 
         FileSync.Sync(file);
