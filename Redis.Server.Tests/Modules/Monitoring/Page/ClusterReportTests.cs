@@ -167,7 +167,7 @@ internal sealed class ClusterReportTests
             .Contains("\"isUnreachable\":true", StringComparison.Ordinal);
 
     [Test]
-    public void SlowCommands_AreShownWithTheirKey_AndWithoutValues()
+    public void SlowCommands_AreShownWithoutKeysAndValues()
     {
         CommandTable table = new(Node.Commands);
         string[][] commands =
@@ -180,10 +180,9 @@ internal sealed class ClusterReportTests
             new(2, 990, 5000, ["get"u8.ToArray(), "by-a-script"u8.ToArray()], "?:0", ""),
             new(3, 990, 5000, ["set"u8.ToArray(), "from-the-log"u8.ToArray()], "", "")];
         IReadOnlyList<SlowCommand> slow = SlowCommand.LatestOf(entries, table);
-        Assert.That(slow.Select(command => (command.Name, command.Key)), Is.EqualTo(new[]
-        {
-            ("set", "user:7"), ("eval", "user:8"), ("config|set", ""), ("xadd", "a\uFFFD\u202Eb"), ("?", ""),
-        }));
+        Assert.That(slow.Select(command => command.Name), Is.EqualTo(["set", "eval", "config|set", "xadd", "?"]));
+        Assert.That(Encoding.UTF8.GetString(Report(Member(1, Healthy with { Slow = slow })).ToJson()),
+            Does.Not.Contain("user:").And.Not.Contain("secret"));
         Assert.That(Report(Member(1, Healthy with { Slow = slow }) with { Age = 2 }).Slow[0].Ago, Is.EqualTo(12));
     }
 
@@ -191,12 +190,12 @@ internal sealed class ClusterReportTests
     public void TheJson_HasNoMarkup_AndRoundTripsBetweenNodes()
     {
         const string hostile = "<img src=x onerror=alert(1)>\"'&";
-        NodeReport report = Healthy with { Slow = [new SlowCommand(1, 1, "get", hostile)] };
+        NodeReport report = Healthy with { Slow = [new SlowCommand(1, 1, hostile)] };
         string json = Encoding.UTF8.GetString(Report(Member(1, report)).ToJson());
         Assert.That(json, Does.Contain("onerror").And.Not.Contain("<").And.Not.Contain("'").And.Not.Contain("&"));
         string sent = JsonSerializer.Serialize(report, ReportJson.Default.NodeReport);
         NodeReport received = JsonSerializer.Deserialize(sent, ReportJson.Default.NodeReport)!;
-        Assert.That(received.Slow[0].Key, Is.EqualTo(hostile));
+        Assert.That(received.Slow[0].Name, Is.EqualTo(hostile));
         Assert.That(JsonSerializer.Serialize(received, ReportJson.Default.NodeReport), Is.EqualTo(sent));
     }
 

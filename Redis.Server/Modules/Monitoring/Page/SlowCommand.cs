@@ -1,14 +1,13 @@
 namespace Redis.Server.Modules.Monitoring;
 
 /// <summary>
-/// A slow log entry as the server's built-in web page shows it. It omits all values, because the page requires no
-/// login.
+/// A slow log entry as the server's built-in web page shows it. It omits all keys and values, because the page
+/// requires no login.
 /// </summary>
 /// <param name="Time">When the command finished, in Unix seconds.</param>
 /// <param name="Microseconds">Its duration.</param>
 /// <param name="Name">Its full name, such as "sort" or "config|set".</param>
-/// <param name="Key">Its first key; empty if it has none.</param>
-internal sealed record SlowCommand(long Time, long Microseconds, string Name, string Key)
+internal sealed record SlowCommand(long Time, long Microseconds, string Name)
 {
     private const int MaxCount = 10;
 
@@ -26,26 +25,10 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name, st
 
     private static SlowCommand Of(SlowLogEntry entry, CommandTable table)
     {
-        // Finding the key needs CommandArgs, so encode the arguments as a request and parse it.
-        using RespWriter frame = new();
-        frame.ArrayHeader(entry.Arguments.Count);
-        foreach (byte[] argument in entry.Arguments)
-            frame.BulkString(argument);
+        Command? command = table.Find(entry.Arguments[0]);
+        if (command is { Subcommands.Count: > 0 } && entry.Arguments.Count > 1)
+            command = table.FindSubcommand(command, entry.Arguments[1]) ?? command;
 
-        RequestParser parser = new() { IsAuthenticated = true };
-        parser.Parse(frame.Written, out _);
-        CommandArgs args = parser.Args(frame.Written);
-        Command? command = table.Find(args[0]);
-        if (command is { Subcommands.Count: > 0 } && args.Count > 1)
-            command = table.FindSubcommand(command, args[1]) ?? command;
-
-        List<KeyPosition> keys = [];
-        bool hasKey = command is not null && KeyFinder.TryFind(command, args, keys) && keys.Count > 0;
-        return new SlowCommand(entry.Time, entry.Microseconds, command?.FullName ?? "?",
-            hasKey ? TextOf(args[keys[0].Position]) : "");
+        return new SlowCommand(entry.Time, entry.Microseconds, command?.FullName ?? "?");
     }
-
-    /// <summary>Decodes a key for display. Invalid UTF-8 and control characters become U+FFFD.</summary>
-    private static string TextOf(ReadOnlySpan<byte> key) => string.Concat(
-        System.Text.Encoding.UTF8.GetString(key).Select(character => char.IsControl(character) ? '\uFFFD' : character));
 }

@@ -133,10 +133,9 @@ function slowTable(slow) {
     return [element("p", "quiet", "None. Commands that run for longer than slowlog-log-slower-than are listed here.")];
   const row = (cell, ...texts) => element("tr", "", ...texts.map(([text, kind]) => element(cell, kind, text)));
   return [element("div", "card", element("table", "",
-    element("thead", "", row("th", ["Ago", "number"], ["Took", "number"], ["Command and first key", "most"], ["Node", "number"])),
-    element("tbody", "", ...slow.map(({ ago, took, name, key, node }) => row("td", [ago, "number"], [took, "number"],
-      [element("span", "", element("code", "", name.replace("|", " ").toUpperCase()), " ",
-        element("code", "theirs", key))], [`${node}`, "number"])))))];
+    element("thead", "", row("th", ["Ago", "number"], ["Took", "number"], ["Command", "most"], ["Node", "number"])),
+    element("tbody", "", ...slow.map(({ ago, took, name, node }) => row("td", [ago, "number"], [took, "number"],
+      [element("code", "", name.replace("|", " ").toUpperCase())], [`${node}`, "number"])))))];
 }
 
 /** Whether the mouse is over a chart, which is then not redrawn. */
@@ -186,7 +185,7 @@ function draw(report) {
     show("charts", history, () => chartsOf(history, report.stepLength));
   show("groups", report.groups, groupLines);
   show("slow", report.slow.map(({ ago, command, node }) =>
-    ({ ago: duration(ago), took: micros(command.microseconds), name: command.name, key: command.key, node })), slowTable);
+    ({ ago: duration(ago), took: micros(command.microseconds), name: command.name, node })), slowTable);
   document.querySelector("main").hidden = false;
 }
 

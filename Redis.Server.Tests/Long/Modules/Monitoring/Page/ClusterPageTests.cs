@@ -25,7 +25,8 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         {
             await Eventually.TrueAsync("all to be well", async () => Has(await ReportAsync(node), leader, trouble: "")
                 && (await ReportAsync(node)).GetProperty("slow").EnumerateArray().Any(slow =>
-                    slow.GetProperty("command").GetProperty("key").GetString() == HostileKey));
+                    slow.GetProperty("command").GetProperty("name").GetString() == "set"));
+            Assert.That((await ReportAsync(node)).GetRawText(), Does.Not.Contain("onerror"));
         }
 
         TestNode follower = await Cluster.FollowerAsync();
@@ -56,7 +57,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
     }
 
     [Test]
-    public async Task InABrowser_KeysAreText()
+    public async Task InABrowser_ASlowCommandIsShownWithoutItsKey()
     {
         string? browser = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)
             .SelectMany(folder => ((string[])["chromium", "google-chrome", "chrome.exe"])
@@ -68,7 +69,7 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         await SlowAsync(leader);
         string dom = await ShowAsync(browser, $"http://127.0.0.1:{leader.SecondPort}/");
         Assert.That(dom, Does.Contain("<title>The cluster is healthy – Redis on Raft</title>"));
-        Assert.That(dom, Does.Contain("&lt;img src=x onerror=").And.Not.Contain("<img").And.Not.Contain("<b>"));
+        Assert.That(dom, Does.Contain(">SET<").And.Not.Contain("img src=x"));
         Assert.That(dom, Does.Contain("Node 1").And.Contain("Node 2").And.Contain("Node 3"));
         Assert.That(dom, Does.Match("no backup yet|last backup \\d+ \\w+ ago"));
     }
