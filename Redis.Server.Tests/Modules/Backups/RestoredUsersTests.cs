@@ -7,7 +7,7 @@ using Redis.Server.Modules.Backups;
 
 namespace Redis.Server.Tests.Modules.Backups;
 
-/// <summary>A restore brings back the backup's users, and says so.</summary>
+/// <summary>A restore that brings back the backup's users says so.</summary>
 internal sealed class RestoredUsersTests
 {
     [TestCase("user a on #1 +get", "user a on #1 +get", null)]
@@ -54,7 +54,8 @@ internal sealed class RestoredUsersTests
         await admin.AskAsync("CONFIG", "SET", "requirepass", "secret");
 
         Assert.That(await Tool.RunAsync(
-                ExitCode.Success, "restore", node.Address, "--from", backups.Path, "--replace", "--password", "secret"),
+                ExitCode.Success, "restore", node.Address, "--from", backups.Path, "--replace", "--password", "secret",
+                "--restore-users"),
             Does.Match("WARNING: requirepass has no effect.*open to everybody.*ACL SETUSER default")
                 .And.Match("(?s)WARNING: the restore will leave users with no password: default.* keys"));
     }
@@ -66,8 +67,8 @@ internal sealed class RestoredUsersTests
         using TemporaryDirectory backups = new();
         using TestCluster cluster = await TestCluster.FormAsync(1);
         TestNode node = cluster.Nodes[0];
-        Task<string> RestoreAsync(params string[] login) =>
-            Tool.RunAsync(ExitCode.Success, "restore", [node.Address, "--from", backups.Path, "--replace", .. login]);
+        Task<string> RestoreAsync(params string[] login) => Tool.RunAsync(ExitCode.Success, "restore",
+            [node.Address, "--from", backups.Path, "--replace", "--restore-users", .. login]);
         await node.AskAsync("ACL", "SETUSER", "app", "on", ">leaked", "~*", "+@all");
         await Tool.RunAsync(ExitCode.Success, "backup", node.Address, "--to", backups.Path);
         Assert.That(await RestoreAsync(), Does.Not.Contain("users"));

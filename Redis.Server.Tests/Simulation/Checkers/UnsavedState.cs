@@ -74,6 +74,7 @@ internal static class UnsavedState
         ]),
         ("Describes released replies, which no request finds and no snapshot has",
             ["StoredReplyBlock _released LiveBytes LiveCount", "StoredReplies _releasedBytes"]),
+        ("Which file was loaded. Only the recovery of a cluster reads it", ["BackupOrigins _loadedFrom"]),
         ("Copy-on-write for a snapshot or a digest that is under way",
         [
             "Databases FrozenStrings FrozenDigestStrings", "Keyspace _snapshot _digest SnapshotEpoch",

@@ -111,6 +111,33 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         _needsReopen = true;
     }
 
+    /// <summary>
+    /// Called when new data has replaced the old. If its own cluster recorded changes in a key that this one does not
+    /// continue, that stream ends with the reset "stop", or its consumers would wait for events in vain.
+    /// </summary>
+    public void StopCopied(ChangeStreamOptions? copied)
+    {
+        if (copied is null || copied.Key == _options?.Key
+            || context.Databases[0].Peek(ByteText.Encode(copied.Key)).Object is not StreamValue stream
+            || !CanAppendTo(stream))
+        {
+            return;
+        }
+
+        AppendPending();
+        ChangeStreamOptions? own = _options;
+        StreamId lastEventId = _lastEventId;
+        bool isStalled = IsStalled, keyHasExpiry = _keyHasExpiry;
+        UseOptions(copied);
+        _lastEventId = stream.LastId;
+        SwitchKey(null);
+
+        UseOptions(own);
+        _lastEventId = lastEventId;
+        IsStalled = isStalled;
+        _keyHasExpiry = keyHasExpiry;
+    }
+
     public void BeginEntry(long index)
     {
         _isInEntry = true;

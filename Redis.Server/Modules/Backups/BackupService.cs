@@ -29,6 +29,12 @@ internal sealed class BackupService : IModuleService
             Conditions.RestoreUnfinished, () => Reading.Count(restoring.Progress?.Warning(node.Group.Time)));
         node.Hooks.Metrics.Unexported("raft.backup.last.age.seconds", () => _backups.SecondsSinceLast);
         node.Hooks.InfoRows.Add("raft_stats", _archiver.WriteInfo);
+        BackupOrigins origins = BackupOrigins.Of(node.Engine);
+        node.Hooks.InfoRows.Add("raft_stats", text =>
+        {
+            if (origins.Ids.Count > 0)
+                InfoText.Fields(text, ("raft_data_origins", string.Join(' ', origins.Ids)));
+        });
     }
 
     public void Start()

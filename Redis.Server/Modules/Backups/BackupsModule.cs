@@ -50,10 +50,18 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
     public override void AddState(CommandContext context)
     {
         context.State.SnapshotParts.Add(BackupTimes.Of(context));
-        context.State.SnapshotParts.Add(new BackupOrigins(context));
+        context.State.SnapshotParts.Add(BackupOrigins.Of(context));
         context.State.SnapshotParts.Add(ArchiveState.Of(context));
         context.State.SnapshotParts.Add(RestoreState.Of(context));
         context.State.TermBegan += ArchiveState.Of(context).OnTermBegan;
+    }
+
+    public override Task OnBootstrappedAsync(NewCluster cluster)
+    {
+        if (cluster.IsRecovered)
+            BackupOrigins.Of(cluster.Engine).OnRecovered();
+
+        return Task.CompletedTask;
     }
 
     public override IModuleService Attach(ModuleContext node) => new BackupService(node);

@@ -52,7 +52,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
     private byte[]? Check(CommandArgs args)
     {
         IncomingCopy? copy = DataReplacement.Of(node.Engine).Copy;
-        if (args.Count == 3 && args.Is(1, "end"u8) && copy is not null)
+        if (args.Count >= 3 && args.Is(1, "end"u8) && copy is not null)
             return CheckEnd(copy);
 
         // RAFT.RESTORE PIECE restore-id offset chunk

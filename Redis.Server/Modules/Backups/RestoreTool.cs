@@ -7,7 +7,11 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="Groups">The node addresses of each group.</param>
 /// <param name="Access">The credentials for all nodes.</param>
 /// <param name="Replaces">Whether the cluster's existing data may be deleted.</param>
-internal sealed record RestoreRequest(IReadOnlyList<IReadOnlyList<string>> Groups, NodeAccess Access, bool Replaces);
+internal sealed record RestoreRequest(IReadOnlyList<IReadOnlyList<string>> Groups, NodeAccess Access, bool Replaces)
+{
+    /// <summary>Whether even the backup's own cluster gets the backup's users.</summary>
+    public bool RestoresUsers { get; init; }
+}
 
 /// <summary>
 /// The command-line tool <c>restore</c>. It loads a stored backup into a cluster. With --until or --before, it first
@@ -32,6 +36,10 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private readonly Lazy<string?> _name = syntax.Text("--name", "name", "The backup to restore. Default: the newest.");
     private readonly Lazy<string?> _cluster = syntax.Text("--cluster", "id", "Use only this cluster's backups.");
     private readonly Lazy<bool> _replace = syntax.Flag("--replace", "Delete the data that the cluster has.");
+
+    private readonly Lazy<bool> _restoreUsers = syntax.Flag("--restore-users",
+        "Bring back the backup's users and passwords in its own or recovered cluster too.");
+
     private readonly Lazy<bool> _dryRun = syntax.Flag("--dry-run", "Only verify the backup and show its contents.");
     private readonly Lazy<string?> _badKeys = BadKeyRemover.Declare(syntax);
     private readonly Lazy<DownloadOptions> _downloads = syntax.Downloads();
@@ -48,7 +56,10 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
 
         long startTimestamp = Platform.Timestamp;
         long startedAt = Platform.UnixMilliseconds;
-        RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value);
+        RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value)
+        {
+            RestoresUsers = _restoreUsers.Value,
+        };
         RestorePreflight preflight = new(request, context.Report);
         RecoveryTarget? target = ReadTarget();
         BadKeyRemover? badKeys = _badKeys.Value is { } directory ? new(directory, context) : null;

@@ -57,7 +57,7 @@ internal sealed class PointInTimeTests
 
         await RestoreAsync(leader, "--from", _archive, "--before", $"{await IndexOfAsync("flushall")}", "--replace");
         Assert.That(await leader.AskAsync("MGET", "counter", "later"), Is.EqualTo("[$100, (nil)]"));
-        Assert.That(await leader.AskAsync("ACL", "USERS"), Does.Contain("app"));
+        Assert.That(await leader.AskAsync("ACL", "USERS"), Does.Not.Contain("app"));
 
         await IncrementAsync(leader, 1);
         string restored = await ArchivedAsync(leader);

@@ -83,7 +83,7 @@ internal static class BackupCommands
     /// <para>PIECE id offset bytes: adds a piece of the file. Replies 1 if the sender should slow down, otherwise
     /// 0.</para>
     /// <para>CHECK id: waits until the file is loaded.</para>
-    /// <para>END id: switches to the new data, and replies with the number of keys.</para>
+    /// <para>END id [KEEPUSERS]: switches to the new data, and replies with the number of keys.</para>
     /// <para>ABORT: cancels the restore.</para>
     /// </summary>
     private static void Restore(CommandContext context, CommandArgs args)
@@ -121,6 +121,7 @@ internal static class BackupCommands
     /// <summary>Runs PIECE, CHECK or END, the subcommands that name a restore by its id.</summary>
     private static void ContinueRestore(CommandContext context, CommandArgs args, RestoreState restoring, long id)
     {
+        bool keepsUsers = args.Count == 4 && args.Is(3, "keepusers"u8) && context.Version >= GroupVersion.KeptUsers;
         if (args.Count == 5 && args.Is(1, "piece"u8))
         {
             if (context.TryInteger(args[3], out long offset))
@@ -133,9 +134,9 @@ internal static class BackupCommands
         {
             Reply(context, restoring.WaitUntilLoaded(id), value: 0);
         }
-        else if (args.Count == 3 && args.Is(1, "end"u8))
+        else if ((args.Count == 3 || keepsUsers) && args.Is(1, "end"u8))
         {
-            string? refusal = restoring.End(id);
+            string? refusal = restoring.End(id, keepsUsers);
             Reply(context, refusal, context.Databases.Count); // the keys of all databases
         }
         else

@@ -110,7 +110,9 @@ internal sealed class RestoreState(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>Switches to the restored keys, users, functions and scripts. Returns an error reply, or null.</summary>
-    public string? End(long id)
+    /// <param name="id">The restore.</param>
+    /// <param name="keepsUsers">Whether the present users stay, instead of the backup's.</param>
+    public string? End(long id, bool keepsUsers = false)
     {
         if (FileInProgress(id) is not { } file)
         {
@@ -125,9 +127,15 @@ internal sealed class RestoreState(CommandContext context) : ISnapshotPart
             return $"ERR {refusal}";
         }
 
+        if (context.Version >= GroupVersion.StoppedStreams)
+            context.State.Changes.StopCopied(ChangeStreamOf(file.Extras));
+
         // The other parts of the state, such as users, restore themselves from the file's auxiliary fields.
         foreach (ISnapshotPart part in context.State.SnapshotParts)
-            part.RestoreBackup(file.Extras);
+        {
+            if (!keepsUsers || part is not ReplicatedUsers)
+                part.RestoreBackup(file.Extras);
+        }
 
         // With sharding, all groups share users and scripts, so that module must learn of the change.
         context.State.SharedItemObserver?.OnBackupRestored();
@@ -152,6 +160,18 @@ internal sealed class RestoreState(CommandContext context) : ISnapshotPart
 
     public void Restore(RdbExtras extras) =>
         _lastRestoredId = extras.Find(Field) is { } bytes ? new ByteReader(bytes.AsSpan(), 0).Long() : 0;
+
+    private static ChangeStreamOptions? ChangeStreamOf(RdbExtras backup)
+    {
+        try
+        {
+            return DataOptionsPart.Read(backup).ChangeStream;
+        }
+        catch (FormatException)
+        {
+            return null; // the keys are restored, and the node must not stop
+        }
+    }
 
     private void Close(bool isRestored)
     {
