@@ -24,6 +24,8 @@ internal static class Program
 
     public static async Task<int> Main(string[] args)
     {
+        ProcessArguments.HideSecrets();
+
         // Complete the runtime's socket operations inline on its event threads instead of on the thread pool. The
         // runtime reads both variables once, when the first socket is used.
         SetUnlessGiven(InlineSockets, "1");
@@ -32,7 +34,7 @@ internal static class Program
         try
         {
             // Use the arguments' original bytes, where the system provides them.
-            return await RunAsync(ArgumentBytes.Restore(args)).ConfigureAwait(false);
+            return await RunAsync(ProcessArguments.Restore(args)).ConfigureAwait(false);
         }
         catch (ConfigurationException e)
         {
@@ -69,6 +71,9 @@ internal static class Program
                 errors.Try(() => LogSink.Check(given));
                 errors.Try(() => Node.Check(given));
                 errors.ThrowIfAny();
+                foreach (string note in UpgradeNotes.Of(given))
+                    await Console.Error.WriteLineAsync($"Note: {note}").ConfigureAwait(false);
+
                 Console.WriteLine("The configuration is valid.");
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')

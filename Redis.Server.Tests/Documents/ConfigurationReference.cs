@@ -41,7 +41,6 @@ internal static class ConfigurationReference
         | option | here |
         |---|---|
         | `min-replicas-to-write`, `min-replicas-max-lag` | A write needs a majority of the voters, no more and no less |
-        | `hide-user-data-from-log` | Log messages may name keys, users and commands |
         | `stop-writes-on-bgsave-error` | Writes are refused only when [the disks fill](troubleshooting.md#full-disks) |
         | `replica-serve-stale-data`, `replica-read-only` | Every node serves writes and linearizable reads |
 

@@ -35,7 +35,8 @@ public sealed class GeneratorCoverageTests
         ("The simulated network has one port of plain TCP",
             "tls-* raft.tls-enabled tcp-* unixsocket* sentinel-* metrics-*"),
         ("It concerns the real process, its log output or the names of files",
-            "loglevel logfile syslog-* pidfile daemonize raft.loglevel raft.trace raft.log-filename dbfilename"),
+            "loglevel logfile syslog-* pidfile daemonize raft.loglevel raft.trace raft.log-filename dbfilename "
+            + "hide-user-data-from-log"),
         ("It needs a file outside the simulated disk", "aclfile"),
         ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
         ("It concerns only the files of redis-cli --rdb", "rdb-field-times"),

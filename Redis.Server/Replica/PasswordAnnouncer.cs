@@ -54,6 +54,8 @@ internal sealed class PasswordAnnouncer(
         if (announcement == Announced.ByNode.GetValueOrDefault(self, ""))
             return false;
 
+        users.NoteRemovedLines(Announced.UsersOf(self).Keys);
+
         // Compare again afterwards, whatever the outcome.
         _isDue = true;
         _isProposing = true;

@@ -8,9 +8,7 @@ namespace Redis.Server.Runtime;
 /// </summary>
 internal static partial class Reexecution
 {
-    private const string RawArguments = "/proc/self/cmdline";
-
-    public static bool IsSupported => File.Exists(RawArguments);
+    public static bool IsSupported => ProcessArguments.Original.Length > 0;
 
     /// <summary>Returns only if it has failed. To the node's files, it is the same as being killed.</summary>
     /// <param name="variables">Additions to the environment.</param>
@@ -20,7 +18,7 @@ internal static partial class Reexecution
         foreach ((string name, string value) in variables)
             _ = SetVariable(name, value, overwrites: 1);
 
-        byte[] texts = File.ReadAllBytes(RawArguments);
+        byte[] texts = ProcessArguments.Original;
         fixed (byte* first = texts)
         {
             List<nint> arguments = [];

@@ -78,7 +78,20 @@ run_server() {
     # (https://github.com/dotnet/runtime/issues/118049). So tini takes that place, as the server's user: root may lack
     # the capability to signal another. TINI_SUBREAPER is its switch for running as any other process.
     if [ $$ = 1 ] || [ -n "${TINI_SUBREAPER:-}" ]; then
-        ! command -v tini >/dev/null || set -- tini -- "$@"
+        if command -v tini >/dev/null; then
+            # The server hides a password in its own arguments, but tini would show it. So those go in the environment.
+            case "$*" in
+                *pass* | *auth* | *--user* | *--rename-command*)
+                    count=0 words=
+                    for word; do
+                        count=$((count + 1))
+                        export "REDIS_RAFT_WORD_$count=$word"
+                        words="$words \"\$REDIS_RAFT_WORD_$count\""
+                    done
+                    [ "${2:-}" = proxy ] || set -- sh -c "exec$words" ;;
+            esac
+            set -- tini -- "$@"
+        fi
     fi
     drops_privileges || exec "$@"
     [ -n "${SKIP_FIX_PERMS:-}" ] || fix_permissions

@@ -315,8 +315,8 @@ internal sealed class GroupOptionTests
         using SimulatedCluster cluster = SimulatedCluster.Start();
         cluster.Network.Partition(1);
 
-        Assert.That(cluster[1].Connect().Pipeline("CONFIG SET timeout 70", "CONFIG GET timeout"),
-            Is.EqualTo(["OK", "[timeout, 70]"]));
+        Assert.That(cluster[1].Call("CONFIG SET timeout 70"), Does.Contain("no majority has confirmed it"));
+        Assert.That(cluster[1].Call("CONFIG GET timeout"), Is.EqualTo("[timeout, 70]"));
         cluster.Network.Heal();
         AssertTimeout(cluster, 70);
     }
@@ -332,7 +332,7 @@ internal sealed class GroupOptionTests
         cluster[2].Call("CONFIG SET timeout 60");
         cluster.Converge();
         cluster.Network.Partition(cutOff);
-        Assert.That(cluster[cutOff].Call("CONFIG SET timeout 70 lfu-decay-time 7"), Is.EqualTo("OK"));
+        Assert.That(cluster[cutOff].Call("CONFIG SET timeout 70 lfu-decay-time 7"), Does.Contain("no majority"));
         cluster.RunFor(4000);
         Assert.That(cluster[2].Call($"CONFIG SET timeout {later}"), Is.EqualTo("OK"));
         if (way == "snapshot")

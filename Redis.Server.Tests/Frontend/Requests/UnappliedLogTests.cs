@@ -61,7 +61,7 @@ internal sealed class UnappliedLogTests : FreshSimulation
         Assert.That(Cluster[3].Call("CONFIG GET port"), Is.EqualTo("[port, 6379]"));
         Assert.That(Cluster[3].Call("CONFIG GET *"), Does.Contain("port, 6379").And.Not.Contain("change-stream"));
         Assert.That(Cluster[3].Call("RAFT.CONFIG GET *"), Does.Contain("id, 3").And.Not.Contain("client-scope"));
-        Assert.That(Cluster[3].Call("CONFIG SET timeout 5 slowlog-max-len 5"), Is.EqualTo("OK"));
+        Assert.That(Cluster[3].Call("CONFIG SET timeout 5 slowlog-max-len 5"), Does.Contain("is set at this node"));
         Assert.That(Cluster[3].Call("INFO"), Does.Contain("redis_version:8.8"));
         Assert.That(Cluster[3].Call("HELLO 2"), Does.Contain("version, 8.8"));
         Assert.That(Cluster.Now - began, Is.LessThan(TimeSpan.FromSeconds(1)));

@@ -50,7 +50,7 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
 
         Assert.That(node.Connect().Pipeline("AUTH default wrong", "RESET", "CONFIG GET requirepass", "MONITOR")[2..],
             Is.All.StartsWith("-NOAUTH"));
-        Assert.That(node.Connect().Pipeline("AUTH secret", "CONFIG GET requirepass")[1], Does.Contain("secret"));
+        Assert.That(node.Connect().Pipeline("AUTH secret", "CONFIG GET port")[1], Does.Contain("port"));
     }
 
     [Test]

@@ -123,6 +123,23 @@ internal sealed class FileUserTests : FreshSimulation
             : ("-NOPERM User ann has no permissions to run the 'blpop' command", "1")));
     }
 
+    [TestCase("", "secret")]
+    [TestCase("user default on nopass ~* +@all", "secret")]
+    [TestCase("user default on >own >secret ~* +@all", "own")]
+    public void RequirePass_ProtectsADefaultUserWithoutAPassword_AlsoAfterALoad(string line, string password)
+    {
+        File.WriteAllText(FilePath, $"{Ann}{line}\n");
+        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1 });
+        Cluster[1].Arguments = ["--aclfile", FilePath, "--requirepass", "secret"];
+        Cluster.Form();
+
+        Assert.That(Cluster[1].Connect().Pipeline($"AUTH {password}", "ACL LOAD"), Is.All.EqualTo("OK"));
+        Assert.That(Cluster[1].Call("SET k v"), Does.StartWith("-NOAUTH"));
+        Assert.That(Cluster[1].Connect().Pipeline("AUTH ann x", "SET k v"), Is.All.EqualTo("OK"));
+        Assert.That(UpgradeNotes.Of(CommandLine.Parse(ModuleList.All, Cluster[1].Arguments, TextReader.Null)),
+            Has.Exactly(password == "secret" ? 1 : 0).StartsWith("requirepass protects"));
+    }
+
     private void Start()
     {
         Cluster = new SimulatedCluster(new ClusterSettings());

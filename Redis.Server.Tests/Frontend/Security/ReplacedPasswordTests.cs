@@ -52,7 +52,8 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
         added.ConfigFile = _directory["added.conf"];
         Restart(added, "");
         Assert.That(Accepted(user), Is.All.EqualTo("new"));
-        Assert.That(Warnings(), Is.All.Empty);
+        Assert.That(Warnings().First(), Is.Empty);
+        Assert.That(Warnings().Last(), user == "app" ? Does.Contain("has no line") : Is.Empty);
 
         RestartAll(LineOf(user, "old"));
         RestartAll("");

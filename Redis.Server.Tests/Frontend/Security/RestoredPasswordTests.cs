@@ -27,11 +27,11 @@ internal sealed class RestoredPasswordTests : FreshSimulation
     }
 
     [Test]
-    public void AMonitor_IsClosed_OnlyIfTheRestoreRevokedItsPassword([Values] bool getsSnapshot)
+    public void AnObserver_IsClosed_OnlyIfTheRestoreRevokedItsPassword([Values] bool getsSnapshot)
     {
         Start($"--user app on >old {Rights}");
         RestoreWithoutNode3("app", "resetpass >old");
-        SimulatedClient valid = Monitor("old"), revoked = Monitor("new");
+        SimulatedClient valid = Observe("old"), revoked = Observe("new");
         Heal(getsSnapshot);
 
         Assert.That((valid.IsClosed, revoked.IsClosed), Is.EqualTo((false, true)));
@@ -44,7 +44,7 @@ internal sealed class RestoredPasswordTests : FreshSimulation
         Administer("ACL SETUSER app >new");
         CutOffNode3();
         Administer("SET k v");
-        SimulatedClient client = Monitor("new");
+        SimulatedClient client = Observe("new");
         Heal(getsSnapshot: true);
 
         Assert.That(client.IsClosed, Is.False);
@@ -168,10 +168,10 @@ internal sealed class RestoredPasswordTests : FreshSimulation
         return client;
     }
 
-    private SimulatedClient Monitor(string password)
+    private SimulatedClient Observe(string password)
     {
         SimulatedClient client = LogIn("app", password);
-        Assert.That(client.Call("MONITOR"), Is.EqualTo("OK"));
+        Assert.That(client.Call("CLIENT TRACKING ON BCAST"), Is.EqualTo("OK"));
         return client;
     }
 

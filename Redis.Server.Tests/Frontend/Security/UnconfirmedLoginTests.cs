@@ -128,9 +128,8 @@ internal sealed class UnconfirmedLoginTests : FreshSimulation
         Assert.That((client.IsClosed, _admin.Call("GET k")), Is.EqualTo((true, "private")));
     }
 
-    [TestCase("MONITOR", "SETUSER app <old", false)]
-    [TestCase("MONITOR", "DELUSER app", false)]
-    [TestCase("MONITOR", "SETUSER app >new", true)]
+    [TestCase("CLIENT TRACKING ON BCAST", "DELUSER app", false)]
+    [TestCase("CLIENT TRACKING ON BCAST", "SETUSER app >new", true)]
     [TestCase("CLIENT TRACKING ON BCAST", "SETUSER app <old", false)]
     [TestCase("SUBSCRIBE private", "SETUSER app <old", false)]
     [TestCase("SUBSCRIBE private", "SETUSER app >new", true)]

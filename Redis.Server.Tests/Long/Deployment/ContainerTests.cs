@@ -153,6 +153,19 @@ internal sealed class ContainerTests
             Is.EqualTo(password), "subcommands read the file alike");
     }
 
+    [Test]
+    public async Task APasswordInTheCommand_ReachesTheServer_ButIsNoArgumentOfItsInit()
+    {
+        Fake("tini", "echo \"$*\"; shift; exec \"$@\"");
+        Fake("redis-raft-server", "echo \"$*\"");
+        (_, string output) =
+            await ExternalProcess.RunAsync(Shell(EntryPoint, "--requirepass s3$cret", ("TINI_SUBREAPER", "1")));
+
+        string[] lines = output.Trim().Split('\n');
+        Assert.That(lines[0], Does.StartWith("-- ").And.Not.Contain("s3"));
+        Assert.That(lines[1], Does.EndWith("--requirepass s3$cret"));
+    }
+
     [TestCase("/dev/null")]
     [TestCase("missing")]
     public async Task AFileWithoutAPassword_StartsNoOpenServer(string file)

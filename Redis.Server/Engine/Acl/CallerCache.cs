@@ -10,7 +10,12 @@ namespace Redis.Server.Engine.Acl;
 /// <param name="Context">Supplies the group version, which determines which arguments are keys.</param>
 internal sealed record Caller(string? Name, AclRights Rights, CommandContext Context) : ICaller
 {
-    public ulong NameHash { get; } = SipHash.Hash(AclText.Bytes(Name ?? ""));
+    private readonly ulong _nameHash = SipHash.Hash(AclText.Bytes(Name ?? ""));
+
+    // A node that disables nothing names no caller for an unrestricted user, and a retry there must match its token.
+    public ulong NameHash => Rights.IsUnrestricted && DisabledCommands.Length > 0 ? 0 : _nameHash;
+
+    public string[] DisabledCommands { get; init; } = [];
 
     public bool CanRun(Command command, CommandArgs args) => !Rights.Check(command, args, Context.Version).IsDenied;
 
@@ -39,6 +44,10 @@ internal sealed class CallerCache(CommandContext context)
     private const int MaxCached = 1000;
     private const string NamePrefix = "user ";
 
+    // The disabled commands follow the rules, in the form of a selector that allows nothing. A shard group with an
+    // earlier version can thus read a relayed request. No user's own selector looks like it, as those contain blanks.
+    private const string DisabledPrefix = " (~disabled:";
+
     private readonly Dictionary<string, Caller> _known = new(StringComparer.Ordinal);
     private byte[] _lastText = [];
     private Caller? _last;
@@ -46,14 +55,18 @@ internal sealed class CallerCache(CommandContext context)
 
     /// <summary>
     /// Serializes a caller for a log entry: "user NAME RULES", or only the rules at the group version of
-    /// release 0.1.0.
+    /// release 0.1.0. The result of <see cref="FormatDisabled"/> may follow.
     /// </summary>
-    public static byte[] Serialize(AclUser user, int groupVersion)
+    public static byte[] Serialize(AclUser user, int groupVersion, ReadOnlySpan<byte> disabled = default)
     {
         byte[] rules = user.Rights.RulesBytes(groupVersion);
         return groupVersion >= GroupVersion.CallerNames
-            ? [.. AclText.Bytes($"{NamePrefix}{user.Name} "), .. rules] : rules;
+            ? [.. AclText.Bytes($"{NamePrefix}{user.Name} "), .. rules, .. disabled] : [.. rules, .. disabled];
     }
+
+    /// <summary>The end of a serialized caller that names these commands; empty if there are none.</summary>
+    public static byte[] FormatDisabled(IReadOnlyList<string> commands) =>
+        commands.Count == 0 ? [] : AclText.Bytes($"{DisabledPrefix}{string.Join(',', commands)})");
 
     public Caller Parse(ReadOnlySpan<byte> text)
     {
@@ -69,7 +82,7 @@ internal sealed class CallerCache(CommandContext context)
             string key = AclText.Decode(text);
             if (!_known.TryGetValue(key, out Caller? caller))
             {
-                caller = Read(key);
+                caller = Read(key) with { DisabledCommands = ReadDisabled(key) };
                 if (_known.Count == MaxCached)
                     _known.Clear();
 
@@ -81,6 +94,16 @@ internal sealed class CallerCache(CommandContext context)
         }
 
         return _last;
+    }
+
+    private string[] ReadDisabled(string text)
+    {
+        int start = text.LastIndexOf(DisabledPrefix, StringComparison.Ordinal);
+        if (_version < GroupVersion.DisabledCommands || start < 0)
+            return [];
+
+        string names = text[(start + DisabledPrefix.Length)..^1];
+        return names.Contains(' ') ? [] : names.Split(',');
     }
 
     private Caller Read(string text)

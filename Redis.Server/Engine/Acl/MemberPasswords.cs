@@ -59,11 +59,11 @@ internal sealed class MemberPasswords
     }
 
     /// <summary>For each member, the hashes of each user that it configures.</summary>
-    public List<Dictionary<string, string[]>> Parse() =>
-    [
-        .. Members.Select(member => ByNode.GetValueOrDefault(member, "").Split('\n').Skip(1).SkipLast(1)
-            .Select(line => line.Split(' ')).ToDictionary(words => words[0], words => words[1..])),
-    ];
+    public List<Dictionary<string, string[]>> Parse() => [.. Members.Select(UsersOf)];
+
+    public Dictionary<string, string[]> UsersOf(int member) =>
+        ByNode.GetValueOrDefault(member, "").Split('\n').Skip(1).SkipLast(1)
+            .Select(line => line.Split(' ')).ToDictionary(words => words[0], words => words[1..]);
 
     /// <summary>Whether a member has announced these passwords. Thread-safe.</summary>
     public bool Includes(int node, string name, IReadOnlyList<string> hashes) =>

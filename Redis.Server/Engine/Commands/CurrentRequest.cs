@@ -12,8 +12,8 @@ internal struct CurrentRequest()
     public ScriptLimits ScriptLimits { get; set; } = ScriptLimits.Default;
 
     /// <summary>
-    /// The calling user, or null if that user is unrestricted. Set only for commands that check permissions while they
-    /// run (<see cref="Command.NeedsCallerRights"/>).
+    /// The calling user, or null if nothing restricts that user. Set only for commands that check permissions while
+    /// they run (<see cref="Command.NeedsCallerRights"/>).
     /// </summary>
     public ICaller? Caller { get; init; }
 

@@ -9,6 +9,9 @@ internal interface ICaller
     /// <summary>A hash of the user name, identical on every node.</summary>
     ulong NameHash { get; }
 
+    /// <summary>The names of the commands that rename-command has disabled at the caller's node.</summary>
+    string[] DisabledCommands { get; }
+
     /// <summary>Whether the user may run the command with these arguments.</summary>
     bool CanRun(Command command, CommandArgs args);
 

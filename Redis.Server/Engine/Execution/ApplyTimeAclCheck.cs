@@ -35,7 +35,11 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
             return null; // the user exists only in one node's configuration, so no entry can have changed its rights
 
         if (rights is not null)
-            caller = rights.IsUnrestricted ? null : new Caller(name, rights, context);
+        {
+            string[] disabled = caller?.DisabledCommands ?? [];
+            caller = rights.IsUnrestricted && disabled.Length == 0
+                ? null : new Caller(name, rights, context) { DisabledCommands = disabled };
+        }
 
         return new UserToCheck(name, rights, isLockedOut);
     }

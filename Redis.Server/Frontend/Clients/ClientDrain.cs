@@ -38,7 +38,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         return RepeatOnApplyLoopAsync(mayWait, TryDrainForStop);
     }
 
-    // All these steps are repeated, because a CLIENT UNPAUSE or other requests may have been in flight.
+    // All these steps are repeated, because requests may have been in flight.
     private bool TryDrainForStop()
     {
         PauseClients(PauseKind.All, milliseconds: int.MaxValue);
@@ -146,7 +146,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
 
     private void PauseClients(PauseKind kind, long milliseconds)
     {
-        clients.Pause.Begin(kind, milliseconds);
+        clients.Pause.BeginDrain(kind, milliseconds);
 
         // A network thread sets IsSubmitting while it builds a batch of requests. After this barrier, it either sees
         // the pause, or its flag is visible here. The network threads thus need no barrier of their own for each batch.

@@ -18,6 +18,8 @@ internal sealed class ClientFilter
 
     public long? Id => _id;
 
+    public bool NamesUser => _user is not null;
+
     /// <summary>The link to a followed Redis is not among the clients.</summary>
     public bool MatchesNobody => _type is "master" or "primary";
 

@@ -11,58 +11,81 @@ internal enum PauseKind
     All,
 }
 
+/// <summary>A pause of a kind, until a tick count. The default has ended.</summary>
+internal readonly record struct PauseSpan(PauseKind Kind, long Until)
+{
+    public long MillisecondsLeft => Kind == PauseKind.None ? 0 : Math.Max(0, Until - Platform.TickCount);
+
+    public PauseKind KindNow => MillisecondsLeft > 0 ? Kind : PauseKind.None;
+
+    /// <summary>As in Redis, overlapping pauses combine to the later deadline and the stricter kind.</summary>
+    public PauseSpan With(PauseKind kind, long milliseconds) => new(kind > KindNow ? kind : KindNow,
+        Platform.TickCount + Math.Max(MillisecondsLeft, Math.Min(milliseconds, int.MaxValue)));
+}
+
 /// <summary>
-/// CLIENT PAUSE: delays the requests of this node's clients until a deadline or CLIENT UNPAUSE. No thread blocks: each
-/// connection awaits the end of the pause. Thread-safe.
+/// Delays the requests of this node's clients, for CLIENT PAUSE and while the node drains them. CLIENT UNPAUSE ends
+/// only the former. No thread blocks: each connection awaits the end of the pause. Thread-safe.
 /// </summary>
 internal sealed class ClientPause : IDisposable
 {
     private readonly Lock _lock = new();
     private readonly ITimer _timer;
-    private Completion _ended = new();
+    private Completion _eased = new();
     private volatile PauseKind _kind;
-    private long _until;
+    private PauseSpan _requested;
+    private PauseSpan _drain;
     private int _pausedClients;
 
     public ClientPause() => _timer =
-        Platform.Time.CreateTimer(_ => EndIfDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        Platform.Time.CreateTimer(_ => Update(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
 
+    /// <summary>The stricter of the two pauses.</summary>
     public PauseKind Kind => _kind;
+
+    /// <summary>The pause that CLIENT PAUSE has begun.</summary>
+    public PauseSpan Requested
+    {
+        get
+        {
+            lock (_lock)
+                return _requested;
+        }
+    }
 
     /// <summary>The number of clients with a delayed request.</summary>
     public int PausedClients => Volatile.Read(ref _pausedClients);
 
-    /// <summary>
-    /// Starts a pause. As in Redis, overlapping pauses combine to the later deadline and the stricter kind.
-    /// </summary>
     public void Begin(PauseKind kind, long milliseconds)
     {
         lock (_lock)
-        {
-            long until = Platform.TickCount + Math.Min(milliseconds, int.MaxValue);
-            _until = _kind == PauseKind.None ? until : Math.Max(until, _until);
-            if (kind > _kind)
-                _kind = kind;
-            _timer.Change(
-                TimeSpan.FromMilliseconds(Math.Max(0, _until - Platform.TickCount)), Timeout.InfiniteTimeSpan);
-        }
+            _requested = _requested.With(kind, milliseconds);
+
+        Update();
     }
 
-    /// <summary>Ends the pause, if there is one.</summary>
+    public void BeginDrain(PauseKind kind, long milliseconds)
+    {
+        lock (_lock)
+            _drain = _drain.With(kind, milliseconds);
+
+        Update();
+    }
+
+    /// <summary>Ends the pause of <see cref="Begin"/>, if there is one.</summary>
     public void End()
     {
-        Completion ended;
         lock (_lock)
-            ended = Clear();
+            _requested = default;
 
-        ended.TrySetResult();
+        Update();
     }
 
-    /// <summary>Completes when the pause ends, or immediately if there is none.</summary>
+    /// <summary>Completes when the pause ends or gets less strict, or immediately if there is none.</summary>
     public Task WaitForEndAsync()
     {
         lock (_lock)
-            return _kind == PauseKind.None ? Task.CompletedTask : _ended.Task;
+            return _kind == PauseKind.None ? Task.CompletedTask : _eased.Task;
     }
 
     /// <summary>Counts a client that starts (1) or stops (-1) waiting.</summary>
@@ -70,33 +93,25 @@ internal sealed class ClientPause : IDisposable
 
     public void Dispose() => _timer.Dispose();
 
-    private void EndIfDue()
+    private void Update()
     {
-        Completion ended;
+        Completion? eased = null;
         lock (_lock)
         {
-            if (_kind == PauseKind.None)
-                return;
+            PauseKind requested = _requested.KindNow, drain = _drain.KindNow;
+            (PauseKind kind, PauseSpan stricter) = requested > drain ? (requested, _requested) : (drain, _drain);
+            if (kind != PauseKind.None)
+                _timer.Change(TimeSpan.FromMilliseconds(stricter.MillisecondsLeft), Timeout.InfiniteTimeSpan);
 
-            long left = _until - Platform.TickCount;
-            if (left > 0)
+            if (kind < _kind)
             {
-                _timer.Change(TimeSpan.FromMilliseconds(left), Timeout.InfiniteTimeSpan);
-                return;
+                eased = _eased;
+                _eased = new Completion();
             }
 
-            ended = Clear();
+            _kind = kind;
         }
 
-        ended.TrySetResult();
-    }
-
-    /// <summary>Clears the pause. The caller holds the lock, and completes the result after releasing it.</summary>
-    private Completion Clear()
-    {
-        Completion ended = _ended;
-        _kind = PauseKind.None;
-        _ended = new Completion();
-        return ended;
+        eased?.TrySetResult();
     }
 }

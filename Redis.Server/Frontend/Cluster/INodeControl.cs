@@ -67,6 +67,9 @@ internal interface INodeControl
     /// </summary>
     bool ShareOptions(IEnumerable<Option> changed, Action done);
 
+    /// <summary>Whether the group has yet to commit a value from ShareOptions. Apply thread only.</summary>
+    bool IsUncommitted(string option, string value);
+
     /// <summary>Saves the state to an in-memory snapshot and loads it again. Apply thread only.</summary>
     void ReloadData();
 }

@@ -19,14 +19,12 @@ internal sealed class AclFileCommands(ServerOptions options, UserDirectory users
         {
             reply.Error(NoFile);
         }
-        else if (AclFile.Load(FilePath, users.Rules, notUtf8, out Dictionary<string, AclRights> loaded)
-            is { } errors)
+        else if (ConfiguredUsers.LoadFile(users, options, notUtf8) is { } errors)
         {
             reply.Error(ByteText.Encode($"ERR {errors}"));
         }
         else
         {
-            users.ReplaceLocal(loaded);
             TextFile.WarnOfInvalidUtf8(notUtf8, logger);
             reply.Ok();
         }

@@ -9,12 +9,12 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
-/// CLIENT and its subcommands. LIST, KILL and UNBLOCK can also reach the clients of other members, but only in a direct
-/// call: one that is neither part of a transaction nor itself a request of another member.
+/// CLIENT and its subcommands. LIST, KILL, UNBLOCK, PAUSE and UNPAUSE can also reach the clients of other members.
+/// Only a direct call waits for those: one that is neither part of a transaction nor a request of another member.
 /// </summary>
 internal sealed class ClientCommands(IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
     UserDirectory users, ClientRegistry clients, ModuleHooks hooks, GroupClients groupClients, InvalidationRelay relay,
-    UsageExchange usage)
+    UsageExchange usage, GroupPause pause)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags NonAdmin = Flags | CommandFlags.NoBarrier;
@@ -45,8 +45,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             GroupClients.Row<ClientCommands>("list", -2, Admin, self => self.List),
             GroupClients.Row<ClientCommands>("kill", -3, Admin, self => self.Kill),
             Unblock,
-            new Local("pause", -3, Admin, AclCategories.Connection, self => self.Pause),
-            new Local("unpause", 2, Admin, AclCategories.Connection, self => self.Unpause),
+            GroupClients.Row<ClientCommands>("pause", -3, Admin, self => self.Pause),
+            GroupClients.Row<ClientCommands>("unpause", 2, Admin, self => self.Unpause),
             new Local("reply", 3, NonAdmin, AclCategories.Connection, _ => SetReplyMode) { AllowsPipelining = true },
             new Local("no-evict", 3, Admin, AclCategories.Connection, _ => SetNoEvict) { AllowsPipelining = true },
             new Local("no-touch", 3, NonAdmin, AclCategories.Connection, _ => SetNoTouch) { AllowsPipelining = true },
@@ -61,7 +61,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     /// <summary>
     /// Handles <c>RAFT.NODE CLIENTS cluster-id node-id verb args</c>, with which another member reaches this node's
-    /// clients. Besides three subcommands of CLIENT, its verbs carry the use of keys for eviction, and invalidations.
+    /// clients. Besides subcommands of CLIENT, its verbs carry the use of keys for eviction, and invalidations.
     /// </summary>
     public LocalResult RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
     {
@@ -80,6 +80,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             return Kill(peer, args, reply, ClientCall.FromPeer);
         if (args.Is(1, "unblock"u8) && args.Count > 2)
             return EndWait(peer, args, reply, ClientCall.FromPeer);
+        if (args.Is(1, "pause"u8))
+            return pause.Receive(args, reply);
         if (args.Is(1, "used"u8) && args.Count == 3)
             return usage.Receive(args[2], reply);
         if (args.Is(1, "flush"u8) && args.Count == 3)
@@ -250,13 +252,20 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
                 (count, writer) => writer.Integer(targets.Length + count));
         }
 
+        if (call == ClientCall.InTransaction && filter is { NamesUser: true, Id: null })
+            groupClients.Tell(groupClients.Peers, GroupClients.WordsOf(args));
+
         reply.Integer(targets.Length);
         return LocalResult.Replied;
     }
 
-    // With an ID filter, the id decides whether other members are asked. Otherwise raft.client-scope decides.
-    private bool KillsAtOtherMembers(ClientFilter filter, bool isIdElsewhere) =>
-        !filter.MatchesNobody && (filter.Id is null ? groupClients.CoversGroup : isIdElsewhere);
+    private bool KillsAtOtherMembers(ClientFilter filter, bool isIdElsewhere) => filter switch
+    {
+        { MatchesNobody: true } => false,
+        { Id: not null } => isIdElsewhere,
+        { NamesUser: true } => groupClients.Peers.Any(), // a user who is locked out must not stay at another node
+        _ => groupClients.CoversGroup,
+    };
 
     /// <summary>The old form: CLIENT KILL address.</summary>
     private LocalResult KillByAddress(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
@@ -278,42 +287,30 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         return LocalResult.Replied;
     }
 
-    private void Pause(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Pause(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
         if (args.Count > 4)
         {
             reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
                 "'. Try CLIENT HELP."u8);
+            return LocalResult.Replied;
         }
-        else if (args.Count == 4 && !args.Is(3, "write"u8) && !args.Is(3, "all"u8))
-        {
-            reply.Error("ERR CLIENT PAUSE mode must be WRITE or ALL"u8);
-        }
-        else if (!Numbers.TryParseInteger(args[2], out long milliseconds))
-        {
-            reply.Error("ERR timeout is not an integer or out of range"u8);
-        }
-        else if (milliseconds < 0)
-        {
-            reply.Error("ERR timeout is negative"u8);
-        }
-        else if (milliseconds > long.MaxValue - Platform.UnixMilliseconds)
-        {
-            reply.Error("ERR timeout is out of range"u8);
-        }
-        else
-        {
-            clients.Pause.Begin(
-                args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All, milliseconds);
-            reply.Ok();
-        }
+
+        PauseKind kind = args.Count == 4 && args.Is(3, "write"u8) ? PauseKind.Write : PauseKind.All;
+        if (args.Count == 4 && kind == PauseKind.All && !args.Is(3, "all"u8))
+            return reply.Fail("ERR CLIENT PAUSE mode must be WRITE or ALL"u8);
+        if (!Numbers.TryParseInteger(args[2], out long milliseconds))
+            return reply.Fail("ERR timeout is not an integer or out of range"u8);
+        if (milliseconds < 0)
+            return reply.Fail("ERR timeout is negative"u8);
+        if (milliseconds > long.MaxValue - Platform.UnixMilliseconds)
+            return reply.Fail("ERR timeout is out of range"u8);
+
+        return pause.Run(client, kind, milliseconds, reply, call);
     }
 
-    private void Unpause(ClientConnection client, CommandArgs args, RespWriter reply)
-    {
-        clients.Pause.End();
-        reply.Ok();
-    }
+    private LocalResult Unpause(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call) =>
+        pause.Run(client, PauseKind.None, milliseconds: 0, reply, call);
 
     private static void SetReplyMode(ClientConnection client, CommandArgs args, RespWriter reply)
     {

@@ -17,6 +17,11 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale;
 
+    private const string RequirePass = "requirepass";
+
+    private const string OnlyOneNode = "through the proxy it would change only one node. "
+        + "Use ACL SETUSER default resetpass >PASSWORD";
+
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("config", -2, CommandFlags.None, AclCategories.None,
@@ -52,12 +57,21 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
 
     public List<(string Name, string Value)> Find(ClientConnection client, List<string> patterns)
     {
-        // Passwords are shown only to users who may run CONFIG SET.
-        List<(string Name, string Value)> found = options.Table.Get(patterns, users.MaySetOptions(client.Info.User));
+        List<(string Name, string Value)> found = options.Table.Get(patterns, MaySeeSecrets(client.Info));
         if (group.IsReplayingLog && HasOptionsInLog)
             found.RemoveAll(one => options.Table.Find(one.Name)!.Has(OptionFlags.Group));
 
         return found;
+    }
+
+    /// <summary>
+    /// Passwords are shown only to users who may run CONFIG SET, and whom the log cannot have locked out. A node that
+    /// replays its log may admit clients only because it has yet to apply the first password.
+    /// </summary>
+    private bool MaySeeSecrets(ClientInfo client)
+    {
+        bool mayBeLockedOut = client.Logins.IsInDoubt || (group.IsReplayingLog && users.AllowsAnonymous);
+        return users.MaySetOptions(client.User) && !(mayBeLockedOut && users.AreReplicated(nodeStatus));
     }
 
     private static List<string> PatternsIn(CommandArgs args)
@@ -98,6 +112,9 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     public LocalResult Set(
         ClientConnection client, List<(string Name, string Value)> pairs, RespWriter reply, bool mayWait)
     {
+        if (client.Lifecycle.IsBehindProxy && pairs.Exists(pair => options.Table.Find(pair.Name)?.Name == RequirePass))
+            return reply.Fail(OptionTable.Failed(RequirePass, OnlyOneNode));
+
         // These refusals depend on the group's state, so they are checked before any value is stored.
         string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context)
                 ?? ConfiguredUsers.CheckRemoval(users, pair.Name, pair.Value))
@@ -132,22 +149,41 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     }
 
     /// <summary>
-    /// Replicates the changed options that are group-wide, and replies OK when that proposal has ended. It replies at
-    /// once if nothing is proposed, or if it may not wait, as inside EXEC.
+    /// Replicates the changed options that are group-wide, and replies when that proposal has ended. It replies at once
+    /// if nothing is proposed, or if it may not wait, as inside EXEC. A value that the group has not committed stays in
+    /// force at this node, because a repair may need it, but the reply is an error.
     /// </summary>
     private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)
     {
+        List<(string Name, string Value)> values = changed.ConvertAll(option => (option.Name, option.FullText));
         mayWait &= nodeStatus.Held is null; // a held node is stuck at an entry, so the wait would not end
         bool isProposed = control.ShareOptions(changed, () =>
         {
             if (mayWait)
-                client.Complete(static later => later.Ok());
+                client.Complete(later => WriteOutcome(later, values));
         });
         if (isProposed && mayWait)
             return LocalResult.Deferred;
 
-        reply.Ok();
+        if (isProposed && nodeStatus.Held is null && !group.Is(NodeCondition.CannotCommit))
+            reply.Ok();
+        else
+            WriteOutcome(reply, values);
+
         return LocalResult.Replied;
+    }
+
+    private void WriteOutcome(RespWriter reply, List<(string Name, string Value)> values)
+    {
+        if (values.Find(one => control.IsUncommitted(one.Name, one.Value)).Name is { } name)
+        {
+            reply.Error($"ERR '{name}' is set at this node, but no majority has confirmed it, so the group may "
+                + "forget it. Set it again once there is a leader");
+        }
+        else
+        {
+            reply.Ok();
+        }
     }
 
     private void ResetStatistics(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -102,6 +102,9 @@ internal sealed class OptionTable
     public bool MatchesGroupOption(IReadOnlyList<string> patterns) =>
         _options.Exists(option => option.Has(OptionFlags.Group) && Matches(option, patterns));
 
+    public bool MatchesSecret(string pattern) =>
+        _options.Exists(option => option.Has(OptionFlags.Sensitive) && Matches(option, [pattern]));
+
     public bool MatchesOnlyGroupOptions(string pattern) => MatchesGroupOption([pattern])
         && !_options.Exists(option => !option.Has(OptionFlags.Group) && Matches(option, [pattern]));
 

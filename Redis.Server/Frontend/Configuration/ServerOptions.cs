@@ -108,6 +108,11 @@ internal sealed class ServerOptions(OptionTable table)
 
     public LogVerbosity LogLevel => _logLevel.Value;
 
+    private readonly YesNoOption _hidesUserData = table.Add(new YesNoOption("hide-user-data-from-log", false, None,
+        "Leave the names of keys and users, and the messages of exceptions, out of the log."));
+
+    public bool HidesUserDataFromLog => _hidesUserData.Value;
+
     private readonly TextOption _logFile = table.Add(new TextOption(
         "logfile", "", Immutable, "Log file; empty: standard output.", accepts: "path"));
 

@@ -20,6 +20,7 @@ internal sealed class ClientServices
         Subscriptions = new(node.Group, node.Proposer, node.ApplyLoop, node.Status, node.Engine, channels, clients,
             node.Options.Raft);
         GroupClients = new(node.Group, node.ApplyLoop, node.NodeClient, clients, node.Options.Raft);
+        Pause = new(clients.Pause, GroupClients, node.ApplyLoop);
         Relay = new(node.ApplyLoop, node.NodeClient, GroupClients, node.ReadBarrier, clients, invalidations,
             node.Options.Raft);
 
@@ -48,6 +49,8 @@ internal sealed class ClientServices
     public SubscriptionBarrier Subscriptions { get; }
 
     public GroupClients GroupClients { get; }
+
+    public GroupPause Pause { get; }
 
     public InvalidationRelay Relay { get; }
 

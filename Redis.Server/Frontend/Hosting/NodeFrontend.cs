@@ -77,6 +77,7 @@ internal sealed class NodeFrontend : IDisposable
         _logins.Authenticator.Verifier.OnTick();
         _logins.Warnings.OnTick();
         _services.Relay.OnTick();
+        _services.Pause.OnTick();
         _services.TrackingLimit.OnTick();
         _services.KeyEvictor.OnTick();
         _services.KeyUsage.OnTick();

@@ -42,7 +42,12 @@ internal sealed class RedisLogProvider(ServerOptions options, LogSink sink) : IL
             if (!IsEnabled(logLevel))
                 return;
             string message = formatter(state, exception);
-            sink.Write(Verbosity(logLevel), exception is null ? message : $"{message}\n{exception}");
+            if (options.HidesUserDataFromLog)
+                message = LogRedaction.Apply(message, exception);
+            else if (exception is not null)
+                message = $"{message}\n{exception}";
+
+            sink.Write(Verbosity(logLevel), message);
         }
 
         private static LogVerbosity Verbosity(LogLevel level) => level switch

@@ -34,6 +34,9 @@ internal sealed record ClientLogin(AclUser User, string Password, CommandTable C
     /// <summary>What this node's configuration did not provide at the time of the login.</summary>
     public LoginNeeds Needs { get; init; }
 
+    /// <summary>Whether this node's configuration had the credentials at the time of the login.</summary>
+    public bool IsConfigured { get; init; }
+
     public bool IsStillValid => User.Rights.Accepts(Password);
 
     public void Confirm() => Interlocked.CompareExchange(ref _state, LoginState.Confirmed, LoginState.Unconfirmed);

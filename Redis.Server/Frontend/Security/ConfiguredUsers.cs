@@ -37,18 +37,22 @@ internal static class ConfiguredUsers
         users.MarkSaved(users.All);
         users.MarkRequirePassSaved();
 
-        if (users.UsesFile)
+        if (users.UsesFile && LoadFile(users, options, options.InvalidUtf8Locations) is { } errors)
         {
-            string path = options.ResolvePath(section.AclFile);
-            if (AclFile.Load(path, users.Rules, options.InvalidUtf8Locations, out Dictionary<string, AclRights> loaded)
-                is { } errors)
-            {
-                string reason = $"Aborting Redis startup because of ACL errors: {errors}";
-                throw new ConfigurationException("the configuration", 0, $"aclfile {section.AclFile}", reason);
-            }
-
-            users.ReplaceLocal(loaded);
+            string reason = $"Aborting Redis startup because of ACL errors: {errors}";
+            throw new ConfigurationException("the configuration", 0, $"aclfile {section.AclFile}", reason);
         }
+    }
+
+    /// <summary>Replaces the users by those of the aclfile. Returns null, or else the file's errors.</summary>
+    public static string? LoadFile(UserDirectory users, ServerOptions options, List<string> notUtf8)
+    {
+        string path = options.ResolvePath(options.Security.AclFile);
+        if (AclFile.Load(path, users.Rules, notUtf8, out Dictionary<string, AclRights> loaded) is { } errors)
+            return errors;
+
+        users.ReplaceLocal(loaded.ToDictionary(pair => pair.Key, pair => WithRequirePass(users, pair.Key, pair.Value)));
+        return null;
     }
 
     /// <summary>
@@ -179,9 +183,9 @@ internal static class ConfiguredUsers
     }
 
     /// <summary>
-    /// Unlike in Redis, requirepass counts even beside "user default nopass". CONFIG REWRITE writes that line for a
-    /// default user that has no password yet, so it does not say that none is wanted. A line with neither "nopass" nor
-    /// a password is what "resetpass" leaves, so it has revoked requirepass.
+    /// Unlike in Redis, requirepass counts even beside "user default nopass". CONFIG REWRITE and ACL SAVE write that
+    /// line for a default user that has no password yet, so it does not say that none is wanted. A line with neither
+    /// "nopass" nor a password is what "resetpass" leaves, so it has revoked requirepass.
     /// </summary>
     private static AclRights WithRequirePass(UserDirectory users, string name, AclRights rights) =>
         name == UserDirectory.DefaultName && rights.NeedsNoPassword && users.RequirePassHash is { } hash

@@ -36,9 +36,8 @@ internal enum LoginVerdict : byte
 /// ApplyTimeAclCheck judges the headers, and LoginGuard arranges the waits. Only a barrier that began after a login
 /// confirms it. As in Redis, a confirmed login outlives its password, but not its user.
 /// <para>
-/// There are two exceptions, so that an operator can recover a node. If no barrier can pass, an unconfirmed login is
-/// served stale reads and the commands about its node, such as CONFIG, SYNC and MONITOR. Credentials that match only
-/// the nodes' options are confirmed at once.
+/// If no barrier can pass, an unconfirmed login is served the stale reads that are enabled, and those commands about
+/// its node that LoginProofs allows. Credentials that match only the nodes' options count as confirmed here.
 /// </para>
 /// </remarks>
 internal sealed class ConnectionLogins(UserDirectory users)
@@ -62,6 +61,9 @@ internal sealed class ConnectionLogins(UserDirectory users)
     public bool IsSilenced { get; private set; }
 
     public bool IsLoggedIn => Current.State != LoginState.LoggedOut;
+
+    /// <summary>Whether the login may be revoked, and allows more than a client without one could do.</summary>
+    public bool IsInDoubt => Current.IsUnconfirmed && !(Current.User == users.Default && users.AllowsAnonymous);
 
     /// <summary>The time for a request's header. Any lock-out refuses a client that is not logged in.</summary>
     public long AdmissionTime => IsLoggedIn ? Current.AdmittedAt : long.MaxValue;
@@ -140,6 +142,7 @@ internal sealed class ConnectionLogins(UserDirectory users)
         {
             State = user == peerUser || users.UsesFile ? LoginState.Confirmed : LoginState.Unconfirmed,
             Needs = users.NeedsOf(user.Name, hash),
+            IsConfigured = peerUser is not null || users.IsConfigured(user.Name, hash),
         };
         PeerUser = peerUser;
     }

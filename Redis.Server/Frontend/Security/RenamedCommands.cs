@@ -28,4 +28,8 @@ internal static class RenamedCommands
 
         return new CommandTable([.. byName.Select(pair => (pair.Key, pair.Value))]);
     }
+
+    /// <summary>The names of the original table's commands that clients cannot call under any name.</summary>
+    public static string[] FindDisabled(CommandTable original, CommandTable renamed) =>
+        [.. original.Commands.Except(renamed.Commands).Select(command => command.Name)];
 }

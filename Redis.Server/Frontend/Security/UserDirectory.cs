@@ -32,6 +32,9 @@ internal sealed class UserDirectory
     // The users as this node's files describe them.
     private readonly SortedDictionary<string, AclRights> _saved = new(StringComparer.Ordinal);
 
+    // The stored rights of the users whose lines this run has found removed.
+    private readonly Dictionary<string, AclRights> _withoutLine = new(StringComparer.Ordinal);
+
     // CONFIG SET has emptied requirepass, but the default user still inherits stored passwords.
     private bool _isRemovingPassword;
 
@@ -149,11 +152,50 @@ internal sealed class UserDirectory
         }
     }
 
+    /// <summary>Compares the configuration with the users that this node has last announced.</summary>
+    public void NoteRemovedLines(IEnumerable<string> announced)
+    {
+        lock (_lock)
+        {
+            foreach (string name in announced.Where(name => !_local.ContainsKey(name)))
+            {
+                if (Replicated.TryFind(name, out AclRights? stored) && stored is not null)
+                    _withoutLine[name] = stored;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether a stored user can still log in although its line is gone. If it has inherited its credentials, they can
+    /// only have come from a line. Otherwise this holds from the removal until a command changes the user.
+    /// </summary>
+    public bool HasOutlivedItsLine(string name)
+    {
+        lock (_lock)
+        {
+            if (_local.ContainsKey(name) || !Replicated.TryFind(name, out AclRights? stored))
+                return false;
+
+            bool canLogIn = stored is { IsEnabled: true } and ({ NeedsNoPassword: true } or { Passwords.Count: > 0 });
+            return canLogIn && (Replicated.InheritsPasswords(name) || _withoutLine.GetValueOrDefault(name) == stored);
+        }
+    }
+
     /// <summary>Whether the log defines or deletes the user.</summary>
     public bool IsReplicated(string name) => !UsesFile && Replicated.TryFind(name, out _);
 
     /// <summary>Whether the log overrides the user's configured passwords.</summary>
     public bool HasReplicatedPasswords(string name) => IsReplicated(name) && !Replicated.InheritsPasswords(name);
+
+    /// <summary>Whether this node's configuration accepts a login, as it was read or as it was rewritten.</summary>
+    public bool IsConfigured(string name, string hash)
+    {
+        lock (_lock)
+        {
+            return _local.GetValueOrDefault(name)?.Accepts(hash) == true
+                || _saved.GetValueOrDefault(name)?.Accepts(hash) == true;
+        }
+    }
 
     /// <summary>Compares an accepted login with this node's configuration.</summary>
     public LoginNeeds NeedsOf(string name, string hash)

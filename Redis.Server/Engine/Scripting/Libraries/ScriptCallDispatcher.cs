@@ -16,6 +16,8 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
     public Command? FindCommand(CommandArgs args)
     {
         Command? command = context.Table.Find(args[0]);
+        if (command is not null && context.Request.Caller?.DisabledCommands.Contains(command.Name) == true)
+            return null;
         if (command is { Subcommands.Count: > 0 } && args.Count > 1)
             return context.Table.FindSubcommand(command, args[1]);
         return command;

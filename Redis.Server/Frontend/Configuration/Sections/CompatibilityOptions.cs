@@ -90,7 +90,6 @@ internal sealed class CompatibilityOptions
         YesNo("disable-thp", true, Immutable);
         YesNo("dynamic-hz", true, Mutable);
         Choice("enable-module-command", "no", ["no", "yes", "local"], Immutable);
-        YesNo("hide-user-data-from-log", false, Mutable);
         Number("hz", 10, 0, int.MaxValue, Mutable, adjust: hz => Math.Clamp(hz, 1, 500));
         Words("ignore-warnings", [], Mutable);
         Number("io-threads", 1, 1, 256, Immutable);

@@ -166,7 +166,7 @@ internal sealed class RaftSection(OptionTable table)
 
     private readonly ChoiceOption _clientScope = table.Add(new ChoiceOption(
         "raft.client-scope", "node", ["node", "group"], OptionFlags.NotInRedis | OptionFlags.Group,
-        "Whose clients CLIENT LIST and CLIENT KILL cover if they name no id."));
+        "Whose clients CLIENT LIST and CLIENT KILL cover if they name no id or user."));
 
     public bool IsClientScopeGroup => _clientScope.Value == "group";
 

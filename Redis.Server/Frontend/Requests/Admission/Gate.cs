@@ -190,7 +190,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return UnwrapOnce(args, frame); // the command inside it is checked next
 
         bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
-        if ((RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args)) is { } error)
+        byte[]? error = RefusalOf(command, args, hasToken) ?? LoginGuard.RefusalOf(command, args)
+            ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
+        if (error is not null)
         {
             Refuse(command, error);
             return WaitReason.None;

@@ -119,7 +119,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     {
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
         if (command.NeedsCallerRights)
-            frame = AccessCheck.WithCallerRights(client, node.Group.Version, frame);
+            frame = AccessCheck.WithCallerRights(client, node.Group, node.DisabledCommands, frame);
 
         // A retry must get its stored reply even above maxmemory. So where other writes are refused before they enter
         // the log, one with a token is marked as out of memory, and judged when it is applied.

@@ -12,7 +12,12 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed record PipelineContext(
     ConnectionContext Connections, IReadBarrier ReadBarrier, IRequestSubmitter Submitter,
     INodeControl Control, NodeStatus Status, NodeCapacity Capacity, UserEntries UserEntries, Authenticator Logins,
-    PeerAcceptor Peers, SubscriptionBarrier Subscriptions) : ConnectionContext(Connections);
+    PeerAcceptor Peers, SubscriptionBarrier Subscriptions) : ConnectionContext(Connections)
+{
+    /// <summary>The commands that rename-command has disabled, in the form that log entries carry.</summary>
+    public byte[] DisabledCommands { get; } =
+        CallerCache.FormatDisabled(RenamedCommands.FindDisabled(Connections.Users.Table, Connections.Commands));
+}
 
 /// <summary>
 /// Turns a connection's input into batches, so that pipelined requests are submitted together. It parses each request,

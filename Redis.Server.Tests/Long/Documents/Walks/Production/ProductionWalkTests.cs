@@ -336,7 +336,6 @@ internal sealed class ProductionWalkTests
         string index = Regex.Match(await Cluster.RunAsync(search.Command), @" (\d+) .* FLUSHALL").Groups[1].Value;
         await Cluster.FollowAsync(page.Find(section, "redis-raft-server restore").With("4711", index));
         Ledger.WriteOffSince(before);
-        await Cluster.FollowAsync(page.Steps(section, "redis-cli"));
         await Cluster.RunOnAsync("node2", "systemctl restart redis-raft");
         await FinishAsync(page, section);
         Assert.That(await Cluster.RunAsync($"{ThroughBalancer} EXISTS later"), Is.EqualTo("0\n"));
@@ -406,8 +405,7 @@ internal sealed class ProductionWalkTests
 
         int leader = await Cluster.LeaderAsync();
         string pause = page.Inline(section, "CLIENT PAUSE");
-        foreach (int node in Nodes.OrderBy(node => node == leader))
-            await Cluster.FollowAsync(new Example($"redis-cli -h node{node}.example {pause}", "OK"));
+        await Cluster.FollowAsync(new Example($"redis-cli -h node1.example {pause}", "OK"));
         await Eventually.TrueAsync("the offsets to be equal", async () =>
             await OffsetAsync(replica, "slave_repl_offset")
             == await OffsetAsync($"redis-cli -h node{leader}.example", "master_repl_offset"));

@@ -16,12 +16,23 @@ namespace Redis.Server.Frontend.Requests;
 /// the same, before version 11   waits for a barrier                             refused when OutageRules would
 /// a weaker read                 the first in a term waits for a barrier         served
 /// SCRIPT KILL and the like      as a read                                       served
-/// MONITOR, SYNC and the like    waits for a barrier                             served
+/// MONITOR, SYNC and the like    waits for a barrier (see LoginProofs)           refused
+/// CONFIG GET of a password      waits for a barrier                             served without the password
+/// CONFIG SET and other repairs  none if the login matches the configuration,    refused
+///                               and otherwise waits for a barrier
+/// CLIENT TRACKING               waits for a barrier                             served
 /// a subscription                is checked at its position in the log           like any other subscription
 /// </code>
 /// </remarks>
 internal sealed class LoginGuard(PipelineContext node, ClientConnection client, RequestBarrier barrier)
 {
+    private const string Unconfirmed = "This node cannot confirm your login until it has caught up with a leader";
+
+    private static readonly byte[] ClusterDown = Refusal.SlotNotServed.With(Unconfirmed).Reply;
+
+    // After any other error, a Redis replica would give up its position, and ask for all data.
+    private static readonly byte[] NoMasterLink = Refusal.Final($"NOMASTERLINK {Unconfirmed}").Reply;
+
     // The login as long as it is unconfirmed.
     private ClientLogin? _login;
 
@@ -106,8 +117,37 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         return wait != Wait.None;
     }
 
+    /// <summary>The error for a local command if no barrier has confirmed the login that it needs, or null.</summary>
+    public byte[]? RefusalOf(Command command, CommandArgs args)
+    {
+        if (MissingProof(command, args) is LoginProof.None or LoginProof.ConfirmationForSecrets)
+            return null;
+        if (node.Group.IsReplayingLog)
+            return Refusal.LogNotReplayed.Reply;
+
+        return command.Name == "psync" ? NoMasterLink : ClusterDown;
+    }
+
+    private LoginProof MissingProof(Command command, CommandArgs args)
+    {
+        if (command is not LocalCommand local)
+            return LoginProof.None;
+
+        // The nodes' options are no better than a configured password: they too may have been replaced.
+        ConnectionLogins logins = client.Info.Logins;
+        bool isOnlyPeer = client.Info.User == client.Info.PeerUser;
+        bool isInDoubt = isOnlyPeer ? barrier.PassedBytes < 0 : logins.IsInDoubt;
+        if (!isInDoubt || !node.Users.AreReplicated(node.Status))
+            return LoginProof.None;
+
+        LoginProof needed = LoginProofs.NeededFor(local, args, node.Options.Table);
+        return needed == LoginProof.Configuration && logins.Current.IsConfigured ? LoginProof.None : needed;
+    }
+
     private Wait WaitOf(Command command, CommandArgs args)
     {
+        if (MissingProof(command, args) != LoginProof.None && barrier.IsDue)
+            return Wait.Barrier;
         if (!IsActive)
             return Wait.None;
         if (client.Transaction.IsOpen && !TransactionControl.IsExec(command))

@@ -214,7 +214,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         if (queue.Token is { } token)
             payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
         if (queue.NeedsCallerRights)
-            payload = AccessCheck.WithCallerRights(client, node.Group.Version, payload);
+            payload = AccessCheck.WithCallerRights(client, node.Group, node.DisabledCommands, payload);
         if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
             payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
 

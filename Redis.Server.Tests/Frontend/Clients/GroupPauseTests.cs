@@ -1,0 +1,121 @@
+using NUnit.Framework;
+using Redis.Server.Frontend.Clients;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.Clients;
+
+/// <summary>The commands that lock clients out hold at every member.</summary>
+internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user nodes --raft.cluster-password pw "
+    + "--user nodes on >pw +raft.peer +raft.node +raft.nodeshutdown")
+{
+    [Test]
+    public void APause_HoldsTheWritesOfEveryNode_UntilAnyNodeEndsIt([Values(1, 2)] int node)
+    {
+        Assert.That(Cluster[node].Call("CLIENT PAUSE 60000 WRITE"), Is.EqualTo("OK"));
+        SimulatedClient[] writers = [.. Cluster.Nodes.Select(Write)];
+
+        Assert.That(writers.Select(writer => writer.Available), Is.All.Zero);
+        Assert.That(Cluster.Nodes.Select(one => one.Call("GET k")), Is.All.EqualTo("nil"));
+        Assert.That(Cluster[3].Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+        Assert.That(writers.Select(writer => writer.Read()), Is.EquivalentTo(["1", "2", "3"]));
+    }
+
+    [Test]
+    public void APauseOfAllCommands_EndsByItself_AlsoIfATransactionBeganIt()
+    {
+        Assert.That(Cluster[2].Connect().Pipeline("MULTI", "CLIENT PAUSE 1000", "EXEC")[2], Is.EqualTo("[OK]"));
+        Cluster.RunFor(100);
+        SimulatedClient writer = Write(Cluster[3]);
+
+        Assert.That(writer.Available, Is.Zero);
+        Assert.That(writer.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AConnectedMemberThatDoesNotConfirm_IsAnError(
+        [Values("PAUSE 10 WRITE", "UNPAUSE", "KILL USER nodes TYPE pubsub")] string command)
+    {
+        Cluster.Converge();
+        Cluster[3].StallApply();
+
+        Assert.That(Cluster[1].Call($"CLIENT {command}"), Does.StartWith("-TIMEOUT"));
+        Cluster[3].StallApply(false);
+    }
+
+    [Test]
+    public void AMemberThatIsDown_IsNoError_AndIsPausedWhenItReturns()
+    {
+        Cluster[3].Crash();
+        Cluster.RunFor(2000);
+        Assert.That(Cluster[2].Connect().Pipeline("CLIENT KILL USER nodes TYPE pubsub", "CLIENT PAUSE 60000 WRITE"),
+            Is.EqualTo(["0", "OK"]));
+        Cluster[3].Restart();
+        Cluster.RunFor(2000);
+
+        Assert.That(Write(Cluster[3]).Available, Is.Zero);
+    }
+
+    [Test]
+    public void AMemberThatMissedTheEndOfAPause_LearnsOfIt_AndPausesNobodyAgain()
+    {
+        Cluster.Converge();
+        Cluster[3].Call("CLIENT PAUSE 600000 WRITE");
+        Cluster.Network.Partition(3);
+        Cluster.RunFor(15_000);
+        Assert.That(Cluster[1].Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+        Cluster.Network.Heal();
+        Cluster.RunFor(5000);
+
+        Assert.That(Cluster.Nodes.Select(node => node.Call("INCR k")), Is.EqualTo(["1", "2", "3"]));
+    }
+
+    [Test]
+    public void Unpause_DoesNotEndTheDrainOfANodeThatLeaves([Values(1, 3)] int node)
+    {
+        Cluster.Converge();
+        Cluster[1].Call("CLIENT PAUSE 60000 WRITE");
+        Assert.That(Cluster[3].Call("RAFT.NODE DRAIN"), Is.EqualTo("1"));
+        Assert.That(Cluster[node].Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+
+        Assert.That(Cluster[3].Server.Parts.Clients.Pause.Kind, Is.EqualTo(PauseKind.Write));
+        Assert.That(Cluster[2].Call("INCR k"), Is.EqualTo("1"));
+        Assert.That(Cluster[3].Call("INCR k"), Is.EqualTo("2"), "the drain ends by itself");
+    }
+
+    [Test]
+    public void KillUser_ReachesEveryNode_AndSparesOtherUsers([Values] bool isInTransaction)
+    {
+        Cluster[1].Call("ACL SETUSER app on >pw +@all");
+        SimulatedClient[] users = [.. Cluster.Nodes.Select(node => node.Connect())];
+        Assert.That(users.Select(user => user.Call("AUTH app pw")), Is.All.EqualTo("OK"));
+        SimulatedClient other = Cluster[3].Connect();
+
+        if (isInTransaction)
+            Assert.That(Cluster[2].Connect().Pipeline("MULTI", "CLIENT KILL USER app", "EXEC")[2], Is.EqualTo("[1]"));
+        else
+            Assert.That(Cluster[2].Call("CLIENT KILL USER app"), Is.EqualTo("3"));
+        Cluster.RunFor(100);
+
+        Assert.That(users.Select(user => user.IsClosed), Is.All.True);
+        Assert.That(other.Call("PING"), Is.EqualTo("PONG"));
+    }
+
+    [Test]
+    public void RequirePass_IsRefusedThroughAProxy_ButNotAtANode()
+    {
+        string[] replies = Cluster[1].Connect().Pipeline(
+            "RAFT.PROXY", "CONFIG SET timeout 9 REQUIREPASS new", "CONFIG GET timeout", "CONFIG SET timeout 7");
+
+        Assert.That(replies[1], Does.StartWith("-ERR").And.Contain("ACL SETUSER"));
+        Assert.That(replies[2..], Is.EqualTo(["[timeout, 0]", "OK"]));
+        Assert.That(Cluster[1].Call("CONFIG SET requirepass new"), Is.EqualTo("OK"));
+    }
+
+    private SimulatedClient Write(SimulatedNode node)
+    {
+        SimulatedClient writer = node.Connect();
+        writer.Send("INCR k");
+        Cluster.RunFor(200);
+        return writer;
+    }
+}
