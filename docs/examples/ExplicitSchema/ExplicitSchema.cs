@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Net.Sockets;
 using MessagePack;
 using Raft.Storage;
@@ -46,14 +47,16 @@ public sealed class MessagePackFormat : IRaftSerializer
 public sealed record Delivery([property: Key(0)] string Article, [property: Key(1)] long Count);
 
 [MessagePackObject]
-public sealed class Inventory
-{
-    [Key(0)]
-    public Dictionary<string, long> Counts { get; set; } = [];
-}
+public sealed record Inventory([property: Key(0)] ImmutableDictionary<string, long> Counts);
 
-public sealed class Warehouse() : RaftStateMachine<Inventory, Delivery, long>(new(), new MessagePackFormat())
+public sealed class Warehouse() : RaftStateMachine<Inventory, Delivery, long>(new([]), new MessagePackFormat())
 {
-    protected override long Apply(Delivery command) =>
-        State.Counts[command.Article] = State.Counts.GetValueOrDefault(command.Article) + command.Count;
+    protected override bool IsStateImmutable => true;
+
+    protected override long Apply(Delivery command)
+    {
+        long count = State.Counts.GetValueOrDefault(command.Article) + command.Count;
+        State = new Inventory(State.Counts.SetItem(command.Article, count));
+        return count;
+    }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -24,8 +25,10 @@ public sealed record Holder(string Owner, long Fence);
 
 /// <summary>The state machine: locks that expire. A command's result is the lock's holder afterwards.</summary>
 public sealed class Locks()
-    : RaftStateMachine<Dictionary<string, Holder>, LockCommand, Holder?>([], JsonSerializerOptions.Default)
+    : RaftStateMachine<ImmutableDictionary<string, Holder>, LockCommand, Holder?>([], JsonSerializerOptions.Default)
 {
+    protected override bool IsStateImmutable => true;
+
     protected override Holder? Apply(LockCommand command)
     {
         Holder? holder = State.GetValueOrDefault(command.Name);
@@ -33,12 +36,13 @@ public sealed class Locks()
         {
             case LockCommand.Acquire(string name, string owner, uint seconds) when (holder?.Owner ?? owner) == owner:
                 // Each entry has a higher index than all before it. The timer replaces the one of an earlier renewal.
-                holder ??= State[name] = new Holder(owner, Fence: Entry.Index);
+                holder ??= new Holder(owner, Fence: Entry.Index);
+                State = State.SetItem(name, holder);
                 SetTimer(name, TimeSpan.FromSeconds(seconds), new LockCommand.Release(name, holder.Fence));
                 return holder;
             case LockCommand.Release(string name, long fence) when holder?.Fence == fence:
                 CancelTimer(name);
-                State.Remove(name);
+                State = State.Remove(name);
                 return null;
             default:
                 return holder;

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Net.Sockets;
 using System.Text.Json;
 using Raft.Storage;
@@ -14,8 +15,11 @@ public sealed record Clear : Command;
 /// A list of jobs in its second version. Version 1 added any job. Version 2 refuses a long name, ignores a job that is
 /// already listed, and can clear the list.
 /// </summary>
-public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, int>([], JsonSerializerOptions.Default)
+public sealed class VersionedJobs()
+    : RaftStateMachine<ImmutableList<string>, Command, int>([], JsonSerializerOptions.Default)
 {
+    protected override bool IsStateImmutable => true;
+
     /// <summary>Runs one node; its own address comes first. With --hold before it, the node offers version 1.</summary>
     public static async Task<int> Main(string[] arguments)
     {
@@ -57,10 +61,10 @@ public sealed class VersionedJobs() : RaftStateMachine<List<string>, Command, in
                 throw new ArgumentException("The name is too long.");
             case Add(string job):
                 if (ActiveVersion < 2 || !State.Contains(job))       // a changed rule
-                    State.Add(job);
+                    State = State.Add(job);
                 break;
             case Clear:                                              // a new command
-                State.Clear();
+                State = [];
                 break;
             default:
                 throw new NotSupportedException();
