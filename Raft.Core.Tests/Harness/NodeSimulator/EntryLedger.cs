@@ -10,6 +10,7 @@ internal sealed class EntryLedger
     private readonly List<(EntryId Id, long Value)> _list = [];
     private readonly Dictionary<long, int> _leaders = [];
     private readonly HashSet<long> _refused = [];
+    private readonly HashSet<Guid> _refusedTokens = [];
 
     // The token of each call that has one, and the place of each call, or of the first call with its token.
     private readonly Dictionary<long, Guid> _tokens = [];
@@ -58,6 +59,7 @@ internal sealed class EntryLedger
             long last = _lastOfRun.GetValueOrDefault(value / 1_000_000);
             Rule.Holds(value > last, $"{value} is applied after the same or a later call, {last}");
             Rule.Holds(!_refused.Contains(value), $"{value} takes effect after its caller was told that it would not");
+            Rule.Holds(!_refusedTokens.Contains(KeyOf(value)), $"{value} takes effect though its token was refused");
             Rule.Holds(_places.TryAdd(KeyOf(value), place), $"{value} repeats a call with the same token");
             Rule.Holds(Count == 0 || _list[^1].Id.Index < id.Index, $"n{node} applies {id}, which others did not");
             _lastOfRun[value / 1_000_000] = value;
@@ -97,6 +99,22 @@ internal sealed class EntryLedger
     {
         Rule.Holds(!Contains(value), $"{value} took effect, and its caller is told that nothing was done");
         _refused.Add(value);
+    }
+
+    /// <summary>Checks that a call was refused for its own value, or for that of a call with the same token.</summary>
+    public void RefuseFor(long value, long refusedValue)
+    {
+        Rule.Holds(KeyOf(value) == KeyOf(refusedValue), $"{value} gets the refusal of {refusedValue}");
+        Refuse(value);
+        if (value != refusedValue)
+            RememberRefusal(KeyOf(value));
+    }
+
+    /// <summary>Records that the nodes remember a refusal, so that no call with its token may take effect.</summary>
+    public void RememberRefusal(Guid token)
+    {
+        Rule.Holds(!_places.ContainsKey(token), $"the token {token} is remembered as refused, but took effect");
+        _refusedTokens.Add(token);
     }
 
     /// <summary>Checks that a state, with its tokens if they are given, is exactly that after an entry.</summary>

@@ -123,9 +123,10 @@ internal sealed class SimulatedCallers(NodeWorld world, CheckedNode node)
                     $"n{node.Id} lives, and cannot say what became of {call.Value}");
                 break;
             default:
-                Rule.Holds(failure is ArgumentException && failure.Message == $"{call.Value}",
-                    $"{call.Value} fails at n{node.Id} with {failure}");
-                world.Ledger.Refuse(call.Value);
+                bool namesValue = long.TryParse(failure.Message, out long refusedValue);
+                Rule.Holds(
+                    failure is ArgumentException && namesValue, $"{call.Value} fails at n{node.Id} with {failure}");
+                world.Ledger.RefuseFor(call.Value, refusedValue);
                 break;
         }
     }

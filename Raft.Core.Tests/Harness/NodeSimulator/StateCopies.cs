@@ -12,14 +12,19 @@ internal static class StateCopies
     {
         RaftSnapshot about = NodeSnapshot.Read(file, what, null, out Stream stream, out NodeSnapshotContent has);
         using BinaryReader reader = new(stream);
-        if (has == NodeSnapshotContent.ProposalsResultsAndState)
+        Rule.Holds(NodeSnapshot.ReadVersion(stream, has) == 0, $"{what} has an application version");
+        if (has >= NodeSnapshotContent.ProposalsResultsAndState)
             reader.ReadBytes(reader.ReadInt32());
 
         List<Guid> tokens = [];
         for (int left = has == NodeSnapshotContent.State ? 0 : reader.ReadInt32(); left > 0; left--)
         {
-            tokens.Add(new Guid(reader.ReadBytes(16)));
-            _ = (Expiry: reader.ReadInt64(), Result: reader.ReadBytes(reader.ReadInt32()));
+            (Guid token, _, int length) = (new Guid(reader.ReadBytes(16)), reader.ReadInt64(), reader.ReadInt32());
+            reader.ReadBytes(length < 0 ? ~length : length);
+            if (length < 0)
+                world.Ledger.RememberRefusal(token);
+            else
+                tokens.Add(token);
         }
 
         using MemoryStream state = new(reader.ReadBytes((int)(stream.Length - stream.Position)));

@@ -65,8 +65,8 @@ internal sealed class ReplacedFileTests
         int last = Enumerable.Range(1, Versions + 1).LastOrDefault(index => journal.TryFind(index, out _));
         for (int index = SnapshotBefore(last) + 1; index <= last; index++)
         {
-            Assert.That(journal.TryFind(index, out byte[]? result), $"entry {index} has a result");
-            Assert.That(result, Is.EqualTo(ResultOf(index)));
+            Assert.That(journal.TryFind(index, out TokenOutcome? result), $"entry {index} has a result");
+            Assert.That(result?.Bytes, Is.EqualTo(ResultOf(index)));
         }
 
         return (last, Store);
@@ -79,7 +79,7 @@ internal sealed class ReplacedFileTests
         {
             using (Affinity.Enter(ThreadRole.Apply))
             {
-                journal.Add(index, ResultOf(index));
+                journal.Add(index, ResultOf(index) is { } bytes ? new TokenOutcome(bytes) : null);
                 journal.Sync(SnapshotBefore(index));
             }
         }

@@ -208,7 +208,7 @@ internal sealed class StoredFileTests
         return index =>
         {
             using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
-            journal.Add(index, [7]);
+            journal.Add(index, new([7]));
             journal.Sync(snapshotIndex: (index - 1) / 2);
         };
     }

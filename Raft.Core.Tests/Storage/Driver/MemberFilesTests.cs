@@ -114,8 +114,8 @@ internal sealed class MemberFilesTests
         using ReplicaFiles files = CreateMember(out FaultyDisk disk);
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
         using ResultJournal before = new(files.Directory), after = new(files.Directory);
-        before.Add(1, []);
-        before.Add(2, [7]);
+        before.Add(1, new([]));
+        before.Add(2, new([7]));
         before.Sync(0);
         disk["/data/raft.results"].Corrupt(16 + at, mask: 0x80);
         after.Load();
@@ -132,7 +132,7 @@ internal sealed class MemberFilesTests
         using DurableState<long> state =
             new(database, new VersionState(options, _ => { }, NullLogger.Instance), options);
         state.Open(files);
-        state.AddResult(2, [7]);
+        state.AddResult(2, new([7]));
         disk.CutAt = disk.Steps + step;
         Assert.That(() => state.Commit(new EntryId(1, 2)),
             step < 6 ? Throws.TypeOf<PowerCutException>() : Throws.Nothing);
@@ -151,7 +151,7 @@ internal sealed class MemberFilesTests
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
         using ResultJournal first = new(files.Directory), second = new(files.Directory), third = new(files.Directory);
         foreach (int index in (int[])[1, 2, 3])
-            first.Add(index, [7]);
+            first.Add(index, new([7]));
 
         first.Sync(snapshotIndex: 1);
         disk["/data/raft.results"].Replace(disk["/data/raft.results"].Content()[..^1]);

@@ -27,8 +27,6 @@ public sealed class ContinuationTests
         ["RaftNode.ProposeAsync(payload)"] = (m, c) => m.Node.ProposeAsync(TestCounters.Add(1, 1), c),
         ["RaftNode.ProposeAsync(payload, token)"] =
             (m, c) => m.Node.ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), c),
-        ["RaftNodeExtensions.ProposeEach(node, payloads)"] =
-            (m, c) => m.Node.ProposeEach([TestCounters.Add(1, 1)], c)[0],
         ["RaftNode.ReadAsync(read)"] = (m, c) => m.Node.ReadAsync(() => 0, c),
         ["RaftNode.ReadValueAsync(read, argument)"] = (m, c) => m.Node.ReadValueAsync(one => one, 1, c).AsTask(),
         ["RaftNode.ReadLocalAsync(read)"] = (m, c) => m.Node.ReadLocalAsync(() => 0, c),
@@ -110,7 +108,7 @@ public sealed class ContinuationTests
         "RaftStateMachine.CaptureJsonDigest()", "RaftHostOptions.Adjust(change)",
 
         // The log of a host of Raft.Core reports from its own thread, as its documentation says.
-        "RaftLog.Synced", "RaftLog.Failed", "SyncStatistics.Measured",
+        "RaftLog.Synced", "RaftLog.Failed",
     ];
 
     private static IEnumerable<string> OtherNames => OtherCalls.Keys;

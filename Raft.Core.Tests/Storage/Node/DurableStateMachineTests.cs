@@ -107,8 +107,8 @@ public sealed class DurableStateMachineTests
 
         Assert.That(await cluster[0].ProposeAsync(Entry("1"), first, default), Is.EqualTo(1));
         Assert.That(await cluster[0].ProposeAsync(Entry("2"), second, default), Is.EqualTo(3));
-        Assert.That(await cluster[0].ProposeAsync(Entry("4"), refused, default), Is.EqualTo(7));
-        Assert.That(_machines[0].Applied, Is.EqualTo(1));
+        Assert.That(() => cluster[0].ProposeAsync(Entry("4"), refused, default), Throws.InstanceOf<FormatException>());
+        Assert.That(_machines[0].Applied, Is.Zero);
     }
 
     [Test]

@@ -46,7 +46,7 @@ internal sealed class NodeFileTests
     {
         using MemoryStream file = new();
         NodeSnapshot.Write(file, "cluster", new(new(1, 1), 0, ClusterConfiguration.Empty, default, static _ => { }));
-        file.GetBuffer()[byteOfMagic] += 4;
+        file.GetBuffer()[byteOfMagic] += 8;
         Assert.That(() => NodeSnapshot.Read(file, "snapshot", "cluster", out _, out _),
             Throws.TypeOf<SnapshotDamagedException>().With.Message.Contains("newer version"));
     }

@@ -66,7 +66,7 @@ internal sealed class NodeGrowthTests
         TokenResults<long> results = new(format: null);
         Footprint empty = Footprint.Of(results);
         for (int i = 0; i < 10_000; i++)
-            results.AddEncoded(new Guid(i, 0, 0, new byte[8]), now: i, [7]);
+            results.Add(new Guid(i, 0, 0, new byte[8]), now: i, new([7]));
 
         results.Expire((long)TimeSpan.FromMinutes(10).TotalMilliseconds + 9998);
         Assert.That(results.Contains(new Guid(9999, 0, 0, new byte[8])));

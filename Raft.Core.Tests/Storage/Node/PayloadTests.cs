@@ -22,7 +22,7 @@ public sealed class PayloadTests
             [], IdMarker, TokenMarker, [.. IdMarker, .. Filler], [.. IdMarker, .. new byte[16], 7],
             [.. TokenMarker, .. Filler], [.. TokenMarker, .. Filler], TokenEntry.Wrap(TokenEntry.NoToken, [7]),
             [.. IdMarker, .. Filler, .. TokenMarker, .. Filler], [.. IdMarker, .. Filler, .. IdMarker, .. Filler],
-            [.. TokenMarker, .. Filler, .. IdMarker, .. Filler],
+            [.. TokenMarker, .. Filler, .. IdMarker, .. Filler], [.. TokenMarker[..^1], 0x30, .. Filler, 7],
         ];
         ConcurrentQueue<byte[]>[] applied = new ConcurrentQueue<byte[]>[3];
         await using RaftTestCluster<byte[]> cluster = await RaftTestCluster.StartAsync(3, node =>

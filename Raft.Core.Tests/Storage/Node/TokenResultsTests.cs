@@ -33,9 +33,9 @@ internal sealed class TokenResultsTests
     public void WithoutAFormat_NoResultIsStored_ButARestoredTokenIsARetry()
     {
         TokenResults<long> results = new(format: null);
-        Assert.Throws<InvalidOperationException>(() => results.Add(Guid.Empty, 0, 7));
-        results.AddEncoded(Guid.Empty, 0, [7]);
-        Assert.That((results.TryFind(Guid.Empty, 0, out long result), result), Is.EqualTo((true, 0L)));
+        Assert.Throws<InvalidOperationException>(() => results.Encode(7));
+        results.Add(Guid.Empty, 0, new([7]));
+        Assert.That(results.Decode(results.Find(Guid.Empty, 0)!.Value), Is.Zero);
     }
 
     private static void Run((Verb Verb, int Number)[] steps)
@@ -65,7 +65,7 @@ internal sealed class TokenResultsTests
             }
 
             TokenResults<long> fresh = new(new TestCounters());
-            model.ForEach(stored => fresh.Add(stored.Token, stored.Time, stored.Result));
+            model.ForEach(stored => fresh.Add(stored.Token, stored.Time, fresh.Encode(stored.Result)));
             Assert.That(results.HasResults, Is.EqualTo(model.Count > 0));
             Assert.That(Convert.ToHexString(Save(results)), Is.EqualTo(Convert.ToHexString(Save(fresh))));
         }
@@ -73,11 +73,11 @@ internal sealed class TokenResultsTests
         void Apply(Guid token)
         {
             model.RemoveAll(stored => stored.Time + Retention <= now);
-            long? found = results.TryFind(token, now, out long result) ? result : null;
+            long? found = results.Find(token, now) is { } first ? results.Decode(first) : null;
             Assert.That(found, Is.EqualTo(model.Find(stored => stored.Token == token)?.Result));
             if (found is null)
             {
-                results.Add(token, now, ++applied);
+                results.Add(token, now, results.Encode(++applied));
                 model.Add(new Stored(token, now, applied));
             }
         }

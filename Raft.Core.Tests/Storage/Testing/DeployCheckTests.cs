@@ -191,7 +191,7 @@ public sealed class DeployCheckTests
         RaftNodeOptions options =
             new() { Directory = "/data", Address = "node:1", LoggerFactory = _log, SkippedEntries = skips ? [5] : [] };
         for (int term = 1; term <= 2; term++)
-            check.Observe(new Counter(), options)?.Invoke(LoneServer.Entry(term, index: 5));
+            check.Observe(new Counter(), options)?.Invoke(LoneServer.Entry(term, index: 5), false);
 
         check.OnDeploy(0);
         check.Verify(isEnabled: true);

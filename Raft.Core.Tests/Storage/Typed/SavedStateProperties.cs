@@ -27,7 +27,7 @@ internal sealed class SavedStateProperties
         ["RaftStateMachine`3._fired"] = "describes the latest entry",
         ["RaftStateMachine`3._noTimerDueError"] = "describes the latest refused tick",
         ["RaftStateMachine`3._hasLeftInitialState"] = "only spares a reused instance a reset",
-        ["RaftStateMachine`3._newestSeenProtocol"] = "chooses between formats that hold the same values",
+        ["ReplicatedTimers._changes"] = "describes the latest entry",
         ["ReplicatedTimers._lock"] = "a lock",
         ["ReplicatedTimers._earliestChanged"] = "wakes this node's timer loop",
         ["ReplicatedTimers._latestEntryTime"] = "only hastens a tick, until ClusterClock has that time too",

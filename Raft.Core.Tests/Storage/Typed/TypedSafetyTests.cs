@@ -168,8 +168,9 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AProposalInASnapshot_IsRepeatedForItsStoredResult_OrIfNoLaterCallMayHaveTakenEffect(
         [Values(1, 11)] int amount, [Values("not applied", "applied", "without a token")] string later,
-        [Values] bool keepsPlace)
+        [Values] bool keepsPlace, [Values] bool forgetsRefusals)
     {
+        _options = _options with { AllowDowngrade = forgetsRefusals };
         Counter counter = Limited(10);
         await using RaftNode<int> node = await StartAsync(counter);
         (Guid token, Guid laterToken) = (Guid.NewGuid(), Guid.NewGuid());
@@ -182,7 +183,7 @@ public sealed class TypedSafetyTests
             later == "without a token" ? new() : new() { Entry = TokenEntry.Wrap(laterToken, []), IsRetrySafe = true };
         node.Member.Replica.Driver.Forwarding.OnCovered!([hidden, next], keepsPlace);
         Assert.That(hidden.MarkInDoubtAndCheckRetry(),
-            Is.EqualTo(amount == 1 || (keepsPlace && later == "not applied")));
+            Is.EqualTo(amount == 1 || !forgetsRefusals || (keepsPlace && later == "not applied")));
     }
 
     [Test]

@@ -46,7 +46,8 @@ public interface IStateMachine<TResult>
 
     /// <summary>
     /// Whether an exception from <see cref="Apply"/> refuses the entry. A refusal must be deterministic, so that every
-    /// node throws it. Nothing is rolled back, so validate before changing the state. Any other exception stops the
+    /// node throws it. Validate before changing the state, because only the immutable state of a
+    /// <see cref="RaftStateMachine{TState, TCommand, TResult}"/> is rolled back. Any other exception stops the
     /// node, because its state might have diverged. Default: the exceptions by which parsers reject their input, which
     /// are <see cref="ArgumentException"/>, <see cref="FormatException"/>, <see cref="JsonException"/>,
     /// <see cref="SerializationException"/>, <see cref="EndOfStreamException"/> and <see cref="InvalidDataException"/>.

@@ -14,7 +14,8 @@ internal sealed record TestBuild<TResult>(
 /// Checks that a state machine is deterministic, after a <see cref="RaftTestCluster{TResult}"/> has stopped. The state
 /// machine must provide a digest. A new instance replays the recorded entries. When it reaches the last entry that a
 /// node applied, its digest must equal that node's final digest. A second instance restores a snapshot of the replayed
-/// state, and must then have the same digest. Neither check depends on timing or on a majority.
+/// state, and must then have the same digest. A refused command must leave the digest as it was. No check depends on
+/// timing or on a majority.
 /// </summary>
 /// <remarks>
 /// A difference is a failure, and throws. What could not be checked is a gap. Gaps cause a warning if there was a
@@ -25,8 +26,8 @@ internal sealed class DeterminismCheck<TResult>
 {
     private readonly Lock _lock = new();
 
-    // The applied entries by index, each with the version of the application's rules under which it was applied.
-    private readonly SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> _entries = [];
+    // The applied entries by index.
+    private readonly SortedDictionary<long, RecordedEntry> _entries = [];
 
     // A state is added when a node stops, so a node that is restarted has several.
     private readonly List<FinalState<TResult>> _states = [];
@@ -41,7 +42,7 @@ internal sealed class DeterminismCheck<TResult>
 
     /// <summary>Prepares for a node that is about to start.</summary>
     /// <returns>The observer of its entries; null if the node is not checked.</returns>
-    public Action<LogEntry>? Observe(IStateMachine<TResult> machine, RaftNodeOptions options)
+    public Action<LogEntry, bool>? Observe(IStateMachine<TResult> machine, RaftNodeOptions options)
     {
         _loggers = options.LoggerFactory;
         if (options.Role == MemberRole.Witness)
@@ -49,10 +50,13 @@ internal sealed class DeterminismCheck<TResult>
 
         string? obstacle = FindObstacle(machine, options);
         if (obstacle is null)
-            return entry => Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0);
+            return Observer;
 
         AbandonReplay(obstacle);
         return null;
+
+        void Observer(LogEntry entry, bool isRefused) =>
+            Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0, isRefused);
     }
 
     public void OnStopped(
@@ -194,14 +198,14 @@ internal sealed class DeterminismCheck<TResult>
             Console.Error.WriteLine(warning);
     }
 
-    private void Record(LogEntry entry, int activeVersion)
+    private void Record(LogEntry entry, int activeVersion, bool isRefused)
     {
         lock (_lock)
         {
             // After a forced recovery (one node continues without the lost majority), nodes may have applied different
             // entries at one index, so there is no single log to replay.
             LogEntry copy = entry with { Payload = entry.Payload.ToArray() };
-            bool isNew = _entries.TryAdd(entry.Index, (copy, activeVersion));
+            bool isNew = _entries.TryAdd(entry.Index, new RecordedEntry(copy, activeVersion, isRefused));
             if (!isNew && _entries[entry.Index].Entry.Id != entry.Id)
                 AbandonReplay("a recovery has replaced entries");
         }

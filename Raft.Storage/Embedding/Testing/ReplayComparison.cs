@@ -2,6 +2,9 @@ using Raft.Core;
 
 namespace Raft.Storage.Testing;
 
+/// <summary>A command that a node has applied or refused, and the application version that was active.</summary>
+internal readonly record struct RecordedEntry(LogEntry Entry, int ActiveVersion, bool IsRefused);
+
 /// <summary>The state of a stopped node. Index is its applied index.</summary>
 internal sealed record FinalState<TResult>(
     int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long DigestVersion,
@@ -27,10 +30,9 @@ internal sealed record FinalState<TResult>(
 /// its own snapshot, restored              Digest                          a failure
 /// </code>
 /// </remarks>
-/// <param name="entries">The applied entries by index, each with its application version.</param>
+/// <param name="entries">The applied entries by index.</param>
 /// <param name="gaps">Receives the reasons why something could not be compared.</param>
-internal sealed class ReplayComparison<TResult>(
-    SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> entries, SortedSet<string> gaps)
+internal sealed class ReplayComparison<TResult>(SortedDictionary<long, RecordedEntry> entries, SortedSet<string> gaps)
 {
     /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
     /// <remarks>
@@ -72,14 +74,17 @@ internal sealed class ReplayComparison<TResult>(
     private string? ApplyAndCompare(
         List<FinalState<TResult>> states, FinalState<TResult> newest, IStateMachine<TResult> replayed, long after)
     {
-        Queue<(LogEntry Entry, int ActiveVersion)> pending = new(entries.Values.Where(one => one.Entry.Index > after));
+        Queue<RecordedEntry> pending = new(entries.Values.Where(one => one.Entry.Index > after));
         foreach (FinalState<TResult> state in states.Where(state => state.Index >= after).OrderBy(state => state.Index))
         {
             while (pending.Count > 0 && pending.Peek().Entry.Index <= state.Index)
             {
-                (LogEntry entry, int activeVersion) = pending.Dequeue();
+                (LogEntry entry, int activeVersion, bool isRefused) = pending.Dequeue();
                 SetVersion(replayed, activeVersion);
-                Apply(replayed, entry);
+                if (!isRefused)
+                    Apply(replayed, entry);
+                else if (RefusalCheck.FindEffect(replayed, entry) is { } effect)
+                    return effect;
 
                 // A typed machine tries out a snapshot after some entries, and describes any data that it would lose.
                 if (replayed.LatestLoss() is { } snapshotLoss)
@@ -166,7 +171,7 @@ internal sealed class ReplayComparison<TResult>(
         }
         catch (Exception exception) when (machine.IsRefusal(exception))
         {
-            // The nodes have refused the entry too.
+            // Another build has accepted the entry, which the comparison of the final states judges.
         }
     }
 

@@ -119,6 +119,7 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
         if (reason != ProposalRefusal.None)
             return reason;
 
+        admission.Prepare(payloadHeader.UnwrapForChange(entry.Payload));
         return server.Propose(mayKeep ? entry.Payload : packer.Pack(entry.Payload.Span), out id) switch
         {
             ProposeResult.Accepted => ProposalRefusal.None,

@@ -38,6 +38,12 @@ internal interface IProposalAdmission<TWaiter>
     /// </summary>
     ProposalRefusal Admit(RaftServer server, RaftLog log, in TWaiter waiter) => ProposalRefusal.None;
 
+    /// <summary>On the leader: may change an admitted payload in place, just before it is appended.</summary>
+    /// <param name="payload">The payload, without the header that carries the proposal id.</param>
+    void Prepare(Span<byte> payload)
+    {
+    }
+
     /// <summary>On a follower, before a proposal is sent: provides its condition.</summary>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="wasSent">

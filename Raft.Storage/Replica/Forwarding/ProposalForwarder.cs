@@ -325,6 +325,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         RaftServer server, in OutstandingProposal<TWaiter> proposal, PendingProposals<TWaiter> pending)
     {
         header.SetSequence(proposal.Payload, 0); // the entry's id identifies it from here on
+        admission.Prepare(header.UnwrapForChange(proposal.Payload));
         ProposeResult result = server.Propose(proposal.Payload, out EntryId id);
         if (result != ProposeResult.Accepted)
             return result == ProposeResult.TooLarge ? ProposalRefusal.TooLarge : ProposalRefusal.Deferred;

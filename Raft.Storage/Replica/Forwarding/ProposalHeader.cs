@@ -81,6 +81,10 @@ public sealed class ProposalHeader(byte[] marker)
     /// <summary>
     /// Whether the payload begins with a header. The first byte decides most cases, and is cheap to test.
     /// </summary>
+    /// <summary>Like <see cref="Unwrap"/>, for the owner of a payload that is not in the log yet.</summary>
+    internal Span<byte> UnwrapForChange(ReadOnlyMemory<byte> payload) =>
+        MemoryMarshal.AsMemory(payload).Span[(Has(payload.Span) ? Size : 0)..];
+
     private bool Has(ReadOnlySpan<byte> payload) => payload.Length >= Size && payload[0] == _first
         && (marker.Length == 1 || payload.StartsWith(marker));
 }

@@ -12,11 +12,11 @@ namespace Raft.Storage.Node;
 /// <param name="durable">Null unless the state machine keeps its state in a database of its own.</param>
 /// <param name="results">The results by idempotency token, so that a retry gets the first result.</param>
 /// <param name="watchers">The subscribers to applied entries.</param>
-/// <param name="observer">Sees each command before the state machine does.</param>
+/// <param name="observer">Sees each command that the state machine has got, and whether it was refused.</param>
 /// <param name="logger">Reports skipped entries.</param>
 internal sealed class EntryApplier<TResult>(
     StateMachineLoop<TResult> loop, IStateMachine<TResult> machine, DurableState<TResult>? durable,
-    TokenResults<TResult> results, Watchers<TResult> watchers, Action<LogEntry>? observer, ILogger logger)
+    TokenResults<TResult> results, Watchers<TResult> watchers, Action<LogEntry, bool>? observer, ILogger logger)
 {
     // Null unless the machine is typed, so that the library serializes its commands and state.
     private readonly INodeBound<TResult>? _typed = machine as INodeBound<TResult>;
@@ -92,43 +92,68 @@ internal sealed class EntryApplier<TResult>(
         Affinity.Require(ThreadRole.Apply);
         TResult? result;
         bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
-        // A retry of an entry that was already applied gets the stored result.
-        if (hasToken && results.TryFind(token, entry.Time, out result))
+        if (hasToken && results.Find(token, entry.Time) is { } first)
         {
-            loop.MarkApplied(entry);
-            waiter?.Complete(result);
+            AnswerRetry(entry, first, waiter);
             return;
         }
 
         LogEntry unwrapped = entry with { Payload = payload };
-        observer?.Invoke(unwrapped);
         try
         {
             result = machine.Apply(unwrapped);
         }
         catch (Exception exception) when (machine.IsRefusal(exception))
         {
+            observer?.Invoke(unwrapped, true);
             Refusals?.OnRefused(entry.Index, exception, loop.MaySaveRefusals);
             if (hasToken)
-                durable?.AddResult(entry.Index, result: null); // null records a refusal
+            {
+                bool isRemembered = TokenEntry.RemembersRefusal(entry.Payload.Span);
+                Remember(entry, token, isRemembered ? TokenOutcome.Of(exception) : null);
+            }
 
             loop.MarkApplied(entry);
             waiter?.Fail(exception);
             return;
         }
 
+        observer?.Invoke(unwrapped, false);
         Refusals?.OnAccepted(entry.Index);
         if (hasToken)
-        {
-            byte[] encoded = results.Add(token, entry.Time, result);
-            durable?.AddResult(entry.Index, encoded);
-        }
+            Remember(entry, token, results.Encode(result));
 
         loop.MarkApplied(entry);
         if (watchers.Count > 0)
             watchers.Publish(unwrapped, Detach(result), _typed?.Fired); // the timer that the entry has fired, if any
 
         waiter?.Complete(Detach(result));
+    }
+
+    private void AnswerRetry(in LogEntry entry, TokenOutcome first, Request<TResult>? waiter)
+    {
+        if (first.IsRefusal)
+        {
+            // If an operator later skips the first attempt, the retry reaches Apply, and must still be refused.
+            Exception refusal = first.ToException();
+            Refusals?.OnRefused(entry.Index, refusal, loop.MaySaveRefusals);
+            loop.MarkApplied(entry);
+            waiter?.Fail(refusal);
+            return;
+        }
+
+        TResult? result = results.Decode(first);
+        loop.MarkApplied(entry);
+        waiter?.Complete(result!);
+    }
+
+    /// <summary>Stores what a retry gets. Null makes the retry a new attempt.</summary>
+    private void Remember(in LogEntry entry, Guid token, TokenOutcome? outcome)
+    {
+        if (outcome is { } known)
+            results.Add(token, entry.Time, known);
+
+        durable?.AddResult(entry.Index, outcome);
     }
 
     // Returns the result in a form that shares nothing mutable with a typed state.

@@ -19,14 +19,20 @@ internal sealed class ProposalEntries(RaftReplica<Request> replica, bool poolsPa
     public bool Copies(int length) => poolsPayloads && length <= MaxCopiedBytes;
 
     /// <summary>The entry for the leader's own proposal, which needs no proposal id.</summary>
-    public ReadOnlyMemory<byte> ForLocalAppend(ReadOnlyMemory<byte> payload)
+    /// <param name="payload">The request's bytes. They stay unchanged, as they may be in the log already.</param>
+    /// <param name="rules">Marks the entry; null if the cluster's protocol has no marks.</param>
+    public ReadOnlyMemory<byte> ForLocalAppend(ReadOnlyMemory<byte> payload, RefusalRules? rules)
     {
         // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver
         // strips only one header per entry, so a real header in front protects the payload.
-        if (payload.Span.StartsWith(ProposalHeaderPrefix))
-            return WithHeader(payload.Span);
+        bool needsHeader = payload.Span.StartsWith(ProposalHeaderPrefix);
+        bool needsCopy = needsHeader || Copies(payload.Length) || rules?.Concern(payload.Span) == true;
+        if (!needsCopy)
+            return payload;
 
-        return Copies(payload.Length) ? Copy(payload.Span, headerSize: 0) : payload;
+        Memory<byte> entry = needsHeader ? WithHeader(payload.Span) : Copy(payload.Span, headerSize: 0);
+        rules?.Mark(entry.Span[^payload.Length..]);
+        return entry;
     }
 
     public Memory<byte> WithHeader(ReadOnlySpan<byte> payload)

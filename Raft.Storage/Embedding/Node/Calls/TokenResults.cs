@@ -1,9 +1,7 @@
-using System.Diagnostics.CodeAnalysis;
-
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Stores the result of each entry with an idempotency token, so that a retry gets the same result. Results expire
+/// Stores the result or the refusal of each entry with an idempotency token, so that a retry gets the same. They expire
 /// after ten minutes, measured by entry timestamps, so all nodes agree on whether an entry is a retry. Used only by the
 /// apply loop.
 /// </summary>
@@ -12,21 +10,20 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
     private const long RetentionMilliseconds = 10 * 60 * 1000;
     private const int KeptCapacity = 64;
 
-    private readonly Dictionary<Guid, byte[]> _results = [];
+    private readonly Dictionary<Guid, TokenOutcome> _results = [];
     private readonly Queue<(Guid Token, long Until)> _order = new();
 
     /// <summary>
-    /// Drops expired results, then looks up the result of an earlier entry with this token. <paramref name="now"/> is
-    /// the timestamp of the entry being applied.
+    /// Drops expired outcomes, then looks up that of an earlier entry with this token. <paramref name="now"/> is the
+    /// timestamp of the entry being applied.
     /// </summary>
-    public bool TryFind(Guid token, long now, [MaybeNullWhen(false)] out TResult result)
+    public TokenOutcome? Find(Guid token, long now)
     {
         Expire(now);
-
-        bool isKnown = _results.TryGetValue(token, out byte[]? bytes);
-        result = isKnown && format is not null ? format.Read(bytes) : default;
-        return isKnown;
+        return _results.TryGetValue(token, out TokenOutcome outcome) ? outcome : null;
     }
+
+    public TResult? Decode(TokenOutcome result) => format is null ? default : format.Read(result.Bytes);
 
     /// <summary>Drops the results that have expired by an entry's timestamp, and the capacity that they took.</summary>
     public void Expire(long now)
@@ -41,9 +38,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
         }
     }
 
-    /// <summary>Serializes and stores the result of an entry with a token.</summary>
-    /// <returns>The serialized result.</returns>
-    public byte[] Add(Guid token, long now, TResult result)
+    public TokenOutcome Encode(TResult result)
     {
         if (format is null)
         {
@@ -51,14 +46,12 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
                 $"An entry has a token, and the state machine does not implement IResultFormat<{typeof(TResult).Name}>.");
         }
 
-        byte[] encoded = format.Write(result);
-        AddEncoded(token, now, encoded);
-        return encoded;
+        return new TokenOutcome(format.Write(result));
     }
 
-    public void AddEncoded(Guid token, long now, byte[] result)
+    public void Add(Guid token, long now, TokenOutcome outcome)
     {
-        _results.Add(token, result);
+        _results.Add(token, outcome);
         _order.Enqueue((token, now + RetentionMilliseconds));
     }
 
@@ -66,23 +59,25 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 
     public bool HasResults => _order.Count > 0;
 
+    public bool HasRefusals => _results.Values.Any(static outcome => outcome.IsRefusal);
+
     /// <summary>
     /// Returns a function that writes the results, as they are now, to a snapshot. The function may run on any thread.
     /// </summary>
     public Action<Stream> Capture()
     {
-        (Guid Token, long Until, byte[] Result)[] all =
+        (Guid Token, long Until, TokenOutcome Outcome)[] all =
             [.. _order.Select(one => (one.Token, one.Until, _results[one.Token]))];
         return stream =>
         {
             using BinaryWriter writer = new(stream, System.Text.Encoding.UTF8, leaveOpen: true);
             writer.Write(all.Length);
-            foreach ((Guid token, long until, byte[] result) in all)
+            foreach ((Guid token, long until, TokenOutcome outcome) in all)
             {
                 writer.Write(token.ToByteArray());
                 writer.Write(until);
-                writer.Write(result.Length);
-                writer.Write(result);
+                writer.Write(outcome.IsRefusal ? ~outcome.Bytes.Length : outcome.Bytes.Length);
+                writer.Write(outcome.Bytes);
             }
         };
     }
@@ -98,12 +93,15 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
             return;
 
         using BinaryReader reader = new(written, System.Text.Encoding.UTF8, leaveOpen: true);
-        // Each item is the token (16 bytes), its expiry time, the result's length and the result.
+        // Each item is the token (16 bytes), its expiry time, the outcome's length and the outcome. The length of
+        // a refusal has its bits inverted.
         for (int left = reader.ReadInt32(); left > 0; left--)
         {
             Guid token = new(reader.ReadBytes(16));
             _order.Enqueue((token, reader.ReadInt64()));
-            _results.Add(token, reader.ReadBytes(reader.ReadInt32()));
+            int length = reader.ReadInt32();
+            bool isRefusal = length < 0;
+            _results.Add(token, new TokenOutcome(reader.ReadBytes(isRefusal ? ~length : length), isRefusal));
         }
     }
 }

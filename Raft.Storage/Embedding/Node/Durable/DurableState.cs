@@ -83,9 +83,9 @@ internal sealed class DurableState<TResult>(
     }
 
     /// <summary>
-    /// Records the result of an entry with an idempotency token; null if the state machine refused it.
+    /// Records the outcome of an entry with an idempotency token; null for a refusal that is not remembered.
     /// </summary>
-    public void AddResult(long index, byte[]? result) => _journal!.Add(index, result);
+    public void AddResult(long index, TokenOutcome? result) => _journal!.Add(index, result);
 
     /// <summary>Restores the token of a command that the database holds, so that retries are recognized.</summary>
     public void RestoreResult(in LogEntry entry, TokenResults<TResult> results)
@@ -104,11 +104,11 @@ internal sealed class DurableState<TResult>(
         if (isRetry)
             return true;
 
-        if (!_journal!.TryFind(entry.Index, out byte[]? result))
+        if (!_journal!.TryFind(entry.Index, out TokenOutcome? result))
             return false;
 
-        if (result is not null) // otherwise the command was refused
-            results.AddEncoded(token, entry.Time, result);
+        if (result is { } outcome)
+            results.Add(token, entry.Time, outcome);
 
         return true;
     }

@@ -13,8 +13,9 @@ namespace Raft.Storage.Node;
 /// client's retry a second time, while the other nodes skip it as a duplicate. The journal is therefore synced before
 /// the state machine persists its state.
 /// <para>
-/// A record is little-endian: the CRC-32C of the rest (4 bytes), the entry's index (8), the result's length (4; -1 if
-/// the entry was refused), and the result. Reading ends at the first damaged record, which a crash has torn.
+/// A record is little-endian: the CRC-32C of the rest (4 bytes), the entry's index (8), a length (4), and the
+/// outcome. The length is n for a result of n bytes, -2 - n for a refusal, and -1 for a refusal that is not remembered.
+/// Reading ends at the first damaged record, which a crash has torn.
 /// </para>
 /// </remarks>
 internal sealed class ResultJournal(DataDirectory directory) : IDisposable
@@ -23,10 +24,11 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
     private const int IndexAt = sizeof(uint); // after the checksum, which covers everything from here
     private const int LengthAt = IndexAt + sizeof(long);
     private const int HeaderSize = LengthAt + sizeof(int);
-    private const int Refused = -1;
+    private const int Forgotten = -1;
+    private const int EmptyRefusal = -2;
 
     private readonly string _path = directory.PathOf(FileName);
-    private readonly Dictionary<long, byte[]?> _results = [];
+    private readonly Dictionary<long, TokenOutcome?> _results = [];
     private readonly ArrayBufferWriter<byte> _unwritten = new();
     private IDiskFile? _file;
     private long _length;
@@ -45,25 +47,27 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         {
             int length = BinaryPrimitives.ReadInt32LittleEndian(header.AsSpan(LengthAt));
             offset += HeaderSize;
-            if (length < Refused || length > file.Length - offset)
+            bool isRefusal = length <= EmptyRefusal;
+            int size = isRefusal ? EmptyRefusal - length : Math.Max(length, 0);
+            if (size > file.Length - offset)
                 return;
 
-            byte[] result = new byte[Math.Max(length, 0)];
+            byte[] result = new byte[size];
             offset += file.Read(result, offset);
             uint checksum = Crc32C.Append(Crc32C.Of(header.AsSpan(IndexAt)), result);
             if (checksum != BinaryPrimitives.ReadUInt32LittleEndian(header))
                 return;
 
             long index = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(IndexAt));
-            _results[index] = length == Refused ? null : result;
+            _results[index] = length == Forgotten ? null : new TokenOutcome(result, isRefusal);
         }
     }
 
-    /// <summary>Finds the result of an entry; it is null if the entry was refused.</summary>
-    public bool TryFind(long index, out byte[]? result) => _results.TryGetValue(index, out result);
+    /// <summary>Finds the outcome of an entry; it is null for a refusal that is not remembered.</summary>
+    public bool TryFind(long index, out TokenOutcome? result) => _results.TryGetValue(index, out result);
 
-    /// <summary>Adds the result of an entry, or null for a refusal. It is durable after <see cref="Sync"/>.</summary>
-    public void Add(long index, byte[]? result)
+    /// <summary>Adds the outcome of an entry. It is durable after <see cref="Sync"/>.</summary>
+    public void Add(long index, TokenOutcome? result)
     {
         Affinity.Require(ThreadRole.Apply);
         _results[index] = result;
@@ -95,7 +99,7 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
     private void Rewrite(long snapshotIndex)
     {
         _unwritten.ResetWrittenCount();
-        foreach ((long index, byte[]? result) in _results)
+        foreach ((long index, TokenOutcome? result) in _results)
         {
             if (index <= snapshotIndex)
                 _results.Remove(index);
@@ -109,11 +113,18 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         _compactedThrough = snapshotIndex;
     }
 
-    private void Encode(long index, byte[]? result)
+    private void Encode(long index, TokenOutcome? result)
     {
-        int size = HeaderSize + (result?.Length ?? 0);
+        byte[] bytes = result?.Bytes ?? [];
+        int length = result switch
+        {
+            null => Forgotten,
+            { IsRefusal: true } => EmptyRefusal - bytes.Length,
+            _ => bytes.Length,
+        };
+        int size = HeaderSize + bytes.Length;
         Span<byte> record = _unwritten.GetSpan(size)[..size];
-        new ByteWriter(record[IndexAt..]).Put(index).Put(result?.Length ?? Refused).Put(result.AsSpan()).End();
+        new ByteWriter(record[IndexAt..]).Put(index).Put(length).Put(bytes.AsSpan()).End();
         BinaryPrimitives.WriteUInt32LittleEndian(record, Crc32C.Of(record[IndexAt..]));
         _unwritten.Advance(size);
     }

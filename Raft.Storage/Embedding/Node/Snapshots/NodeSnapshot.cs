@@ -110,7 +110,7 @@ internal static class NodeSnapshot
 
     /// <summary>Reads the application version from the start of the content.</summary>
     public static int ReadVersion(Stream state, NodeSnapshotContent content) =>
-        content == NodeSnapshotContent.VersionProposalsResultsAndState ? ReadNumber(state) : 0;
+        content >= NodeSnapshotContent.VersionProposalsResultsAndState ? ReadNumber(state) : 0;
 
     public static int ReadNumber(Stream from)
     {

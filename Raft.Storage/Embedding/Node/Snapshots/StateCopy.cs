@@ -28,4 +28,7 @@ internal enum NodeSnapshotContent
 
     /// <summary>The application version (4 bytes), and then both tables. Only for a version above 0.</summary>
     VersionProposalsResultsAndState,
+
+    /// <summary>The same, with any version, and with refusals among the results. Since protocol 9.</summary>
+    WithRefusals,
 }

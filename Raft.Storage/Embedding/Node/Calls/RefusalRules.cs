@@ -1,0 +1,28 @@
+using Raft.Storage.Typed;
+
+namespace Raft.Storage.Node;
+
+/// <summary>
+/// Marks the entries whose refusal is remembered by its token, or is undone. Both rules begin with
+/// <see cref="NodeCodec.RefusalsProtocol"/>; an entry without a mark is refused as in earlier releases.
+/// </summary>
+/// <remarks>
+/// Members learn of a protocol at different entries, and their builds may disagree on whether the state is immutable.
+/// So the leader decides when it appends an entry, and all members and replays follow the entry.
+/// </remarks>
+/// <param name="undoesCommands">Whether the state machine is typed, and its state is immutable.</param>
+internal sealed class RefusalRules(bool undoesCommands)
+{
+    /// <summary>Whether <see cref="Mark"/> may change a proposal.</summary>
+    public bool Concern(ReadOnlySpan<byte> proposal) => undoesCommands || TokenEntry.HasToken(proposal);
+
+    /// <summary>Marks a proposal in place. It has no proposal id, but may have a token.</summary>
+    public void Mark(Span<byte> proposal)
+    {
+        if (TokenEntry.HasToken(proposal))
+            TokenEntry.MarkAsRememberingRefusal(proposal);
+
+        if (undoesCommands)
+            TypedEntry.MarkAsUndoable(proposal[^TokenEntry.PayloadLength(proposal)..]);
+    }
+}
