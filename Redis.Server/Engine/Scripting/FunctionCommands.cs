@@ -1,6 +1,7 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Scripting.Language;
 using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Scripting;
@@ -82,6 +83,11 @@ internal static class FunctionCommands
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(existing.Name));
         }
+        else if (FindCounter(context, code) is { } counter)
+        {
+            context.Reply.Error($"ERR A function counts in the library's variable '{counter}', which does not keep "
+                + "its value between calls. Count in a key, for example with INCR");
+        }
         else if (Scripts.Of(context).Libraries.Load(code, replaces, out string error) is { } library)
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(library.Name));
@@ -91,6 +97,22 @@ internal static class FunctionCommands
         {
             context.Reply.Error(error);
         }
+    }
+
+    /// <summary>
+    /// Returns a variable in which a new library counts, or null. A library that is stored already, here or in the
+    /// Redis whose data this group copies, must go on loading.
+    /// </summary>
+    private static string? FindCounter(CommandContext context, byte[] code)
+    {
+        if (context.Version < GroupVersion.LibraryVariables || context.Request.IsFromSource)
+            return null;
+        if (Scripts.Of(context).Libraries.FindByCode(code) is not null)
+            return null;
+
+        return LibraryHeader.TryRead(code, out _, out int codeStart, out _)
+            ? LibraryCounters.Find(Encoding.Latin1.GetString(code.AsSpan(codeStart)))
+            : null;
     }
 
     /// <summary>
