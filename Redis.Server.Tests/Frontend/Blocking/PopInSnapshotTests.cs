@@ -12,7 +12,7 @@ namespace Redis.Server.Tests.Frontend.Blocking;
 /// <summary>A node that gets the entry of a pop inside a snapshot still sends its client the elements.</summary>
 internal sealed class PopInSnapshotTests
 {
-    // The outages here outlast this once. After twice as long, scripts would be given up.
+    // The outages here outlast this once.
     private const string OneTimeout = "--raft.proxy-response-timeout 6000";
 
     // Milliseconds after which a request has reached its node, and so precedes those of other connections.
@@ -252,6 +252,22 @@ internal sealed class PopInSnapshotTests
         Assert.That(SavedBytes(), Is.InRange(PopReplyStore.KeptBytes, (2 * PopReplyStore.KeptBytes) + 100));
         _cluster[1].Server.Context.Databases.Now += 3_700_000;
         Assert.That(SavedBytes(), Is.Zero);
+    }
+
+    [Test]
+    public void RepliesOnBothSidesOfAChangeOfGenerations_AreFoundInASnapshot()
+    {
+        Start();
+        PopReplyStore saved = new(), loaded = new();
+        PopRecordId[] ids = [.. Enumerable.Range(1, 3).Select(number => new PopRecordId(7, number, 0, 2))];
+        foreach (PopRecordId id in ids)
+            saved.Add(id, new byte[(PopReplyStore.KeptBytes / 2) + id.Number], now: 0);
+
+        RdbExtras extras = [];
+        saved.Save(extras, now: 0);
+        loaded.Restore(extras);
+
+        Assert.That(ids.Select(id => loaded.Find(id).Length % 8), Is.EqualTo([0, 2, 3]));
     }
 
     private static string[] Lines(string text, int i) =>
