@@ -8,4 +8,7 @@ namespace Redis.Server.Engine.Formats;
 /// Whether a hash with expiring fields uses Redis 7.4's encoding, which 7.0 rejects. If false, the fields' expiry times
 /// are written separately from the hash (<see cref="Rdb.HashFieldExpiries"/>).
 /// </param>
-internal readonly record struct RdbDialect(bool IsDump, bool HasFieldExpiries);
+/// <param name="HasStreamState">
+/// Whether a stream with the state of IDMP or XNACK uses the encoding of Redis 8.6 or 8.8, as in any DUMP.
+/// </param>
+internal readonly record struct RdbDialect(bool IsDump, bool HasFieldExpiries, bool HasStreamState = false);

@@ -61,11 +61,12 @@ internal sealed class ReplicationOptions(OptionTable table)
 
     private readonly YesNoOption _rdbIncludesFieldExpiries = table.Add(new YesNoOption(
         "rdb-field-times", true, OptionFlags.NotInRedis,
-        "Include hash field TTLs in files of redis-cli --rdb. A file that has any needs Redis 7.4 or later."));
+        "Include hash field TTLs (Redis 7.4) and the state of IDMP and XNACK (Redis 8.8) "
+        + "in files of redis-cli --rdb."));
 
     /// <summary>
-    /// Whether RDB files for redis-cli --rdb include the TTLs of hash fields. A file with such TTLs needs Redis 7.4 or
-    /// later.
+    /// Whether RDB files for redis-cli --rdb include the TTLs of hash fields, and the state of IDMP and XNACK. Older
+    /// releases of Redis cannot load a file that has any.
     /// </summary>
     public bool RdbIncludesFieldExpiries => _rdbIncludesFieldExpiries.Value;
 }

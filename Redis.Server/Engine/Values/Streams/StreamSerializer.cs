@@ -17,11 +17,11 @@ internal sealed class StreamSerializer : ValueSerializer<StreamValue>
     public static bool FitsRedis70(StreamValue stream) => stream.Producers is null && !HasReleased(stream);
 
     /// <summary>
-    /// Selects Redis 7.0's format (StreamListPacks2). Only a DUMP payload may need a newer format: StreamListPacks4 for
-    /// the state of idempotent producers, and StreamListPacks5 for pending entries that were released with XNACK.
+    /// Selects Redis 7.0's format (StreamListPacks2). Only a DUMP or an export may need a newer one: StreamListPacks4
+    /// for the state of idempotent producers, and StreamListPacks5 for pending entries that XNACK has released.
     /// </summary>
     protected override RdbType TypeOf(StreamValue value, RdbDialect dialect) =>
-        !dialect.IsDump ? RdbType.StreamListPacks2
+        !dialect.IsDump && !dialect.HasStreamState ? RdbType.StreamListPacks2
         : HasReleased(value) ? RdbType.StreamListPacks5
         : value.Producers is null ? RdbType.StreamListPacks2
         : RdbType.StreamListPacks4;

@@ -19,6 +19,10 @@ internal sealed class FullSyncSupplement : IKeyLoader
     public static bool IsNeeded(Stream snapshot) =>
         HashFieldExpiries.MayOccurIn(snapshot) || RdbFile.ContainsFieldName(snapshot, RdbFile.StreamSupplementField);
 
+    /// <summary>Whether a part of the feed may contain such state, which travels in scripts.</summary>
+    public static bool OccursIn(ReadOnlySpan<byte> feed) => feed.IndexOf("redis.pcall('HPEXPIREAT'"u8) >= 0
+        || feed.IndexOf("redis.pcall('XCFGSET'"u8) >= 0 || feed.IndexOf("redis.pcall('XNACK'"u8) >= 0;
+
     /// <summary>Parses a snapshot and sends the commands. Blocks until it is done.</summary>
     /// <returns>The number of bytes sent.</returns>
     public static long Send(Stream snapshot, Action<ReadOnlyMemory<byte>> send, CancellationToken stop)

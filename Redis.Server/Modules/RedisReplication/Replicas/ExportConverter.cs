@@ -3,21 +3,22 @@ using System.Buffers.Binary;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Converts a snapshot to the RDB format of Redis 7.4 and later, for redis-cli --rdb. That format stores the expiry
-/// times of hash fields inside each hash, whereas a snapshot has them in auxiliary fields. The converter acts as the
-/// RDB reader's key loader, and writes each key out again instead of storing it.
+/// Converts a snapshot for redis-cli --rdb. Newer releases of Redis store the expiry times of hash fields, and the
+/// state of IDMP and XNACK, inside each value, whereas a snapshot has them in auxiliary fields, which Redis ignores.
+/// The converter acts as the RDB reader's key loader, and writes each key out again instead of storing it.
 /// </summary>
-internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
+internal sealed class ExportConverter : IKeyLoader, IRdbChunkSink
 {
     private const int ChunkSize = 256 * 1024;
 
     private readonly Action<ReadOnlyMemory<byte>> _send;
     private readonly RdbOutput _output;
-    private readonly RdbValueWriter _values = new(new RdbDialect(IsDump: false, HasFieldExpiries: true));
+    private readonly RdbValueWriter _values =
+        new(new RdbDialect(IsDump: false, HasFieldExpiries: true, HasStreamState: true));
     private int _database = -1;
     private ulong _checksum;
 
-    private FieldExpiryRdbConverter(Action<ReadOnlyMemory<byte>> send)
+    private ExportConverter(Action<ReadOnlyMemory<byte>> send)
     {
         _send = send;
         _output = new RdbOutput(compress: true, this, ChunkSize);
@@ -31,7 +32,7 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
         // The first pass reads only the fields before the first key, to copy them into the header.
         RdbReader headerReader = new(snapshot, new DataOptions());
         headerReader.ReadPreamble();
-        FieldExpiryRdbConverter converter = new(send);
+        ExportConverter converter = new(send);
         RdbFile.WriteHeader(converter._output, headerReader.Extras);
         snapshot.Position = 0;
         new RdbReader(snapshot, new DataOptions()) { Loader = () => converter, KeepsKeys = false }
