@@ -8,7 +8,17 @@ namespace Redis.Server;
 /// </summary>
 internal static class UpgradeNotes
 {
-    public static IEnumerable<string> Of(ServerOptions options) => [.. OfUsers(options), .. OfFiles(options)];
+    public static IEnumerable<string> Of(ServerOptions options) =>
+        [.. OfUsers(options), .. OfFiles(options), .. OfReplicas(options)];
+
+    private static IEnumerable<string> OfReplicas(ServerOptions options)
+    {
+        if (options.Data.MinReplicas is > 0 and int minimum)
+        {
+            yield return $"min-replicas-to-write is enforced: writes need {minimum} other members or plain replicas. "
+                + "Remove it if a majority is enough.";
+        }
+    }
 
     private static IEnumerable<string> OfUsers(ServerOptions options)
     {

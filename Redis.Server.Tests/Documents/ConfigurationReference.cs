@@ -40,7 +40,6 @@ internal static class ConfigurationReference
 
         | option | here |
         |---|---|
-        | `min-replicas-to-write`, `min-replicas-max-lag` | A write needs a majority of the voters, no more and no less |
         | `stop-writes-on-bgsave-error` | Writes are refused only when [the disks fill](troubleshooting.md#full-disks) |
         | `replica-serve-stale-data`, `replica-read-only` | Every node serves writes and linearizable reads |
 

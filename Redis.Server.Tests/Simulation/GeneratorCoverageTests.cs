@@ -40,6 +40,8 @@ public sealed class GeneratorCoverageTests
         ("It needs a file outside the simulated disk", "aclfile"),
         ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
         ("It concerns only the files of redis-cli --rdb", "rdb-field-times"),
+        ("It refuses writes that a majority could commit (ReplicaMinimumTests)",
+            "min-replicas-to-write min-replicas-max-lag"),
         ("It has only one valid value", "rdma-port cluster-enabled replicaof"),
         ("It is only reported", "save appendonly appendfsync replica-priority replica-announced availability-zone"),
         ("It gives up a guarantee that the rules check", "raft.log-fsync raft.ignored-commands"),

@@ -38,9 +38,9 @@ internal sealed class ComputedResultTests
         node.Loop(300, "'SADD', 'set', i .. text:sub(1, 1000)");
         node.Loop(300, "'GEOADD', 'places', 1, 1, i .. text:sub(1, 1000)");
 
-        Assert.That(RunWithSpace(node, 200_000, line.Split(' ')), Does.Contain("-OOM"));
-        Assert.That(RunWithSpace(node, 400_000, line.Split(' ')), Does.Not.Contain("-OOM"));
-        Assert.That(node.Budget.UsedBytes, Is.LessThan(node.Budget.HardLimit));
+        Assert.That(RunWithSpace(node, 200_000, line.Split(' ')), Does.Contain("OOM"));
+        Assert.That(RunWithSpace(node, 400_000, line.Split(' ')), Does.Not.Contain("OOM"));
+        Assert.That(node.Budget.UsedBytes, Is.LessThan(LimitOf(node)));
     }
 
     [Test]
@@ -116,16 +116,20 @@ internal sealed class ComputedResultTests
         return node;
     }
 
+    private static long LimitOf(LoneEngine node) => node.Context.Version >= GroupVersion.WholeTransactions
+        ? node.Budget.Rules.OverdraftLimit(Memory)
+        : node.Budget.HardLimit;
+
     /// <summary>Runs a command in a transaction that first fills all but this many bytes below the limit.</summary>
     private static string RunWithSpace(LoneEngine node, int space, params string[] words)
     {
         node.Run("DEL filler");
         node.Run("SETRANGE filler 10000 x");
         node.Run("EXISTS filler");
-        long length = 10000 + node.Budget.HardLimit - node.Budget.UsedBytes - MemoryRules.BytesPerWrite - space;
+        long length = 10000 + LimitOf(node) - node.Budget.UsedBytes - MemoryRules.BytesPerWrite - space;
         string reply = node.Run([new("MULTI"), new("DEL", "filler"), new("SETRANGE", "filler", $"{length}", "x"),
             new(words), new("EXEC")]);
-        Assert.That(reply, Does.StartWith($"*3\r\n:1\r\n:{length + 1}"));
+        Assert.That(reply, Does.StartWith($"*3\r\n:1\r\n:{length + 1}").Or.StartWith("-EXECABORT"));
         return reply;
     }
 }

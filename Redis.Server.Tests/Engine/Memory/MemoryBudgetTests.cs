@@ -252,14 +252,17 @@ internal sealed class MemoryBudgetTests
         Assert.That(node.Run("LLEN ids"), Is.EqualTo(runs ? ":1" : ":3"));
     }
 
-    [TestCase("COPY text #", 20.25)]
-    [TestCase("PFMERGE # dense", 36.8)]
+    [TestCase(GroupVersion.WholeTransactions - 1, "COPY text #", 20.25)]
+    [TestCase(GroupVersion.WholeTransactions, "SORT names BY nosort GET * STORE #", 28.125)]
+    [TestCase(GroupVersion.WholeTransactions, "PFMERGE # dense", 36.8)]
     [LongInGate(DefaultCases = 1)]
     public void AnAdmittedTransaction_EndsAtTheHardLimitWithLargeResults_AndOtherwiseAtTheHeap(
-        string line, double limit)
+        int version, string line, double limit)
     {
         using Replica node = new();
+        node.Context.Version = version;
         node.SetMemory(64 << 20);
+        node.Run("RPUSH names text");
         node.Loop(5000, "'PFADD', 'dense', i");
         node.Run("SETRANGE text 100000 x");
 

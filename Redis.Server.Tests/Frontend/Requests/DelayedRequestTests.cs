@@ -95,13 +95,13 @@ internal sealed class DelayedRequestTests
     [Test]
     public void AFullGroup_LeavesARequestWithATokenFromAnotherGroupToItsLog()
     {
-        CrossGroupRequests full = new(_cluster[1].Server.Context.Table, ShardState.Of(_cluster[1].Server.Context),
-            "node:6379", static () => true);
+        CrossGroupRequests full = new(_cluster[1].Server.Context, ShardState.Of(_cluster[1].Server.Context),
+            "node:6379", static () => true, _cluster[1].Server.Parts.Capacity.Replicas);
         ReadOnlyMemory<byte> once = Frame("RAFT.ONCE", "token", "INCR", "n"), plain = Frame("INCR", "n");
 
-        Assert.That(full.TryAdmit(ref once));
+        Assert.That(full.Admit(ref once), Is.Null);
         Assert.That(new Envelope(once.Span).Limits.IsOutOfMemory);
-        Assert.That(full.TryAdmit(ref plain), Is.False);
+        Assert.That(Encoding.ASCII.GetString(full.Admit(ref plain)!), Does.StartWith("-OOM"));
     }
 
     [Test]

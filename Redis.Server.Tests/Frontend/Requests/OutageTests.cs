@@ -12,6 +12,7 @@ internal sealed class OutageTests
     private const string ShortTimeout = "--raft.proxy-response-timeout 1500";
     private const int Outage = 6000;
     private const string LongTimeout = "--raft.proxy-response-timeout 6000";
+    private const string Lock = "SET lock 1 PX 500 NX";
     private const string Script = "EVAL \"return redis.call('incr', KEYS[1])\" 1 n";
 
     private static readonly string[] Waiting =
@@ -37,6 +38,8 @@ internal sealed class OutageTests
             ("SET k# job", "SET k# 0 GET"), ("HSET k# f job", "HGETDEL k# FIELDS 1 f"),
             ("XGROUP CREATE k# g 0 MKSTREAM; XADD k# * f job", "XREADGROUP GROUP g c NOACK STREAMS k# >"),
             ("RPUSH k# job", "EVAL \"return redis.call('del', 'other')\" 0; PING; LPOP k#"),
+            ("RPUSH k# job", "EVAL \"return redis.call('lpop', KEYS[1])\" 1 k#"),
+            ("RPUSH k# job", "MULTI; EVAL \"return redis.call('lpop', KEYS[1])\" 1 k#; EXEC"),
             ("RPUSH k# job", "MULTI; RPOP k#; EXEC"), ("RPUSH k# job", "DEL other; LPOP k#"),
             ("RPUSH k# job", "MULTI; CONFIG SET slowlog-max-len 5; RPOP k#; EXEC"),
         ];
@@ -118,6 +121,9 @@ internal sealed class OutageTests
     {
         Start(LongTimeout);
         string[] requests = arrival == 0 ? Waiting : [.. Waiting, "LPOP l", "BRPOP l 0.01", "MULTI; SPOP l; EXEC"];
+        if (arrival == 0 && isLong) // a leader may have received a script, which then waits like a pop
+            requests = [.. requests.Where(request => !request.Contains("EVAL", StringComparison.Ordinal))];
+
         _cluster.Network.Partition(node);
         _cluster.RunFor(arrival);
         SimulatedClient[] clients = SendEach(node, requests), plain = SendEach(node, "GET n", "SET k v");
@@ -141,13 +147,13 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void AnExpiredScriptBehindAPop_ClosesOnlyAfterAllEarlierReplies()
+    public void AnExpiredLockBehindAPop_ClosesOnlyAfterAllEarlierReplies()
     {
         Start();
         SimulatedClient client = _cluster[1].Connect();
         client.Call("RPUSH jobs a");
         _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromMilliseconds(Outage + 500);
-        client.Send("LPOP jobs", "ECHO between", Script);
+        client.Send("LPOP jobs", "ECHO between", Lock);
         _cluster.RunFor(Outage);
         _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.Zero;
         _cluster.RunFor(5000);
@@ -276,17 +282,24 @@ internal sealed class OutageTests
     public void ARequestForAGroupWithoutMajority_IsClosedWithoutAnError([Values(0, 3000)] int arrival)
     {
         StartShards();
-        SimulatedClient[] blocked = SendEach(5, "BRPOP jobs 0");
+        SimulatedClient[] blocked = SendEach(5, "XREAD BLOCK 0 STREAMS s $");
+        SimulatedClient worker = SendEach(5, "BRPOP jobs 0")[0];
         _cluster.RunFor(100);
         _cluster[2].Crash();
         _cluster[3].Crash();
         _cluster.RunFor(arrival);
-        SimulatedClient[] clients = [.. blocked, .. SendEach(5, Script, "MULTI; INCR n; EXEC")];
+        SimulatedClient[] clients = [.. blocked, .. SendEach(5, arrival == 0 ? Lock : Script, "MULTI; INCR n; EXEC")];
         _cluster.RunFor(2500);
         Assert.That(clients[1..].Select(one => one.IsClosed), Has.All.False);
 
         _cluster.RunUntil(() => clients.All(one => one.IsClosed), TimeSpan.FromMilliseconds(Outage));
         Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+
+        // The pop may have run, so it waits for its outcome.
+        _cluster[2].Start();
+        _cluster.RunUntil(() => _cluster[1].IsLeader || _cluster[2].IsLeader);
+        _cluster[5].Call("RPUSH jobs a");
+        Assert.That(worker.Read(), Is.EqualTo("[jobs, a]"));
     }
 
     [Test]
@@ -299,7 +312,7 @@ internal sealed class OutageTests
             _cluster[1].Pause();
 
         CutOffOldLeader();
-        SimulatedClient client = SendEach(5, Script)[0];
+        SimulatedClient client = SendEach(5, "MULTI; INCR n; EXEC")[0];
         _cluster.RunFor(100);
         if (fault != "frozen")
             _cluster.Network.Reset(5, 1);
@@ -467,7 +480,7 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void AStalledScript_KeepsItsClientsForTwiceTheTimeout()
+    public void AStalledScript_KeepsItsCaller_AndOtherClientsForTwiceTheTimeout()
     {
         Start();
         SimulatedClient[] clients = SendEach(1, "PING", "SUBSCRIBE news", "BRPOP jobs 0");
@@ -477,8 +490,11 @@ internal sealed class OutageTests
         Assert.That(clients.Select(one => one.IsClosed), Has.All.False);
 
         _cluster.RunFor(1000);
-        Assert.That(clients.Select(one => one.IsClosed), Has.All.True);
+        Assert.That(clients.Select(one => one.IsClosed), Is.EqualTo([false, true, true]));
         Assert.That(clients.SelectMany(Received), Has.None.StartsWith("-"));
+
+        _cluster.Network.Heal();
+        Assert.That(clients[0].Read(), Is.EqualTo("nil"));
     }
 
     [Test]

@@ -25,7 +25,7 @@ internal sealed class RelayLinkTests : FreshSimulation
         {
             ForwardingCounters counters = new();
             using GroupRelay owner =
-                new(null!, null!, node.Options, null!, node.ApplyLoop, counters, NullLogger.Instance);
+                new(null!, null!, node.Options, null!, null!, node.ApplyLoop, counters, NullLogger.Instance);
             RelayLink link = new("other:6379", new TaskCompletionSource<Transport>().Task, node.ApplyLoop, counters,
                 owner, NullLogger.Instance);
             link.Send(queue, blocking);

@@ -223,10 +223,6 @@ internal static class Exemptions
     public static bool JobOfFailedNode(Operation pop, RunHistory history) => Use(pop.Client.HasEndedWithNode
         && history.Failures.Exists(one => one.From <= pop.EndedAt && one.To >= pop.Sent.Time - Timeout));
 
-    /// <summary>A script is abandoned after twice the timeout, unlike a pop command.</summary>
-    public static bool JobOfExpiredScript(Operation pop) =>
-        Use(pop is { Reply: null, Name: "eval" } && HasExpired(pop));
-
     /// <summary>Known limit: no snapshot has the reply to a pop that a held node committed as leader.</summary>
     public static bool JobOfHeldLeader(Operation pop) =>
         Use(pop.MetSnapshot && pop.Conditions.HasFlag(Condition.Held | Condition.Leading));

@@ -99,7 +99,7 @@ internal sealed class JobChecker : IKeyspaceObserver
         }
 
         return (pop.Reply is null || Replies.IsUnknown(pop.Reply.Raw)) && (Exemptions.JobOfDepartedWorker(pop)
-            || Exemptions.JobOfFailedNode(pop, _history) || Exemptions.JobOfExpiredScript(pop)
+            || Exemptions.JobOfFailedNode(pop, _history)
             || Exemptions.JobInUnreadReply(pop) || Exemptions.JobOfHeldLeader(pop)
             || (pop.MetSnapshot && Exemptions.EarlierVersion(_history, taken.Index, GroupVersion.PopReplies)));
     }

@@ -94,10 +94,10 @@ internal sealed class ClientHistory
     /// <summary>The GET of each key that it has cached and for which no invalidation has arrived.</summary>
     public Dictionary<string, Operation> Cached { get; } = [];
 
-    /// <summary>Whether a request is a pop, or an EXEC with one.</summary>
-    public bool Pops(Operation request) => request.MayPop || (request.Name == "exec" && Operations
-        .TakeWhile(earlier => earlier != request).Reverse().TakeWhile(queued => queued.Name != "exec")
-        .Any(queued => queued.MayPop));
+    /// <summary>Whether a request is a pop or a script that may contain one, or an EXEC with either.</summary>
+    public bool Pops(Operation request) => request.MayPop || request.MayPopInScript || (request.Name == "exec"
+        && Operations.TakeWhile(earlier => earlier != request).Reverse().TakeWhile(queued => queued.Name != "exec")
+            .Any(queued => queued.MayPop || queued.MayPopInScript));
 
     /// <summary>Whether its proxy has dropped the link to its node within a period.</summary>
     public bool WasMoved(TimeSpan from, TimeSpan to) =>

@@ -68,6 +68,8 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>Whether its reply is the only copy of what it removes. Scripts do not count.</summary>
     public bool MayPop { get; init; }
 
+    public bool MayPopInScript => Token is null && command is ScriptCommand && !command.Has(CommandFlags.ReadOnly);
+
     public bool Subscribes => Name is "subscribe" or "psubscribe" or "ssubscribe";
 
     /// <summary>Whether it waits in an outage: it blocks, pops, subscribes or locks, or is a script or EXEC.</summary>

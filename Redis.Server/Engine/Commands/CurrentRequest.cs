@@ -40,6 +40,17 @@ internal struct CurrentRequest()
     /// </summary>
     public long Work { get; set; }
 
+    /// <summary>
+    /// Whether the request may pass the hard limit, because refusing one of its commands would leave it half done.
+    /// </summary>
+    public bool MayOverdraw { get; set; }
+
+    /// <summary>The data that the running transaction deletes after it has built its results.</summary>
+    public long BytesDeletedLater { get; set; }
+
+    /// <summary>Whether a command or script of the request has failed for lack of memory, as on every node.</summary>
+    public bool HasLackedMemory { get; set; }
+
     /// <summary>During a read, the client's WATCHed keys; null if the client cannot watch keys.</summary>
     public WatchSet? Watches { get; set; }
 

@@ -54,6 +54,11 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
 
+    public static ReadOnlySpan<byte> NoReplicas => "NOREPLICAS Not enough good replicas to write."u8;
+
+    public static ReadOnlySpan<byte> AfterOutOfMemory =>
+        "OOM command not run, because an earlier command of the transaction lacked memory."u8;
+
     /// <summary>A script may store the text, so older group versions keep the old wording.</summary>
     public static ReadOnlySpan<byte> OverHardLimit(int version) => version >= GroupVersion.MajorityMemory
         ? "OOM command not allowed when it needs more memory than the nodes have left."u8

@@ -34,6 +34,12 @@ internal readonly record struct ScriptLimits(long Instructions, long Memory, boo
     /// </summary>
     public bool IsStated { get; init; }
 
+    /// <summary>Whether the client takes all shard groups for one server, so that KEYS would mislead it.</summary>
+    public bool SpansGroups { get; init; }
+
+    /// <summary>Whether fewer than min-replicas-to-write replicas were up when the request was accepted.</summary>
+    public bool LacksReplicas { get; init; }
+
     /// <summary>The limits to enforce in a group version, as in the table above.</summary>
     public ScriptLimits In(int version) =>
         version < GroupVersion.ScriptCosts && this == Default ? this with { Instructions = 200_000_000 } : this;

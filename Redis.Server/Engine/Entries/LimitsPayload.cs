@@ -5,16 +5,18 @@ namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Prefixes a log entry's payload with non-default script limits. Layout: the tag <see cref="EntryPayload.Limits"/> (1
-/// byte), out-of-memory flag (1 byte), instruction limit and memory limit (8 bytes each, little-endian), inner payload.
+/// byte), flags (1 byte), instruction limit and memory limit (8 bytes each, little-endian), inner payload.
 /// The limits are in the entry so that all nodes enforce the same limits, even if their options differ.
 /// </summary>
 /// <remarks>
-/// The flag says that the node had no memory for more data when it accepted the request. It is unrelated to the memory
-/// limit, which is for Lua. It is false by default, so setting it is enough to require a header.
+/// OutOfMemory says that the node had no memory for more data when it accepted the request. It is unrelated to the
+/// memory limit, which is for Lua. Any flag is enough to require a header. The other flags need
+/// <see cref="GroupVersion.RequestFlags"/>, because earlier releases take any value but 0 for OutOfMemory.
 /// </remarks>
 internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
+    private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4;
 
     /// <summary>Wraps the payload, or returns it unchanged if the limits are the defaults.</summary>
     public static ReadOnlyMemory<byte> Wrap(in ScriptLimits limits, ReadOnlyMemory<byte> payload)
@@ -23,7 +25,9 @@ internal static class LimitsPayload
             return payload;
 
         byte[] wrapped = new byte[HeaderSize + payload.Length];
-        new ByteWriter(wrapped).Put(EntryPayload.Limits).Put(limits.IsOutOfMemory ? (byte)1 : (byte)0)
+        int flags = (limits.IsOutOfMemory ? OutOfMemory : 0) | (limits.SpansGroups ? SpansGroups : 0)
+            | (limits.LacksReplicas ? LacksReplicas : 0);
+        new ByteWriter(wrapped).Put(EntryPayload.Limits).Put((byte)flags)
             .Put(limits.Instructions).Put(limits.Memory).Put(payload.Span);
         return wrapped;
     }
@@ -37,7 +41,12 @@ internal static class LimitsPayload
             return ScriptLimits.Default;
 
         ByteReader reader = new(payload, 2);
-        ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long(), IsOutOfMemory: payload[1] != 0);
+        int flags = payload[1];
+        ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long(), (flags & OutOfMemory) != 0)
+        {
+            SpansGroups = (flags & SpansGroups) != 0,
+            LacksReplicas = (flags & LacksReplicas) != 0,
+        };
         payload = payload[HeaderSize..];
 
         // A header can hold exactly the default values if a release with other defaults wrote it. It must not be

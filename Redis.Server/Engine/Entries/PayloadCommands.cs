@@ -129,8 +129,8 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     /// <summary>
     /// Whether the request has an idempotency token. If so it may be a retry that only needs its stored reply.
     /// </summary>
-    public bool HasToken(ReadOnlySpan<byte> payload) =>
-        Any(payload, static command => command == OnceCommand.Row, unwrapsOnce: false);
+    public bool HasToken(ReadOnlySpan<byte> payload) => !new Envelope(payload).Token.IsEmpty
+        || Any(payload, static command => command == OnceCommand.Row, unwrapsOnce: false);
 
     /// <summary>Strips the payload's headers, and returns its commands as consecutive RESP arrays.</summary>
     private static ReadOnlySpan<byte> FramesIn(ReadOnlySpan<byte> payload)

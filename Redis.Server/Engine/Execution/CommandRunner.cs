@@ -446,11 +446,16 @@ internal sealed class CommandRunner
         // the cluster has since become read-only or run out of memory.
         if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
             _once.Refuse(once, Errors.ReadOnly);
+        else if (LacksReplicas(payload))
+            _once.Refuse(once, Errors.NoReplicas);
         else if (_memory.LacksMemoryWithToken(request))
             _once.Refuse(once, _memory.OutOfMemoryError);
         else if (AdmitOrRedirect(request))
             ExecuteAndStoreReply(request, once, client);
     }
+
+    private bool LacksReplicas(ReadOnlySpan<byte> payload) =>
+        _context.Request.ScriptLimits.LacksReplicas && _commands.Any(payload, static command => command.ChangesKeys);
 
     private void ExecuteAndStoreReply(in PreparedRequest request, in OnceRequest once, EngineClient? client)
     {

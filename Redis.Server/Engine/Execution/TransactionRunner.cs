@@ -14,6 +14,10 @@ internal sealed class TransactionRunner(
 
     public static ReadOnlySpan<byte> AbortPrefix => "EXECABORT Transaction discarded because of: "u8;
 
+    // A later command may rely on the one that failed, as when it deletes what that one was to copy.
+    private bool IsStoppedForMemory => context.Request.HasLackedMemory && context.Step.IsApplying
+        && context.Version >= GroupVersion.WholeTransactions;
+
     /// <summary>
     /// Runs a transaction, and counts it as one EXEC in the statistics. The client is null on all nodes but its own.
     /// </summary>
@@ -89,7 +93,9 @@ internal sealed class TransactionRunner(
             return; // Resolve has written the error
 
         runner.Observers.RunningCommand = command;
-        if (command.Handler is not null)
+        if (command.Handler is not null && IsStoppedForMemory)
+            context.Reply.Error(Errors.AfterOutOfMemory);
+        else if (command.Handler is not null)
             runner.RunMeasured(command, args, client, admittedBytes);
         else if (command.FullName == "time" && context.Version >= GroupVersion.ScriptMicroseconds)
             RunTime(command, args, client);

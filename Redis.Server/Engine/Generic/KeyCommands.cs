@@ -30,9 +30,12 @@ internal static class KeyCommands
         new("renamenx", 3, CommandFlags.Write | CommandFlags.Fast, AclCategories.Keyspace, RenameNx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.Overwrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, PopsIf = null },
-        new("flushall", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushAll),
-        new("flushdb", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushDb),
-        new("dbsize", 1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, DbSize),
+        new("flushall", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushAll)
+        { Traits = CommandTraits.CoversOneGroup },
+        new("flushdb", -1, CommandFlags.Write, AclCategories.Keyspace | AclCategories.Dangerous, FlushDb)
+        { Traits = CommandTraits.CoversOneGroup },
+        new("dbsize", 1, CommandFlags.ReadOnly | CommandFlags.Fast, AclCategories.Keyspace, DbSize)
+        { Traits = CommandTraits.CoversOneGroup },
     ];
 
     public static void Del(CommandContext context, CommandArgs args) => Remove(context, args, isLazy: false);

@@ -10,9 +10,12 @@ internal static class ScanCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new("keys", 2, CommandFlags.ReadOnly, AclCategories.Keyspace | AclCategories.Dangerous, ListKeys),
-        new("scan", -2, CommandFlags.ReadOnly, AclCategories.Keyspace, Scan),
-        new("randomkey", 1, CommandFlags.ReadOnly, AclCategories.Keyspace, RandomKey),
+        new("keys", 2, CommandFlags.ReadOnly, AclCategories.Keyspace | AclCategories.Dangerous, ListKeys)
+        { Traits = CommandTraits.CoversOneGroup },
+        new("scan", -2, CommandFlags.ReadOnly, AclCategories.Keyspace, Scan)
+        { Traits = CommandTraits.CoversOneGroup },
+        new("randomkey", 1, CommandFlags.ReadOnly, AclCategories.Keyspace, RandomKey)
+        { Traits = CommandTraits.CoversOneGroup },
     ];
 
     public static void ListKeys(CommandContext context, CommandArgs args)

@@ -18,7 +18,8 @@ namespace Redis.Server.Engine.Memory;
 /// <list type="number">
 /// <item><see cref="MaxMemory"/> works as in Redis: it is checked once before each request, which may then exceed it.
 /// While the eviction policy has keys to evict, it refuses nothing, and the leader proposes their deletion.</item>
-/// <item><see cref="HardLimit"/> is checked before each command or transaction, and bounds what they store.</item>
+/// <item><see cref="HardLimit"/> is checked before each command or transaction, and bounds what they store. A
+/// request that would otherwise end half done may pass it, up to <see cref="MemoryRules.OverdraftLimit"/>.</item>
 /// <item><see cref="UsableHeap"/> bounds data and buffers together.</item>
 /// </list>
 /// <para>
@@ -107,6 +108,20 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
+    /// The memory that every member can spare now for a script that has written; 0 or less if there is none. Call it
+    /// only between commands.
+    /// </summary>
+    public long MeasureWritingScriptMemory()
+    {
+        UpdateUsedBytes();
+        return Rules.WritingScriptMemory(Members.Smallest, UsedBytes, context.Request.ScriptLimits.Memory);
+    }
+
+    /// <summary>Lets the rest of the request pass the hard limit, if it began below maxmemory.</summary>
+    public void AllowOverdraft() => context.Request.MayOverdraw = context.Version >= GroupVersion.WholeTransactions
+        && context.Step.IsApplying && context.Request is { ScriptLimits.IsOutOfMemory: false, IsFromSource: false };
+
+    /// <summary>
     /// The longest buffer that every node can afford now: for a script's call or its reply, or for a reply that is
     /// stored for RAFT.ONCE. Call it only between commands, because it may move values in memory.
     /// </summary>
@@ -173,7 +188,7 @@ internal sealed class MemoryBudget(CommandContext context)
             <= MemoryRules.ReplyReserve(HardLimit);
 
     /// <summary>
-    /// Checks that all arguments of a transaction fit before its first command runs, so that it does not fail halfway.
+    /// Checks beforehand that a transaction's arguments and evident results fit, so that it does not fail halfway.
     /// </summary>
     /// <param name="payload">The transaction.</param>
     /// <param name="commands">Parses it.</param>
@@ -186,7 +201,17 @@ internal sealed class MemoryBudget(CommandContext context)
 
         UpdateUsedBytes();
         (long heapLeft, long dataLeft) = MeasureAllowances(addsData: true);
-        return _transactions.TryAdmit(payload, commands, heapLeft, dataLeft, out admittedBytes);
+        if (!_transactions.TryAdmit(payload, commands, heapLeft, dataLeft, out admittedBytes))
+            return false;
+
+        AllowOverdraft();
+        if (!context.Request.MayOverdraw || !commands.Any(payload, TransactionResults.BuildsResult))
+            return true;
+
+        TransactionResults results = new(context);
+        commands.ForEach(payload, results.Add);
+        context.Request.BytesDeletedLater = results.BytesDeletedLater;
+        return results.LeastPeakBytes <= Math.Max(MeasureAllowances(addsData: true).Data, 0) + admittedBytes;
     }
 
     /// <summary>
@@ -216,7 +241,7 @@ internal sealed class MemoryBudget(CommandContext context)
         bool isAtHardLimit = dataLeft < 0;
         if (requestBytes > heapLeft || isAtHardLimit)
         {
-            context.Reply.Error(Errors.OverHardLimit(context.Version));
+            Refuse();
             return;
         }
 
@@ -234,7 +259,7 @@ internal sealed class MemoryBudget(CommandContext context)
         catch (BudgetExceededException)
         {
             context.Reply.Truncate(replyAt);
-            context.Reply.Error(Errors.OverHardLimit(context.Version));
+            Refuse();
         }
         finally
         {
@@ -340,6 +365,12 @@ internal sealed class MemoryBudget(CommandContext context)
     public void UpdateUsedBytes() =>
         _databases.UpdateUsedMemory(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
+    private void Refuse()
+    {
+        context.Request.HasLackedMemory = true;
+        context.Reply.Error(Errors.OverHardLimit(context.Version));
+    }
+
     private void Deduct(long bytes, long dataBytes)
     {
         if (bytes > _heapLeft || dataBytes > _dataLeft)
@@ -368,6 +399,15 @@ internal sealed class MemoryBudget(CommandContext context)
         // one would end the replication.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
         (long heap, long data) = Rules.Space(GroupHeap, UsedBytes, limit, context.State.Once.CapturedBytes);
+        if (context.Request.MayOverdraw)
+        {
+            // A member that is smaller than the limits assume has nothing to lend.
+            long overdraft = Members.IsTooSmall(Members.Smallest) ? 0 : LimitsOf(GroupHeap).OverdraftLimit - limit;
+
+            // Like a command's temporary memory, a result that replaces other keys must only fit into the heap.
+            heap = Math.Max(heap, data + overdraft);
+            data = Math.Min(heap, data + overdraft + context.Request.BytesDeletedLater);
+        }
 
         // Any write may add BytesPerWrite beyond its arguments, as when a listpack becomes a table.
         if (addsData)
@@ -383,12 +423,12 @@ internal sealed class MemoryBudget(CommandContext context)
         if (_limits is { } cached && cached.Rules == rules && cached.Heap == heap)
             return cached;
 
-        HeapLimits limits = new(rules, heap, rules.MaxMemory(heap), rules.HardLimit(heap));
+        HeapLimits limits = new(rules, heap, rules.MaxMemory(heap), rules.HardLimit(heap), rules.OverdraftLimit(heap));
         _limits = limits;
         return limits;
     }
 
-    private sealed record HeapLimits(MemoryRules Rules, long Heap, long MaxMemory, long HardLimit);
+    private sealed record HeapLimits(MemoryRules Rules, long Heap, long MaxMemory, long HardLimit, long OverdraftLimit);
 
     [SuppressMessage("Design", "CA1064", Justification = "It never leaves Run.")]
     private sealed class BudgetExceededException : Exception;

@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Values;
 
@@ -80,6 +81,13 @@ internal class MemoryRules
     private static readonly Share Script = new(1, 3);
     private static readonly Share LeastScript = new(1, 8);
 
+    // A script that has written gets two thirds of the free heap, and its garbage a quarter of that on top.
+    private static readonly Share WritingScript = new(2, 3);
+
+    // Data may take 1.3 times its counted size. A count of 3/4 of the heap beside PermanentBytes still fits there,
+    // because 1.3 * 3/4 = 0.975.
+    private static readonly Share MostStored = new(3, 4);
+
     private static readonly MemoryRules OfVersion6 = new(), OfVersion7 = new Version7(), OfVersion8 = new Version8();
 
     /// <summary>The charge for an element of a list or a HyperLogLog, beside its bytes.</summary>
@@ -123,6 +131,24 @@ internal class MemoryRules
     /// The heap that remains after the garbage collector's reserve and the assumed real size of the data.
     /// </summary>
     public virtual long FreeHeap(long heap, long used) => UsableBriefly.Of(heap) - PermanentBytes - RealSize.Of(used);
+
+    /// <summary>
+    /// The most data that a transaction, or a script that has written, may leave. In a small heap, the hard limit is
+    /// far below what fits. Half of that gap is lent, and snapshots and queues keep the other half.
+    /// </summary>
+    public long OverdraftLimit(long heap) =>
+        HardLimit(heap) + (Math.Max(MostStored.Of(heap - PermanentBytes) - HardLimit(heap), 0) / 2);
+
+    /// <summary>
+    /// The most memory for a script that has written. A limit that the operator has chosen holds. The default one gives
+    /// way up to a smaller share, because a large heap is often the memory of a machine that others use too.
+    /// </summary>
+    public long WritingScriptMemory(long heap, long used, long configured)
+    {
+        long free = FreeHeap(heap, used);
+        long limit = configured == ScriptLimits.DefaultMemory ? Math.Max(configured, Script.Of(free)) : configured;
+        return Math.Min(limit, WritingScript.Of(free));
+    }
 
     /// <summary>What a command may allocate, and how much of that may remain as data.</summary>
     /// <param name="heap">The group's heap.</param>
@@ -208,9 +234,6 @@ internal class MemoryRules
         private static readonly Share LargerData = new(3, 4);
         private static readonly Share MostData = new(11, 16);
 
-        // Data may take 1.3 times its counted size. A count of 3/4 of the heap beside PermanentBytes still fits there,
-        // because 1.3 * 3/4 = 0.975.
-        private static readonly Share MostStored = new(3, 4);
         private static readonly Share MoreUsableBriefly = new(31, 32);
 
         public override long MaxMemory(long heap) => Math.Max(OfVersion7.MaxMemory(heap),

@@ -42,7 +42,7 @@ internal static class ScriptCommands
             new("debug", 3, CommandFlags.NoScript, AclCategories.Scripting, Debug),
             new("exists", -3, CommandFlags.NoScript, AclCategories.Scripting, Exists),
             new("flush", -2, CommandFlags.NoScript | CommandFlags.Logged, AclCategories.Scripting, Flush)
-            { Traits = CommandTraits.FlushesScripts },
+            { Traits = CommandTraits.FlushesScripts | CommandTraits.CoversOneGroup },
             new("help", 2, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Scripting,
                 static (context, _) => HelpReply.Write(context, "SCRIPT")),
             new("kill", 2, CommandFlags.NoScript | CommandFlags.AllowBusy, AclCategories.Scripting, Kill),
@@ -102,6 +102,8 @@ internal static class ScriptCommands
 
         if (isOverMaxmemory && !isDeclaredRead)
         {
+            context.Request.HasLackedMemory = true;
+
             // Redis has two errors for this case. Normally it rejects the command up front, with the general OOM error.
             // Inside MULTI/EXEC it gives the error that is specific to scripts.
             context.Reply.Error(context.Request.IsInTransaction

@@ -414,6 +414,8 @@ internal sealed class ScriptEngine : IDisposable
         _monitor.End();
         _context.Select(database); // SELECT in a script does not affect the caller
         _context.Request.IsInTransaction = wasInTransaction;
+        _context.Request.HasLackedMemory |= (outcome == LuaOutcome.Stopped && IsOutOfMemory)
+            || (outcome == LuaOutcome.Failed && _machine.HasRefusedResult);
         switch (outcome)
         {
             case LuaOutcome.Returned:
@@ -423,9 +425,9 @@ internal sealed class ScriptEngine : IDisposable
                 WriteError(ScriptErrors.TextOf(lua), name, ScriptErrors.IsCounted(lua));
                 break;
             case LuaOutcome.Stopped when IsOutOfMemory:
+                long bytes = _machine.MemoryLimit;
                 WriteError(
-                    $"ERR Script stopped: not enough memory, it may use {limits.Memory} bytes (script-max-memory).",
-                    name);
+                    $"ERR Script stopped: not enough memory, it may use {bytes} bytes (script-max-memory).", name);
                 break;
             case LuaOutcome.Stopped when _monitor.LastVerdict != ScriptVerdict.Continue:
                 WriteError("ERR Script killed by user with SCRIPT KILL...", name);

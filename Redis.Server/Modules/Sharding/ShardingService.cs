@@ -12,6 +12,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     private readonly Redirections _redirections;
     private readonly RelayedReplies _replies;
     private readonly SlotQueryBarrier _slotQueries;
+    private bool _wasRelaying;
 
     public ShardingService(ModuleContext node)
     {
@@ -26,11 +27,10 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             node.Engine.Databases[0], Clocks,
             node.Options, node.Loggers.CreateLogger<ShardingService>());
         _relay = new GroupRelay(node.NodeClient.Dial, node.Group.Self.ForPeers, node.Options, State,
-            node.ApplyLoop,
-            node.Meter.Forwarding, logger);
+            new RelayPayloads(node.Engine), node.ApplyLoop, node.Meter.Forwarding, logger);
         Finder = new GroupFinder(node.NodeClient, node.Options.Raft, State, Proposals);
         Metadata = new MetadataService(node, Proposals, Finder, logger);
-        _redirections = new Redirections(_relay, State, node.Engine.Table, node.Options.Raft, node.ApplyLoop,
+        _redirections = new Redirections(_relay, State, node.Engine.Table, node.Options, node.ApplyLoop,
             () => node.Group.Members.Leader?.Address);
         _slotQueries = new SlotQueryBarrier(node.ReadBarrier);
         _replies = new RelayedReplies(node.Engine, node.ApplyLoop.Observers.Invalidations);
@@ -64,6 +64,11 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         _relay.Tick();
         Metadata.Tick();
         SingleGroup.WarnIfIneffective();
+        bool isRelaying = _relay.IsEnabled && State.HasOthers;
+        if (isRelaying && !_wasRelaying)
+            _node.ApplyLoop.Post(DisconnectBroadcastTrackers);
+
+        _wasRelaying = isRelaying;
     }
 
     public LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>
@@ -80,6 +85,13 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
         return client.Requests.Routing.Route ??= new ClientRoute(_node.Commands, State, _relay, client);
     }
+
+    public bool SpansGroups(RequestQueue queue) => KeylessRequests.SpansGroups(queue, State.Table);
+
+    public byte[]? RefusalOf(ClientConnection client, Command command, CommandArgs args, bool hasToken) =>
+        State.Table is { } table
+            ? KeylessRequests.RefusalOf(client, command, args, hasToken, table, _relay.IsEnabled)
+            : null;
 
     public Task WaitForCapacityAsync() => _relay.WaitForCapacityAsync();
 
@@ -108,5 +120,22 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     {
         Metadata.Dispose();
         _relay.Dispose();
+    }
+
+    /// <summary>
+    /// BCAST would miss the writes of other groups, so the caches of its clients would stay stale. A client drops its
+    /// cache when the connection for invalidations ends, and is refused BCAST from then on.
+    /// </summary>
+    private void DisconnectBroadcastTrackers()
+    {
+        foreach (ClientConnection client in _node.Clients.All.ToArray())
+        {
+            if (client.Requests.Tracking is not { } tracker || !tracker.Has(TrackingModes.Broadcast))
+                continue;
+
+            _node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracker); // also at another node's client
+            _node.Clients.Find(tracker.Redirect)?.Kill();
+            client.Kill();
+        }
     }
 }

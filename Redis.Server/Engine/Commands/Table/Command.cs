@@ -240,7 +240,7 @@ internal class Command
         && Handler is not null
         && (Flags & (CommandFlags.Blocking | CommandFlags.Admin)) == 0
         && (Traits & (CommandTraits.Watches | CommandTraits.NeedsCallerRights | CommandTraits.FlushesScripts)) == 0
-        && !IsForAllGroups
+        && !IsForAllGroups && !Has(CommandTraits.CoversOneGroup)
         && this != OnceCommand.Row;
 
     /// <summary>Whether the command goes through the Raft log.</summary>

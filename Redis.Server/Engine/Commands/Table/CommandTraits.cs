@@ -29,6 +29,9 @@ internal enum CommandTraits
     /// <summary>The command empties the script cache, which decides whether an EVAL needs a log entry.</summary>
     FlushesScripts = 1 << 5,
 
+    /// <summary>The command is about all keys or scripts, but reaches only those of one shard group.</summary>
+    CoversOneGroup = 1 << 6,
+
     /// <summary>The command changes part of a string and preserves its TTL.</summary>
     ModifiesStringInPlace = 1 << 7,
 

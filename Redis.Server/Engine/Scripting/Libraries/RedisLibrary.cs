@@ -63,7 +63,6 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (_dispatcher.RefusalOf(command, args, Run) is { } refusal)
             return Reject(lua, command, refusal, mode);
 
-        RecordIfWrite(command!);
         lua.Top = 0;
         ExecuteAndCharge(command!, args);
         return PushReply(lua, command!, mode);
@@ -71,12 +70,22 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
     private void ExecuteAndCharge(Command command, in CommandArgs args)
     {
+        RecordIfWrite(command);
         _cost?.Begin(command, args);
         _buffers.Reply.Version = Version;
         _dispatcher.Execute(command, args, _buffers.Reply);
         long work = _cost?.End(command, args) ?? 0;
         _buffers.ClearRequest();
+        if (command.IsWrite && context.Version >= GroupVersion.WholeTransactions)
+            LendMemory();
         machine.Spend(work);
+    }
+
+    /// <summary>Stopping a script that has written leaves it half done, so it gets all spare memory.</summary>
+    private void LendMemory()
+    {
+        context.Budget.AllowOverdraft();
+        machine.RaiseMemoryLimit(context.Budget.MeasureWritingScriptMemory());
     }
 
     /// <summary>Reports a command that the script may not call.</summary>
@@ -97,6 +106,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         {
             machine.Charge(lua, CallCost + _buffers.MaxLength / ReplyBytesPerInstruction);
             reply.Clear();
+            context.Request.HasLackedMemory = true;
             return Fail(lua, $"the reply to '{command.Name}' is longer than the {_buffers.MaxLength} bytes that the script may hold", mode);
         }
 

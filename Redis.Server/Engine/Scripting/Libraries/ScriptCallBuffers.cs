@@ -95,6 +95,7 @@ internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext conte
         if (!IsTooLong(_request))
             return null;
         _request.Clear();
+        context.Request.HasLackedMemory = true;
         return $"the arguments are longer than the {MaxLength} bytes that the script may hold";
     }
 

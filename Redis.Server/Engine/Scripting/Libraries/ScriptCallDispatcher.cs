@@ -41,10 +41,16 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
             return "ERR Write commands are not allowed from read-only scripts.";
         if (context.State.Forbids(command)) // the data are read-only, as under REPLICAOF
             return Encoding.ASCII.GetString(Errors.ReadOnly);
+        if (context.Request.ScriptLimits.LacksReplicas && command.ChangesKeys)
+            return Encoding.ASCII.GetString(Errors.NoReplicas);
 
         // As in Redis, a script that has begun to write may go on, so that it is not left half done.
         if (run.IsOverMaxMemory && command.DeniesOom(context.Version) && !run.HasWritten)
+        {
+            context.Request.HasLackedMemory = true;
             return "OOM command not allowed when used memory > 'maxmemory'.";
+        }
+
         return null;
     }
 

@@ -82,6 +82,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private const int ThrowCost = 1000;
 
     private const int AlwaysAvailableBytes = 256 << 10;
+    private const int MaxRaisedResultLength = 512 << 20;
 
     // A hook that raises an error without a managed frame. Lua passes a hook a lua_Debug, which luaL_error takes for
     // its format string. That is safe: it begins with the int LUA_HOOKCOUNT, which reads as a short string without '%'.
@@ -152,6 +153,12 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// decision by the leader.
     /// </summary>
     public bool IsOutOfMemory => _meter is { IsOutOfMemory: true };
+
+    /// <summary>Whether the script has asked for a result that does not fit, as on every replica.</summary>
+    public bool HasRefusedResult { get; private set; }
+
+    /// <summary>The bytes that the running or last script may hold.</summary>
+    public long MemoryLimit => _meter?.MemoryLimit ?? _memoryLimit;
 
     /// <summary>Set while a script compiles a chunk with loadstring, whose allocations the meter ignores.</summary>
     public bool IsCompiling
@@ -227,7 +234,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// The maximum size of an argument or result that a managed function may buffer outside the Lua heap. Identical on
     /// every replica.
     /// </summary>
-    public long MaxResultLength => LimitsResultLength ? _memoryLimit : long.MaxValue;
+    public long MaxResultLength =>
+        LimitsResultLength ? Math.Max(_memoryLimit, Math.Min(MemoryLimit, MaxRaisedResultLength)) : long.MaxValue;
 
     /// <summary>Returns the longest result that the managed heap of every replica has space for now.</summary>
     public Func<long>? MeasureBufferLimit { get; set; }
@@ -323,6 +331,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         _workBetweenPauses = _nextPause = Math.Min(MaxWorkBetweenPauses, memory / 2);
         _isStopping = false;
         _nodeFault = null;
+        HasRefusedResult = false;
         _meter?.BeginRun(instructions, memory);
         LuaApi.lua_sethook(_script.Handle, &OnCount, LuaApi.MaskCount, HookInterval);
         int results;
@@ -342,6 +351,9 @@ internal sealed unsafe class LuaMachine : IDisposable
             _ => _isStopping ? LuaOutcome.Stopped : LuaOutcome.Failed,
         };
     }
+
+    /// <summary>Sets the running script's memory limit, but never below the one with which it began.</summary>
+    public void RaiseMemoryLimit(long bytes) => _meter?.MemoryLimit = Math.Max(bytes, _memoryLimit);
 
     /// <summary>Resets the script thread for the next script, however the last one ended.</summary>
     public void Reset()
@@ -458,7 +470,10 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void CheckResult(long length)
     {
         if (length > MaxResultLength || (length > AlwaysAvailableBytes && length > MeasureBufferLimit?.Invoke()))
+        {
+            HasRefusedResult = true;
             throw new LuaErrorException("the result is too large");
+        }
     }
 
     /// <summary>

@@ -104,7 +104,6 @@ internal sealed unsafe class WorkMeter : IDisposable
     private long _heldBytes;
     private long _heldBlocks;
     private long _survivingBlocks;
-    private long _memoryLimit;
 
     // A collection is due when either of these is reached by _heldBytes or by Used.
     private long _collectAtBytes;
@@ -149,7 +148,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool IsOutOfMemory { get; private set; }
 
     /// <summary>Whether all that survived the last collection exceeds the limit. It differs between nodes.</summary>
-    public bool IsLocalHeapOverLimit => _heapAfterCollection - _heapAtStart > _memoryLimit;
+    public bool IsLocalHeapOverLimit => _heapAfterCollection - _heapAtStart > MemoryLimit;
 
     /// <summary>While set, new blocks do not count, because their number depends on earlier scripts.</summary>
     public bool IsCompiling { get; set; }
@@ -161,8 +160,11 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// </summary>
     public (long Modulo, long Power) Operators { get; set; }
 
-    // The limit for _heldBytes while it includes garbage. After a collection, _memoryLimit applies.
-    private long Ceiling => _memoryLimit + _memoryLimit / 4;
+    /// <summary>The bytes that the running script may hold, without garbage.</summary>
+    public long MemoryLimit { get; set; }
+
+    // The limit for _heldBytes while it includes garbage. After a collection, MemoryLimit applies.
+    private long Ceiling => MemoryLimit + MemoryLimit / 4;
 
     /// <summary>Takes over the collector of a state whose standard libraries are open.</summary>
     public void Attach(LuaThread main, LuaThread script, bool isIsolated)
@@ -190,7 +192,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         _nextCheck = CheckInterval;
         _heldBytes = 0;
         _heldBlocks = 0;
-        _memoryLimit = Math.Min(memory, long.MaxValue / 2);
+        MemoryLimit = Math.Min(memory, long.MaxValue / 2);
         _refusedSize = 0;
         _pauseInterval = Math.Min(MaxPauseInterval, memory / LimitBytesPerInstruction);
         _nextPause = _pauseInterval;
@@ -405,7 +407,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         _removedKeys?.AfterCollection();
         Used += CollectionCost + _heldBlocks * SurvivorCost;
         ScheduleCollection();
-        if (_heldBytes + wanted <= _memoryLimit)
+        if (_heldBytes + wanted <= MemoryLimit)
             return true;
         IsOutOfMemory |= !IsStopping; // an earlier reason to stop prevails
         IsStopping = true;
@@ -416,8 +418,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// <summary>Garbage may grow as large as the data, so that collections take a fixed share of the time.</summary>
     private void ScheduleCollection()
     {
-        long least = Math.Clamp(_memoryLimit / 16, 256 << 10, 4 << 20);
-        long garbage = Math.Max(least, Math.Min(_heldBytes, _memoryLimit / 4));
+        long least = Math.Clamp(MemoryLimit / 16, 256 << 10, 4 << 20);
+        long garbage = Math.Max(least, Math.Min(_heldBytes, MemoryLimit / 4));
         _collectAtBytes = _heldBytes + garbage;
 
         // _heldBytes leaves out short strings, so work alone must also lead to a collection.

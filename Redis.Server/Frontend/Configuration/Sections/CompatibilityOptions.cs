@@ -141,8 +141,6 @@ internal sealed class CompatibilityOptions
 
     private void AddReplication()
     {
-        Number("min-replicas-max-lag", 10, 0, int.MaxValue, Mutable, "min-slaves-max-lag");
-        Number("min-replicas-to-write", 0, 0, int.MaxValue, Mutable, "min-slaves-to-write");
         Number("repl-backlog-ttl", 3600, 0, long.MaxValue, Mutable);
         YesNo("repl-disable-tcp-nodelay", false, Mutable);
         Choice("repl-diskless-load", "disabled", ["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"],

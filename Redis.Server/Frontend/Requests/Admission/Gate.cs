@@ -72,7 +72,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// RefusalOf skip their rules for data commands, so each such rule needs its condition here.
     /// </summary>
     private bool MayRefuseDataCommands => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
-        || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null;
+        || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null
+        || node.Capacity.Replicas.IsMissed;
 
     // The BUSY reply while a long script runs; otherwise null.
     private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
@@ -191,7 +192,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
         byte[]? error = RefusalOf(command, args, hasToken) ?? LoginGuard.RefusalOf(command, args)
-            ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
+            ?? node.Hooks.CheckRequest?.Invoke(client, command, args)
+            ?? node.Hooks.Router?.RefusalOf(client, command, args, hasToken);
         if (error is not null)
         {
             Refuse(command, error);
@@ -324,6 +326,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (!hasIdempotencyToken && WouldGetReadOnly(command))
             return ReadOnly;
 
+        if (!hasIdempotencyToken && LacksReplicas(command))
+            return ReplicaMinimum.Error;
+
         if (client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true })
         {
             return Encoding.ASCII.GetBytes(
@@ -355,6 +360,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// </summary>
     private bool MayReplyReadOnly =>
         client.Transaction.IsOpen ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
+
+    // A transaction is judged at EXEC, when its shard group is known.
+    private bool LacksReplicas(Command command) => node.Capacity.Replicas.IsMissed && ChangesKeys(command)
+        && !pipeline.IsRoutedToOtherGroup && (!client.Transaction.IsOpen || TransactionControl.IsExec(command));
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);

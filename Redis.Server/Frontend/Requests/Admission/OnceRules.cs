@@ -125,10 +125,11 @@ internal static class OnceRules
     /// node's heap is full, or the data exceeds maxmemory in a group too old to check that when it applies an entry.
     /// The request is not refused at once, because it may be a retry. When the entry is applied, a retry gets its
     /// stored reply, and a new request gets the OOM error. The mark is a flag in the header of ScriptLimits, even if
-    /// the command is not a script.
+    /// the command is not a script. Too few replicas (min-replicas-to-write) are marked in the same way.
     /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
         ReadOnlyMemory<byte> payload) =>
-        command.Has(CommandFlags.DenyOom) && capacity.RefusesBeforeLog
+        (command.Has(CommandFlags.DenyOom) && capacity.RefusesBeforeLog)
+        || (command.ChangesKeys && capacity.Replicas.IsMissed)
             ? LimitsPayload.Wrap(capacity.ScriptLimits, payload) : payload;
 }

@@ -146,7 +146,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         }
         else if (command is ScriptCommand script)
         {
-            StageScript(script, args, LimitsPayload.Wrap(node.Capacity.ScriptLimits, frame));
+            StageScript(script, args, LimitsPayload.Wrap(pipeline.ScriptLimits, frame));
         }
         else if (command.MayWait(args))
         {

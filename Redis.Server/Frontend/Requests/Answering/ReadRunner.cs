@@ -212,7 +212,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         // The policy says what the client gets if the node cannot commit. The FCALL now counts as a script that writes,
         // unless it has no Command, as when another node has relayed it.
-        read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
+        read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Pop);
 
         // The function may run a pop such as LPOP. Other nodes may then keep the reply, in case this node gets a
         // snapshot instead of the entry. HeaderOfPop tells them the client's RESP version for that reply.

@@ -146,10 +146,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     /// Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>). With a token, the reply is
     /// also stored for a retry.
     /// </summary>
-    public bool ReplyHoldsRemovedData => MayPop && !HasToken;
-
-    // The two highest policies are Script and Pop. A script may contain a pop.
-    private bool MayPop => Policy >= OutagePolicy.Script;
+    public bool ReplyHoldsRemovedData => Policy == OutagePolicy.Pop && !HasToken;
 
     /// <summary>
     /// What the client gets if the request fails in an outage. It is Wait until GiveUp decides otherwise, and the

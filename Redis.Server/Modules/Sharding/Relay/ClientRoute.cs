@@ -59,7 +59,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             return true;
         }
 
-        int? slot = SlotOf(command, args, isExec);
+        int? keySlot = SlotOf(command, args, isExec);
+        int? slot = keySlot ?? SlotOfToken(command, args, isExec);
         ShardGroup group = GroupOf(slot, table);
 
         // A slot has no stable owner while it migrates, or if it is unassigned.
@@ -88,6 +89,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         Link = link;
         _table = table;
         client.IsAsking |= needsAsking;
+        if (link is not null && keySlot is not null)
+            client.Requests.Routing.HasRelayedKeys = true;
+
         return true;
     }
 
@@ -138,6 +142,16 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (isExec && SlotOfQueued() is { } queued)
             return queued;
         return _commands.FirstSlot(command, args);
+    }
+
+    private int? SlotOfToken(Command command, CommandArgs args, bool isExec)
+    {
+        if (client.IsAsking || !OnceRules.HasToken(client, command, args))
+            return null;
+
+        Command? inner = isExec ? command : Gate.Unwrap(client, command, ref args);
+        bool belongs = inner?.Accepts(args.Count) == true && KeylessRequests.BelongsToTokenSlot(client, inner, args);
+        return belongs ? KeylessRequests.TokenSlot : null;
     }
 
     /// <summary>

@@ -2,21 +2,22 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Checks the requests that a node of another group relays here. Two things are known only here: whether this node has
-/// memory, and whether this group still shares its metadata with the sender's group.
+/// capacity, and whether this group still shares its metadata with the sender's group.
 /// </summary>
-/// <param name="table">The commands.</param>
+/// <param name="context">The engine.</param>
 /// <param name="shards">This group's state.</param>
 /// <param name="address">From the sender's handshake; see <see cref="AddressOf"/>.</param>
-/// <param name="isOutOfMemory">Returns whether this node is out of memory.</param>
+/// <param name="lacksHeap">Returns whether this node is out of memory.</param>
+/// <param name="replicas">Enforces min-replicas-to-write.</param>
 internal sealed class CrossGroupRequests(
-    CommandTable table, ShardState shards, string address, Func<bool> isOutOfMemory)
+    CommandContext context, ShardState shards, string address, Func<bool> lacksHeap, ReplicaMinimum replicas)
 {
     /// <summary>The reply to a change of metadata whose sender's group was removed while the change ran.</summary>
     public const string RemovedError = "ERR done only in the coordinator's shard group, which has removed this one";
 
     private const char Separator = '@';
 
-    private readonly PayloadCommands _commands = new(table);
+    private readonly PayloadCommands _commands = new(context.Table);
     private readonly string? _group = address.Split(Separator) is [var group, _] ? group : null;
 
     /// <summary>
@@ -33,39 +34,44 @@ internal sealed class CrossGroupRequests(
         _commands.Any(payload, static command => command.IsForAllGroups);
 
     /// <summary>
-    /// Returns false if the request needs memory and this node is out of memory. Otherwise sets the payload's
-    /// out-of-memory flag, which scripts and requests with a token obey, to this node's state. The flag travels in the
-    /// log entry, so that all nodes decide alike when they apply it, whatever their own memory use.
+    /// Returns the error if this group lacks the memory or the replicas for the request. Otherwise sets the payload's
+    /// flags, which scripts and requests with a token obey, to this node's state. The flags travel in the log entry, so
+    /// that all nodes decide alike when they apply it.
     /// </summary>
-    public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
+    public byte[]? Admit(ref ReadOnlyMemory<byte> payload)
     {
-        bool isNodeOutOfMemory = isOutOfMemory();
-        bool hasDeniedCommand = isNodeOutOfMemory
+        bool isOutOfMemory = lacksHeap();
+        bool lacksMemory = isOutOfMemory
             && _commands.Any(payload.Span, static command => command.Has(CommandFlags.DenyOom));
+        bool isShortOfReplicas = replicas.IsMissed;
+        bool lacksReplicas = isShortOfReplicas && _commands.Any(payload.Span, static command => command.ChangesKeys);
 
         // A request with an idempotency token (RAFT.ONCE) is admitted anyway. It may be a retry that only fetches its
         // stored reply, and that is known only when the request is applied.
-        if (hasDeniedCommand && !_commands.HasToken(payload.Span))
-            return false;
+        if ((lacksMemory || lacksReplicas) && !_commands.HasToken(payload.Span))
+            return lacksMemory ? Gate.OutOfMemory : ReplicaMinimum.Error;
 
-        // The payload is [ASKING header] [limits header] request, and the flag is in the limits header. Take strips a
+        // The payload is [ASKING header] [limits header] request, and the flags are in the limits header. Take strips a
         // header if it is present, and Wrap puts one in front.
         ReadOnlySpan<byte> rest = payload.Span;
         bool isAsking = AskingPayload.Take(ref rest);
-        ScriptLimits limits = LimitsPayload.Take(ref rest);
-        if (limits.IsOutOfMemory == isNodeOutOfMemory)
-            return true;
+        ScriptLimits sent = LimitsPayload.Take(ref rest);
 
-        // An existing header holds the sender's flag, and is corrected. One is added only if a command obeys the flag.
-        bool hasLimitsHeader = limits != ScriptLimits.Default;
-        bool needsFlag = hasLimitsHeader || hasDeniedCommand
+        // An existing header holds the sender's flags, and is corrected. One is added only if a command obeys a flag.
+        bool needsFlags = sent != ScriptLimits.Default || lacksMemory || lacksReplicas
             || _commands.Any(rest, static command => command is ScriptCommand);
-        if (!needsFlag)
-            return true;
+        bool knowsFlags = context.Version >= GroupVersion.RequestFlags;
+        ScriptLimits limits = sent with
+        {
+            IsOutOfMemory = isOutOfMemory,
+            SpansGroups = knowsFlags,
+            LacksReplicas = knowsFlags && isShortOfReplicas,
+        };
+        if (!needsFlags || limits == sent)
+            return null;
 
-        ReadOnlyMemory<byte> updated =
-            LimitsPayload.Wrap(limits with { IsOutOfMemory = isNodeOutOfMemory }, Envelope.AsMemory(rest, payload));
+        ReadOnlyMemory<byte> updated = LimitsPayload.Wrap(limits, Envelope.AsMemory(rest, payload));
         payload = isAsking ? AskingPayload.Wrap(updated.Span) : updated;
-        return true;
+        return null;
     }
 }

@@ -8,7 +8,8 @@ namespace Redis.Server.Modules.Sharding;
 /// Relays clients' requests to the leaders of other groups, over one connection for each group. Thread-safe.
 /// </summary>
 internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identity, ServerOptions options,
-    ShardState shards, ServerApplyLoop applyLoop, ForwardingCounters counters, ILogger logger) : IDisposable
+    ShardState shards, RelayPayloads payloads, ServerApplyLoop applyLoop, ForwardingCounters counters, ILogger logger)
+    : IDisposable
 {
     // Reading from clients pauses while the bytes waiting to be sent to a group exceed this limit.
     private const int MaxWaitingBytes = 32 * 1024 * 1024;
@@ -77,7 +78,10 @@ internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identi
             {
                 ClientRequest request = queue[number];
                 if (request.State == RequestState.Relayed)
-                    _candidates.Add(RelayCandidate.Create(queue, request));
+                {
+                    byte[]? token = payloads.Prepare(request, queue.ProtocolVersion);
+                    _candidates.Add(RelayCandidate.Create(queue, request) with { Token = token });
+                }
 
                 queue.Publish(request);
             }
@@ -94,6 +98,13 @@ internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identi
             applyLoop.Add(Work.Advance(queue));
 
         applyLoop.Signal();
+    }
+
+    /// <inheritdoc cref="RelayPayloads.Prepare"/>
+    public byte[]? Prepare(RequestQueue queue, ClientRequest request)
+    {
+        lock (_lock)
+            return payloads.Prepare(request, queue.ProtocolVersion);
     }
 
     /// <summary>Backpressure: completes when all links can take more requests.</summary>

@@ -13,8 +13,9 @@ namespace Redis.Server.Modules.Sharding;
 /// any refusal before the request's deadline          resend after a delay, which doubles each time
 /// any refusal after the deadline                     the client gets an error
 /// </code>
+/// A pop with this node's token is also sent again if its outcome is unknown, while its reply is surely stored.
 /// </remarks>
-internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandTable table, RaftSection options,
+internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandTable table, ServerOptions options,
     ServerApplyLoop applyLoop, Func<string?> ownLeader)
 {
     // Up to this many consecutive redirects are followed without a delay. A longer chain means that the groups' slot
@@ -40,15 +41,18 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
 
         if (queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
             return false;
-        if (Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable))
-            return false;
-        if (queue.Head is not { } head)
+        if (Refusal.ParseRelayed(reply) is not { } refusal || queue.Head is not { } head)
             return false;
 
         RoutingState routing = queue.Routing;
 
         // The state of this request's earlier attempts; null at its first refusal.
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
+
+        ReadOnlySpan<byte> token = refusal.Is(Refusal.InDoubt) ? RelayPayloads.TokenOf(head, payload.Span) : default;
+        bool hidesOutcome = earlier?.InDoubtUntil is not null && (refusal.IsAboutNode || refusal.Is(Refusal.Busy));
+        if (!refusal.Has(RefusalTraits.Retryable) && token.IsEmpty && !hidesOutcome)
+            return false;
 
         // A group that is not the coordinator refuses a change of users or functions with NoCoordinator.
         bool isForCoordinator = earlier?.IsForCoordinator ?? (refusal == Refusal.NoCoordinator);
@@ -57,12 +61,22 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
 
         RedirectState state = earlier ?? NewRedirectState(head, routing, isForCoordinator);
         routing.Redirect = state;
+        if (!token.IsEmpty)
+            state.InDoubtUntil ??= EndOfDoubt(head, token);
+
         return TryRetry(queue, head, payload, refusal, state, isFirstRefusal: earlier is null);
     }
+
+    /// <summary>A blocking command may have waited for long, so its reply is no older than the failure.</summary>
+    private long EndOfDoubt(ClientRequest pop, ReadOnlySpan<byte> token) =>
+        (pop.MayBlock ? Platform.TickCount : RelayPayloads.TimeOf(token)) + (options.Data.OnceRetention / 2);
 
     private bool TryRetry(RequestQueue queue, ClientRequest head, ReadOnlyMemory<byte> payload, Refusal refusal,
         RedirectState state, bool isFirstRefusal)
     {
+        if (Platform.TickCount >= state.InDoubtUntil)
+            return GiveUp(queue, head, payload, refusal, state);
+
         // Only a redirect, such as MOVED or ASK, has an address.
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
@@ -76,7 +90,7 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
             return true;
         }
 
-        long deadline = queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.Deadline;
+        long deadline = queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.InDoubtUntil ?? state.Deadline;
         if (Platform.TickCount < deadline)
         {
             // After a delay, only the address of an ASK is used. Otherwise Send chooses the group anew.
@@ -91,17 +105,20 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
     /// <summary>
     /// Ends the retries. Returns false if the client is to get the last refusal. For a change of users or functions,
     /// the clearer NoCoordinator is injected instead, which comes back here through TryFollow and is then passed on.
+    /// Likewise, a pop that may have run gets NoReply, because a refusal would claim that it has not.
     /// </summary>
     private bool GiveUp(
         RequestQueue queue, ClientRequest head, ReadOnlyMemory<byte> payload, Refusal refusal, RedirectState state)
     {
-        bool replacesRefusal = state.IsForCoordinator && refusal != Refusal.NoCoordinator;
-        if (!replacesRefusal)
+        Refusal last = state.IsForCoordinator ? Refusal.NoCoordinator
+            : state.InDoubtUntil is not null ? Refusal.NoReply
+            : refusal;
+        if (refusal.Is(last))
             return false;
 
         // Nothing is resent, but only a request that awaits a reply accepts the injected one.
         AwaitAnotherReply(head, payload, needsAsking: refusal.Is(Refusal.Ask));
-        InjectReply(queue, Refusal.NoCoordinator.Reply);
+        InjectReply(queue, last.Reply);
         return true;
     }
 
@@ -146,11 +163,15 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
             !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
         long deadline = now + (outlastsTimeout ? OutageRules.TimeoutsUntilExpiry * timeout : timeout);
         long deadlineIfGone = DeadlineIfGone(request, routing, now, timeout);
-        return new RedirectState(request.Number, deadline, deadlineIfGone, isForCoordinator);
+        return new RedirectState(request.Number, deadline, deadlineIfGone, isForCoordinator)
+        {
+            BeganRelayed = request.WasRelayed,
+        };
     }
 
     private TimeSpan RetryTimeout(bool isForCoordinator) =>
-        isForCoordinator ? options.ConnectionTimeout + options.ResponseTimeout : options.ForwardingTimeout;
+        isForCoordinator ? options.Raft.ConnectionTimeout + options.Raft.ResponseTimeout
+        : options.Raft.ForwardingTimeout;
 
     /// <summary>The deadline that replaces the usual one once the client seems to have left.</summary>
     private static long DeadlineIfGone(ClientRequest request, RoutingState routing, long now, long timeout)
@@ -174,7 +195,7 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
             return;
 
         if (LinkFor(queue, head, state, address) is { } link)
-            Relay(queue, head, link);
+            Relay(queue, head, link, state);
         else
             InjectReply(queue, Refusal.NoLeader.Reply);
     }
@@ -188,11 +209,13 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
 
         if (group == groups.Own)
             address ??= ownLeader();
+        else if (!state.IsForCoordinator && !state.BeganRelayed)
+            queue.Routing.HasRelayedKeys = true;
 
         return relay.LinkTo(group, address);
     }
 
-    private static void Relay(RequestQueue queue, ClientRequest head, RelayLink link)
+    private void Relay(RequestQueue queue, ClientRequest head, RelayLink link, RedirectState state)
     {
         RelayTraits traits = head.Watches is null ? RelayTraits.None : RelayTraits.EndsWatch;
         WatchSet? watchesToExtend = null;
@@ -201,8 +224,13 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
         else
             traits |= RelayTraits.Writes; // the target runs it through its log, which is correct for a read too
 
-        link.Send(queue, [new RelayCandidate(traits, head.Payload, head.Number, head.MayBlock,
-            WatchesToExtend: watchesToExtend, WatchesOfExec: head.Watches)]);
+        byte[]? token = relay.Prepare(queue, head);
+        RelayCandidate candidate = new(traits, head.Payload, head.Number, head.MayBlock, watchesToExtend, head.Watches)
+        {
+            Token = token,
+            IsInDoubt = state.InDoubtUntil is not null,
+        };
+        link.Send(queue, [candidate]);
         link.Flush();
 
         // If the client has disconnected already, the new target has missed that notice, which ends a blocking command.
@@ -229,7 +257,7 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
             return groups.GroupAt(address) ?? groups.Own;
         if (_commands.FirstSlot(request.Payload.Span) is { } slot)
             return groups.Serving(slot);
-        return groups.Own;
+        return state.BeganRelayed && request.HasToken ? groups.Serving(KeylessRequests.TokenSlot) : groups.Own;
     }
 
     /// <summary>Gives the oldest request an error as if another group had sent it, so TryFollow sees it too.</summary>

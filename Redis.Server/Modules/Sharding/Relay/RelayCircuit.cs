@@ -11,6 +11,12 @@ internal readonly record struct RelayCandidate(
     RelayTraits Traits, ReadOnlyMemory<byte> Bytes, long QueueNumber, bool MayBlock, WatchSet? WatchesToExtend,
     WatchSet? WatchesOfExec)
 {
+    /// <summary>The token that this node has given to a pop (<see cref="RelayPayloads"/>), or null.</summary>
+    public byte[]? Token { get; init; }
+
+    /// <summary>Whether an earlier copy may still arrive, which would run again if the token were released.</summary>
+    public bool IsInDoubt { get; init; }
+
     public static RelayCandidate Create(RequestQueue queue, ClientRequest request)
     {
         RelayTraits traits = request.Kind == RequestKind.Write ? RelayTraits.Writes : RelayTraits.None;
@@ -29,7 +35,8 @@ internal readonly record struct RelayCandidate(
 /// client. <c>SentAt</c> is a tick count, and <c>MayBlock</c> marks a blocking command.
 /// </summary>
 internal readonly record struct RelayedCall(
-    long CircuitNumber, long QueueNumber, long SentAt, bool MayBlock, OutagePolicy Policy);
+    long CircuitNumber, long QueueNumber, long SentAt, bool MayBlock, OutagePolicy Policy, byte[]? Token,
+    bool IsInDoubt);
 
 /// <summary>
 /// One client's requests on one link. A circuit ends with its link and its id is never reused, so a late reply cannot
@@ -97,8 +104,15 @@ internal sealed class RelayCircuit(long id, RequestQueue queue)
         return watched;
     }
 
-    public void AddCall(long queueNumber, bool mayBlock) =>
-        Calls.Enqueue(new RelayedCall(++_sent, queueNumber, Platform.TickCount, mayBlock, Queue[queueNumber].Policy));
+    public void AddCall(in RelayCandidate candidate)
+    {
+        // A pop with a token need not outwait a silent leader, because another node can give its reply. It does outlast
+        // one timeout, after which a live node says whether the pop may have run.
+        OutagePolicy policy =
+            candidate.Token is null ? Queue[candidate.QueueNumber].Policy : OutagePolicy.CloseInsteadOfError;
+        Calls.Enqueue(new RelayedCall(++_sent, candidate.QueueNumber, Platform.TickCount, candidate.MayBlock, policy,
+            candidate.Token, candidate.IsInDoubt));
+    }
 
     /// <summary>
     /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays

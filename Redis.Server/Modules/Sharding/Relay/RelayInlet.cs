@@ -6,8 +6,8 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class RelayInlet(Transport transport, string address, ModuleContext node) : IPeerReceiver
 {
-    private readonly CrossGroupRequests _crossGroup =
-        new(node.Engine.Table, ShardState.Of(node.Engine), address, () => node.Capacity.RefusesBeforeLog);
+    private readonly CrossGroupRequests _crossGroup = new(node.Engine, ShardState.Of(node.Engine), address,
+        () => node.Capacity.RefusesBeforeLog, node.Capacity.Replicas);
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, RelayedClient> _clients = [];
 
@@ -145,11 +145,10 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
         RequestKind kind = (request.Traits & RelayTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
 
-        // This checks the memory, and sets the payload's out-of-memory flag to this node's state.
-        if (!_crossGroup.TryAdmit(ref payload))
+        if (_crossGroup.Admit(ref payload) is { } error)
         {
             kind = RequestKind.Reply;
-            payload = Gate.OutOfMemory;
+            payload = error;
         }
 
         ClientRequest staged = queue.Stage(kind, command: null, payload);

@@ -10,6 +10,8 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class RelayLink : IPeerReceiver
 {
+    private const int MaxUnreleasedTokens = 128;
+
     // A random start keeps a restarted process from reusing circuit ids that a leader still has.
     private static long _lastCircuit = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
@@ -25,6 +27,10 @@ internal sealed class RelayLink : IPeerReceiver
     private readonly Dictionary<RequestQueue, RelayCircuit> _byClient = [];
     private readonly Dictionary<long, RelayCircuit> _byId = [];
     private bool _isBroken;
+
+    // The tokens of answered pops, whose stored replies the other group can free, and the user who releases them.
+    private readonly List<byte[]> _unreleased = [];
+    private string _releasingUser = "";
 
     // Both times are tick counts.
     private long? _graceEndsAt; // null until the link is retired
@@ -130,6 +136,7 @@ internal sealed class RelayLink : IPeerReceiver
     /// <summary>Fails requests older than <paramref name="timeout"/>. Returns false once the link is closed.</summary>
     public bool Tick(TimeSpan timeout)
     {
+        ReleaseTokens();
         long now = Platform.TickCount;
         bool shouldClose, hasStoppedReplying;
         RelayCircuit[] timedOut;
@@ -211,7 +218,7 @@ internal sealed class RelayLink : IPeerReceiver
         if (candidate.WatchesToExtend is { } watching)
             traits |= circuit.Watch(watching);
 
-        circuit.AddCall(candidate.QueueNumber, candidate.MayBlock);
+        circuit.AddCall(candidate);
         _sending.Add(new RelayedRequest(traits, candidate.Bytes));
     }
 
@@ -232,11 +239,12 @@ internal sealed class RelayLink : IPeerReceiver
         // A refusal is an error such as MOVED or LOADING. It may make the owner use another node for later requests.
         Refusal? refusal = Refusal.Parse(reply.Span);
         _owner.OnReply(this, refusal);
+        bool isReleaseDue;
         lock (_lock)
         {
             _lastReplyAt = Platform.TickCount;
             if (!_byId.TryGetValue(id, out RelayCircuit? circuit))
-                return; // the circuit has timed out
+                return; // the circuit has timed out, or has only released tokens
 
             // A reply out of order is a bug at the other end, and must not reach a client.
             if (!circuit.Calls.TryPeek(out RelayedCall call) || call.CircuitNumber != number)
@@ -253,9 +261,38 @@ internal sealed class RelayLink : IPeerReceiver
             // WholeNode marks a refusal that may apply to later requests too, whatever their keys.
             circuit.IsRefused |= refusal?.Has(RefusalTraits.WholeNode) == true;
             ForgetIfDone(circuit);
+
+            // After a refusal, the token may be sent again.
+            if (call is { Token: { } token, IsInDoubt: false } && refusal is null)
+            {
+                _unreleased.Add(token);
+                _releasingUser = circuit.Queue.Client.UserName;
+            }
+
+            isReleaseDue = _unreleased.Count >= MaxUnreleasedTokens;
         }
 
         _applyLoop.Signal();
+        if (isReleaseDue)
+            ReleaseTokens();
+    }
+
+    /// <summary>Sends RAFT.RELEASE in a circuit of its own. If that fails, the replies expire later.</summary>
+    private void ReleaseTokens()
+    {
+        lock (_lock)
+        {
+            if (_unreleased.Count == 0 || _isBroken)
+                return;
+
+            byte[] frame = FrameRewriting.Build([ReleaseCommand.Row.TopLevelName, .. _unreleased], default, 0);
+            _unreleased.Clear();
+            long id = Interlocked.Increment(ref _lastCircuit);
+            RelayCodec.WriteRequests(_output, id, protocolVersion: 2, _releasingUser, [new(RelayTraits.Writes, frame)]);
+            RelayCodec.WriteNote(_output, id, RelayNote.End);
+        }
+
+        _output.Flush();
     }
 
     /// <summary>
@@ -318,16 +355,18 @@ internal sealed class RelayLink : IPeerReceiver
             // TryAbandon succeeds if nothing was sent yet, and prevents later sends. There are three cases:
             // - Nothing was sent: the requests fail with NotRelayed, and can safely be retried.
             // - Sending began, but the peer refused the handshake: none has run, and they fail with NoReply.
-            // - Otherwise they may have run: they fail with NoReply, and clients other than subscribers are dropped.
+            // - Otherwise they may have run: they fail with NoReply. Their client is dropped, unless it has subscribed,
+            //   or waits for a pop that will be sent again with its token.
             bool hasSent = !_transport.TryAbandon();
             bool mayHaveRun = !_transport.WasRefused && hasSent;
             Refusal refusal = hasSent ? Refusal.NoReply : Refusal.NotRelayed;
             foreach (RelayCircuit circuit in _byId.Values)
             {
-                if (mayHaveRun && circuit.Calls.Count > 0)
+                bool hasToken = circuit.Calls.Any(static call => call.Token is not null);
+                if (mayHaveRun && circuit.Calls.Count > 0 && !hasToken)
                     _applyLoop.Add(Work.Run(circuit.DisconnectUnlessSubscribed));
 
-                FailAll(circuit, refusal);
+                FailAll(circuit, hasToken && !mayHaveRun ? Refusal.NotRelayed : refusal);
             }
 
             _byId.Clear();

@@ -12,6 +12,9 @@ internal sealed class RoutingState
     /// <summary>The tick count at which the latest batch was relayed.</summary>
     public long RelayedAt { get; set; }
 
+    /// <summary>Whether a request with keys has gone to another group, which a cluster client would avoid.</summary>
+    public bool HasRelayedKeys { get; set; }
+
     /// <summary>The latest request that was redirected. Written on the apply thread.</summary>
     public RedirectState? Redirect { get; set; }
 
@@ -34,6 +37,14 @@ internal sealed class RoutingState
 /// </param>
 internal sealed record RedirectState(long Number, long Deadline, long DeadlineIfGone, bool IsForCoordinator)
 {
+    /// <summary>Whether its first attempt already went to another group.</summary>
+    public bool BeganRelayed { get; init; }
+
+    /// <summary>
+    /// For a pop that may have run: the tick count until which it is sent again with its token. Otherwise null.
+    /// </summary>
+    public long? InDoubtUntil { get; set; }
+
     /// <summary>The number of consecutive redirects.</summary>
     public int Hops { get; set; }
 

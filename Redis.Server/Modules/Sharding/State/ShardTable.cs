@@ -37,10 +37,15 @@ internal sealed class ShardTable : ITopology
         _owners = owners;
         _ownNumber = groups.FindIndex(group => group.Id == ownId) + 1;
         Own = _ownNumber > 0 ? groups[_ownNumber - 1] : new ShardGroup(ownId, [], []);
+        HasSlotsElsewhere = groups.Exists(group => group.Id != ownId && group.Ranges.Count > 0)
+            || Own.Ranges.Any(range => range.Role != SlotRole.Stable);
     }
 
     /// <summary>This node's group. It has no slots if the table does not list it.</summary>
     public ShardGroup Own { get; }
+
+    /// <summary>Whether another group has slots, or a part of one.</summary>
+    public bool HasSlotsElsewhere { get; }
 
     /// <summary>All groups, in the order in which they were added.</summary>
     public IReadOnlyList<ShardGroup> Groups => _groups;

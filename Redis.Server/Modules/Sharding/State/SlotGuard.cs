@@ -108,6 +108,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     /// </summary>
     public string? RefusalInScript(Command command, CommandArgs args)
     {
+        if (context.Request.ScriptLimits.SpansGroups && WouldMissKeys(command, args))
+            return KeylessRequests.ErrorFor(command);
         if (_request.FindKeys(command, args) is not { } positions)
             return null;
 
@@ -150,6 +152,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     // The index of keys by slot is built a little with each request.
     private void AdvanceSlotIndex() => context.Keyspace.Slots?.Step();
+
+    private bool WouldMissKeys(Command command, CommandArgs args)
+    {
+        if (!command.Has(CommandTraits.CoversOneGroup) || !Table.HasSlotsElsewhere)
+            return false;
+        return KeylessRequests.SlotOfPattern(command, args) is not { } slot || Table.PlaceOf(slot) != SlotPlace.Here;
+    }
 
     private bool MayScriptAccess(Command command, ReadOnlySpan<byte> key) => Table.PlaceOf(KeySlot.Of(key)) switch
     {

@@ -215,8 +215,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
         if (queue.NeedsCallerRights)
             payload = AccessCheck.WithCallerRights(client, node.Group, node.DisabledCommands, payload);
-        if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
-            payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
+        if (queue.HasScript || (queue.HasIdempotencyToken && queue.ChangesKeys))
+            payload = LimitsPayload.Wrap(pipeline.ScriptLimits, payload);
 
         return payload;
     }

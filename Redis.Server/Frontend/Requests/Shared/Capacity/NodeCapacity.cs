@@ -28,8 +28,10 @@ internal sealed class NodeCapacity
     private readonly CommandContext _context;
     private readonly Func<RaftReplica> _replica;
 
-    public NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
+    public NodeCapacity(
+        ServerOptions options, CommandContext context, Func<RaftReplica> replica, ReplicaMinimum replicas)
     {
+        Replicas = replicas;
         _options = options;
         _context = context;
         _replica = replica;
@@ -37,6 +39,8 @@ internal sealed class NodeCapacity
         Snapshot = new SnapshotBackpressure(options.Heap.Bytes / HeapBudget.SnapshotWindowDivisor);
         Admission = new WriteAdmission(this, context, replica);
     }
+
+    public ReplicaMinimum Replicas { get; }
 
     /// <summary>The leader's check of each write before it enters the log.</summary>
     public WriteAdmission Admission { get; }
@@ -86,7 +90,10 @@ internal sealed class NodeCapacity
 
     /// <summary>The limits for a script that starts now.</summary>
     public ScriptLimits ScriptLimits =>
-        new(_options.Data.ScriptMaxInstructions, _options.Data.ScriptMaxMemory, RefusesBeforeLog);
+        new(_options.Data.ScriptMaxInstructions, _options.Data.ScriptMaxMemory, RefusesBeforeLog)
+        {
+            LacksReplicas = Replicas.IsMissed && _context.Version >= GroupVersion.RequestFlags,
+        };
 
     /// <summary>
     /// The bytes that all clients together may queue in MULTI, given <see cref="WriteLimit"/> as the limit. A cache may

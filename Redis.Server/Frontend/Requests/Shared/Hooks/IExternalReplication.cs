@@ -27,7 +27,7 @@ internal sealed record ReplicationOffsets(
 /// </summary>
 internal interface IExternalReplication
 {
-    /// <summary>The external replicas of this node.</summary>
+    /// <summary>The external replicas of this node. Thread-safe.</summary>
     IEnumerable<ReplicaStatus> Replicas { get; }
 
     /// <summary>The offsets of the stream that the external replicas receive; null while there is no stream.</summary>

@@ -28,6 +28,15 @@ internal interface IShardRouter : IReplyRouter
     /// </summary>
     IConnectionRoute? RouteOf(ClientConnection client);
 
+    /// <summary>Whether the client takes several groups for one server. Network thread only.</summary>
+    bool SpansGroups(RequestQueue queue);
+
+    /// <summary>
+    /// The error for a request without keys that this group alone would answer wrongly, or null. The command is the one
+    /// inside RAFT.ONCE. Network thread only.
+    /// </summary>
+    byte[]? RefusalOf(ClientConnection client, Command command, CommandArgs args, bool hasToken);
+
     /// <summary>
     /// Backpressure: completes when the connections to other groups can take more requests. Thread-safe.
     /// </summary>

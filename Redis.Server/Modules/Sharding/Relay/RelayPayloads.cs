@@ -1,0 +1,91 @@
+using System.Buffers.Binary;
+
+namespace Redis.Server.Modules.Sharding;
+
+/// <summary>
+/// Prepares requests for another group. A pop gets a token (RAFT.ONCE) of this node, so that it can be sent again if
+/// its reply is lost with that group's leader. Not thread-safe.
+/// </summary>
+/// <remarks>A token is 12 random bytes for this process, a counter, and the tick count at which it was made.</remarks>
+internal sealed class RelayPayloads(CommandContext context)
+{
+    private const int PrefixLength = 12;
+    private const int TimeAt = PrefixLength + sizeof(long);
+
+    private readonly PayloadCommands _commands = new(context.Table);
+    private byte[]? _prefix;
+    private long _tokens;
+
+    /// <summary>The token that this node has given to a request; empty if there is none.</summary>
+    public static ReadOnlySpan<byte> TokenOf(ClientRequest request, ReadOnlySpan<byte> payload)
+    {
+        if (!request.ReplyHoldsRemovedData || payload.IsEmpty)
+            return default;
+
+        Envelope envelope = new(payload);
+        if (envelope.Request[0] == EntryPayload.Transaction)
+            return envelope.Token;
+
+        CommandArgs args = RequestParser.ArgsOf(envelope.Request);
+        return args.Is(0, OnceCommand.Row.TopLevelName) ? args[1] : default;
+    }
+
+    public static long TimeOf(ReadOnlySpan<byte> token) => BinaryPrimitives.ReadInt64LittleEndian(token[TimeAt..]);
+
+    /// <summary>Rewrites the payload of a relayed request where necessary. Returns its token, or null.</summary>
+    public byte[]? Prepare(ClientRequest request, int respVersion)
+    {
+        Envelope envelope = new(request.Payload.Span);
+        byte[]? token = TokenOf(request, request.Payload.Span) is { IsEmpty: false } given ? given.ToArray() : null;
+        bool needsToken = token is null && MayHaveToken(request);
+
+        // These flags describe this group, and the other one may be too old to know them.
+        ScriptLimits limits = envelope.Limits with { SpansGroups = false, LacksReplicas = false };
+        if (!needsToken && limits == envelope.Limits)
+            return token;
+
+        ReadOnlyMemory<byte> payload;
+        if (needsToken)
+        {
+            token = NewToken();
+            payload = WithToken(envelope.Request, token, respVersion);
+        }
+        else
+        {
+            payload = envelope.ReplyVersion == 0 ? envelope.Request.ToArray()
+                : OncePayload.Wrap(envelope.ReplyVersion, envelope.Token.ToArray(), envelope.Request);
+        }
+
+        if (envelope.HasCaller)
+            payload = CallerPayload.Build(envelope.Caller, payload.Span);
+
+        payload = LimitsPayload.Wrap(limits, payload);
+        request.ReplacePayload(envelope.IsAsking ? AskingPayload.Wrap(payload.Span) : payload);
+        return token;
+    }
+
+    private static byte[] WithToken(ReadOnlySpan<byte> request, byte[] token, int respVersion)
+    {
+        if (request[0] == EntryPayload.Transaction)
+            return OncePayload.Wrap(respVersion, token, request);
+
+        byte[] frame = FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], RequestParser.ArgsOf(request), 0);
+        return respVersion == 2 ? frame : OncePayload.Wrap(respVersion, [], frame);
+    }
+
+    /// <summary>
+    /// A stored reply must be the same on all nodes. And watched keys end with their link, so such an EXEC cannot be
+    /// sent again.
+    /// </summary>
+    private bool MayHaveToken(ClientRequest request) => context.Version >= GroupVersion.RelayedTokens
+        && request is { ReplyHoldsRemovedData: true, Kind: RequestKind.Write, Watches: null, OriginalCommands: null }
+        && !_commands.Any(request.Payload.Span, static command => command.Has(CommandTraits.NodeLocalReply));
+
+    private byte[] NewToken()
+    {
+        byte[] token = new byte[TimeAt + sizeof(long)];
+        _prefix ??= Platform.RandomBytes(PrefixLength);
+        new ByteWriter(token).Put(_prefix).Put(++_tokens).Put(Platform.TickCount).End();
+        return token;
+    }
+}
