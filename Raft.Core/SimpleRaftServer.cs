@@ -412,7 +412,7 @@ public sealed class SimpleRaftServer
         while (_server.State.Synced < _stored.Log.Last.Index)
             _server.LogSynced(_stored.Log.Last);
 
-        _stored.Persist(_host, _server.State, firstChanged, hasNewSnapshot);
+        _stored.Persist(_host, _server.State, firstChanged, hasNewSnapshot, sealDelay: _server.Options.ElectionTimeout);
     }
 
     private void ReleaseBatch()

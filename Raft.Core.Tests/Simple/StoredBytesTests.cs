@@ -99,6 +99,39 @@ public sealed class StoredBytesTests
     }
 
     [Test]
+    public void DamageToTheLastWrite_IsRefused_OnceTheNodeHasBeenIdle([Values(1, 3)] int size)
+    {
+        SimpleCluster cluster = new(hasSnapshots: false, size: size);
+        cluster.Await(done => cluster[1].Raft.Propose("a"u8, done));
+        int[] written = [.. cluster.Hosts.Select(host => host.Stored.Count)];
+        cluster.Run(200);
+        foreach ((ListHost host, int end) in cluster.Hosts.Zip(written))
+        {
+            for (int at = 0; at < end; at++)
+            {
+                byte[] damaged = [.. host.Stored];
+                damaged[at] ^= 1;
+                Assert.Throws<InvalidDataException>(() => _ = new SimpleRaftServer(host.Id, host, damaged, new(1)));
+            }
+        }
+    }
+
+    [Test]
+    public void AnIdleNode_SealsOnce_AndMayTearThatRecord()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Found("a");
+        (int persists, int written) = (host.Persists, host.Stored.Count);
+        host.Step(900);
+        Assert.That(host.Persists, Is.EqualTo(persists));
+        for (int i = 0; i < 100; i++)
+            host.Step(900);
+
+        Assert.That(host.Persists, Is.EqualTo(persists + 1));
+        for (int length = written; length <= host.Stored.Count; length++)
+            Assert.That(StateIn([.. host.Stored[..length]]), Is.EqualTo("a"));
+    }
+
+    [Test]
     public void BytesThatTheHostHasMishandled_AreRefused()
     {
         byte[] stored = [.. new ListHost(1, new Random(1)).Found("a").Stored];

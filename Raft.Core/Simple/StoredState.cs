@@ -18,6 +18,10 @@ internal sealed class StoredState
     // The last run may have ended between a write and its sync. So each run persists before it relies on what it read.
     private bool _hasPersisted;
 
+    // Damage in the last record looks like a torn append. So an idle node seals its latest changes with a record that
+    // has none. That takes a call of its own, because a crash may tear any part of one append.
+    private TimeSpan _sealAt = TimeSpan.MaxValue;
+
     public StoredState(int nodeId, ReadOnlySpan<byte> stored, Random random)
     {
         NodeId = nodeId;
@@ -63,13 +67,16 @@ internal sealed class StoredState
         ImageId = IdOf(last, image);
     }
 
-    public void Persist(ISimpleRaftHost host, RaftState state, long firstChanged, bool hasNewSnapshot)
+    public void Persist(
+        ISimpleRaftHost host, RaftState state, long firstChanged, bool hasNewSnapshot, TimeSpan sealDelay)
     {
         (long, long, int) current = (ClusterId, state.Term, state.VotedFor);
         bool hasChanged = hasNewSnapshot || firstChanged <= Log.Last.Index || current != _persisted;
-        if (_hasPersisted && !hasChanged)
+        if (_hasPersisted && !hasChanged && state.Now < _sealAt)
             return;
 
+        bool needsSeal = hasChanged && !hasNewSnapshot;
+        _sealAt = needsSeal ? state.Now + sealDelay : TimeSpan.MaxValue;
         _persisted = current;
         if (hasNewSnapshot)
         {

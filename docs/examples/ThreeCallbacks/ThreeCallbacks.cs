@@ -8,6 +8,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using System.Threading.Channels;
+using Microsoft.Win32.SafeHandles;
 using Raft.Core;
 
 int id = args.Length > 0 ? int.Parse(args[0], provider: null) : 1;
@@ -16,6 +17,7 @@ using TcpListener listener = new(IPEndPoint.Parse(self));
 listener.Start();
 string path = Path.Combine(Directory.CreateDirectory($"node-{id}").FullName, "raft");
 Host host = new(path, sender: $"{id} {self}");
+host.CreateFileIfMissing();
 using BlockingCollection<Action> inbox = new(boundedCapacity: 1000); // only the main thread may call the server
 Stopwatch clock = Stopwatch.StartNew();
 SimpleRaftServer raft = new(id, host, File.Exists(path) ? File.ReadAllBytes(path) : [], Random.Shared);
@@ -176,12 +178,38 @@ internal sealed class Host(string path, string sender) : ISimpleRaftHost, ISimpl
 
     public string? Find(string key) => _values.GetValueOrDefault(key);
 
+    // Called at every start, because the last run may have ended before it had synced the file's name.
+    public void CreateFileIfMissing()
+    {
+        WriteAndSync(path, FileMode.Append, []);
+        SyncDirectoryOf(path);
+        SyncDirectoryOf(Path.GetDirectoryName(path)!);
+    }
+
     private void ReplaceFile(ReadOnlySpan<byte> bytes)
     {
         WriteAndSync($"{path}.new", FileMode.Create, bytes);
         File.Move($"{path}.new", path, overwrite: true);
-        WriteAndSync(path, FileMode.Append, []); // stands in for a sync of the directory, which .NET does not offer
+        SyncDirectoryOf(path); // or a power cut could bring the old file back, without the later appends
     }
+
+    // .NET cannot open a directory. Windows has no such sync, and NTFS logs the name before the file's next flush.
+    private static void SyncDirectoryOf(string name)
+    {
+        if (OperatingSystem.IsWindows())
+            return;
+
+        int descriptor = Open(Encoding.UTF8.GetBytes($"{Path.GetDirectoryName(name)}\0"), flags: 0);
+        using SafeFileHandle directory = new(descriptor, ownsHandle: descriptor >= 0);
+        if (descriptor < 0 || Fsync(descriptor) != 0)
+            throw new IOException($"Cannot sync the directory of {name}: {Marshal.GetLastPInvokeErrorMessage()}");
+    }
+
+    [DllImport("libc", EntryPoint = "open", SetLastError = true)]
+    private static extern int Open(byte[] name, int flags);
+
+    [DllImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    private static extern int Fsync(int descriptor);
 
     private static void WriteAndSync(string name, FileMode mode, ReadOnlySpan<byte> bytes)
     {
