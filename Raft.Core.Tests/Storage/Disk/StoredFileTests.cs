@@ -53,7 +53,8 @@ internal sealed class StoredFileTests
 
     [Test]
     public void AMemberWithAnotherStoreId_InheritsNothing(
-        [Values("raft.held", "raft.lease", "raft.version", "raft.refusals", "raft.applying")] string name)
+        [Values("raft.held", "raft.lease", "raft.version", "raft.refusals", "raft.stopped", "raft.applying")]
+        string name)
     {
         using TemporaryDirectory directory = new();
         using ReplicaFiles files = new(directory.Path, LogName, SnapshotName);
@@ -163,6 +164,9 @@ internal sealed class StoredFileTests
         "snapshot from before a join" => new([1], SnapshotMover, files => Count(files, $"{SnapshotName}.before-join")),
         "log segment" => new([1, 2, 3, 4, 5], EntryWriter, files => OpenLog(files).Last.Index),
         "raft.refusals" => new([1], files => index => Refuse(files, index), files => IsRefused(files, 1) ? 1 : 0),
+        "raft.stopped" => new([1],
+            files => index => new StoppedState(new EntryId(1, index), Build: 2, [3], new byte[] { 4 }).Write(files),
+            files => StoppedState.Read(files)?.Last.Index ?? 0),
         "raft.applying" => new([1], files => index => Apply(files, index), files => ApplyMark.Read(files).Passed),
         "raft.durable" => new([1], files => _ => WriteNote(files),
             files => DurableNote.Read(files.Directory.Disk, files.Directory.PathOf(name), 0)?.Segment ?? 0),

@@ -196,8 +196,8 @@ public sealed class TypedSafetyTests
             await counter.ProposeAsync(5);
         }
 
-        Assert.That((await FailureAsync(new TypedMachine<int, Circle, int>(0, (_, _) => 0))).Message,
-            Does.Contain("cannot be deserialized as Circle"));
+        Assert.That(() => StartAsync(new TypedMachine<int, Circle, int>(0, (_, _) => 0)),
+            Throws.InstanceOf<RaftEntryFailedException>().With.Message.Contains("cannot be deserialized as Circle"));
         Assert.That((await FailureAsync(new RaftDictionary<int>())).Message, Does.Contain("not proposed by"));
         Assert.That((await FailureAsync(Limited(1))).Message, Does.Contain("applied before the restart"));
         await using RaftNode<int> node = await StartAsync(counter = Limited(10));

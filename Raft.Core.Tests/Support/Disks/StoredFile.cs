@@ -46,6 +46,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("log segment", Durability.Durable, Segment),
         new("snapshot from before a join", Durability.Durable, $@"{Snapshot}\.before-join"),
         new("raft.refusals", Durability.Advisory),
+        new("raft.stopped", Durability.Advisory),
         new("raft.applying", Durability.Advisory),
         new("raft.durable", Durability.Advisory),
         new("raft.stamp", Durability.Advisory),

@@ -114,6 +114,9 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
                 yield return $"Cluster time is {aheadMilliseconds / 1000} s ahead of the clocks.";
         }
 
+        if (node.LacksSeeds)
+            yield return "Add the other nodes to Members, or this one may found a second cluster if it loses its disk.";
+
         foreach (string warning in node.Membership.ForeignClusterWarnings)
             yield return $"{warning}.";
     }

@@ -68,8 +68,9 @@ internal sealed class DeterminismCheck<TResult>
         {
             _stopped.Remove(number);
 
-            // The nodes have also compared their digests while they ran.
-            if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
+            // The nodes have also compared their digests while they ran. An advisory digest covers private caches.
+            StateDigests digests = replica.Digests;
+            if (digests.DivergedAt is not null || digests is { IsAdvisory: false, Latest.Differing.Count: > 0 })
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
             if (node.Completion.IsFaulted || node.WasAbandoned)

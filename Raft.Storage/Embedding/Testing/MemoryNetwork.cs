@@ -74,7 +74,7 @@ internal sealed class MemoryNetwork
     /// </summary>
     private sealed record Connection(string From, string To, MemoryTransport Near, MemoryTransport Far);
 
-    private sealed class Port(MemoryNetwork network, string own) : RaftTransport
+    internal sealed class Port(MemoryNetwork network, string own) : RaftTransport
     {
         public override ValueTask<IDuplexPipe> ConnectAsync(string address, CancellationToken cancellationToken) =>
             new(network.Connect(own, address));

@@ -23,8 +23,13 @@ internal static class TypeFacts
 
     public static bool IsFramework(this Type type) => type.Assembly.IsFramework();
 
-    public static bool IsFramework(this Assembly assembly) =>
-        Array.Exists(FrameworkPrefixes, prefix => assembly.FullName!.StartsWith(prefix, StringComparison.Ordinal));
+    public static bool IsFramework(this Assembly assembly) => IsFrameworkAssembly(assembly.FullName!);
+
+    public static bool IsFrameworkAssembly(string name) =>
+        Array.Exists(FrameworkPrefixes, prefix => name.StartsWith(prefix, StringComparison.Ordinal));
+
+    public static bool IsAsyncStream(this Type type) =>
+        Array.Exists(type.GetInterfaces(), contract => contract.Is(typeof(IAsyncEnumerable<>)));
 
     /// <summary>Whether the compiler has generated the type, as for a closure or a collection expression.</summary>
     public static bool IsGenerated(this Type type) => type.Name[0] == '<';

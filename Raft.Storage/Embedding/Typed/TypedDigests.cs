@@ -19,7 +19,11 @@ internal sealed class TypedDigests<TState, TCommand>(
     // Serializing a mutable state blocks all requests. This many bytes take a few milliseconds.
     private const int MaxMutableBytes = 1024 * 1024;
 
+    // Finding out that a state is too large costs as much as a digest.
+    private const int RoundsSkippedWhenLarge = 30;
+
     private string? _loggedReason;
+    private int _roundsToSkip;
 
     public bool SupportsJson => serializer is JsonRaftSerializer { HasNoReferences: true };
 
@@ -48,6 +52,20 @@ internal sealed class TypedDigests<TState, TCommand>(
 
         _loggedReason = null;
         return writeState;
+    }
+
+    /// <summary>The digest of a small state in JSON, for a program that has none of its own.</summary>
+    public Action<Stream>? CaptureAdvisory(TState state)
+    {
+        _roundsToSkip = Math.Max(0, _roundsToSkip - 1);
+        if (!SupportsJson || _roundsToSkip > 0)
+            return null;
+
+        if (states.TryCaptureDigest(state, MaxMutableBytes) is { } writeState)
+            return WithTimers(writeState);
+
+        _roundsToSkip = RoundsSkippedWhenLarge;
+        return null;
     }
 
     public Action<Stream> WithTimers(Action<Stream> writeState) => timers.Capture(commands.DigestOf) + writeState;

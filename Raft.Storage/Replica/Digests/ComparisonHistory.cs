@@ -34,10 +34,10 @@ internal sealed class ComparisonHistory(ILogger logger)
             OpenDifference = null;
     }
 
-    public void Record(StateComparison comparison)
+    public void Record(StateComparison comparison, bool isAdvisory = false)
     {
         if (IsNewDifference(comparison))
-            LogDifference(comparison);
+            LogDifference(comparison, isAdvisory);
 
         bool isConclusive = comparison.Outcome != ComparisonOutcome.Inconclusive;
         if (isConclusive)
@@ -51,10 +51,12 @@ internal sealed class ComparisonHistory(ILogger logger)
     private bool IsNewDifference(StateComparison comparison) => comparison.Differing.Count > 0
         && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing));
 
-    private void LogDifference(StateComparison comparison)
+    private void LogDifference(StateComparison comparison, bool isAdvisory)
     {
-        string consequence = comparison.Agreeing.Count == 0
-            ? "no majority agrees, so nothing is overwritten"
+        string consequence =
+            isAdvisory ? "nothing is overwritten. Only Apply may change the state, by the entry alone; mark a cache "
+                + "[JsonIgnore]"
+            : comparison.Agreeing.Count == 0 ? "no majority agrees, so nothing is overwritten"
             : "they reload the state of the majority";
         logger.LogError(
             "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",

@@ -69,10 +69,12 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
             int[] agreeing = AgreeingWith(candidate);
             int[] differing = DifferingFrom(candidate);
 
-            // A quorum that nobody contradicts is reported as equal even if its digest is not binding. The verdict then
-            // omits the digest, so that it neither confirms a member nor makes one reload.
-            bool isBinding = IsBinding(agreeing, differing, diverged);
-            if (isBinding || (differing.Length == 0 && IsQuorum(agreeing)))
+            // A quorum that nobody contradicts is reported even if its digest is not binding, and so is any quorum of
+            // advisory digests. The verdict then omits the digest, so that it neither confirms a member nor makes one
+            // reload.
+            bool isAdvisory = ComparableTo(candidate).Any(id => _digests[id].IsAdvisory);
+            bool isBinding = !isAdvisory && IsBinding(agreeing, differing, diverged);
+            if (isBinding || ((isAdvisory || differing.Length == 0) && IsQuorum(agreeing)))
             {
                 ComparisonOutcome outcome = OutcomeOf(agreeing, differing);
                 return new DigestVerdict(

@@ -4,7 +4,11 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Version">Identifies the code that computed it. Only digests of equal versions are compared.</param>
 /// <param name="Value">Is equal on all members that have applied the same entries.</param>
 /// <param name="Cost">The time that was spent computing it, which determines the pause until the next one.</param>
-internal readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSpan Cost);
+internal readonly record struct ComputedDigest(long Version, UInt128 Value, TimeSpan Cost)
+{
+    /// <summary>Whether healthy members may differ in it, so that a difference is only reported. Not sent.</summary>
+    public bool IsAdvisory { get; init; }
+}
 
 /// <summary>Computes digests of a state machine for <see cref="StateDigests"/>.</summary>
 internal interface IDigestSource

@@ -78,13 +78,13 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
     public void OnLeaderChanged() => _nextAttemptAt = long.MinValue;
 
     /// <summary>Called with the leader's result of a comparison. It normally uses up one attempt.</summary>
-    public void OnVerdict(RaftServer server, DigestVerdict verdict)
+    public void OnVerdict(RaftServer server, DigestVerdict verdict, bool isAdvisory)
     {
         Affinity.Require(ThreadRole.Consensus);
 
         // Sometimes the leader repairs only one member per comparison, and withholds the majority's digest from the
         // others that differ. They must keep requesting comparisons until they are repaired.
-        bool awaitsRepair = verdict.Comparison.Outcome == ComparisonOutcome.MinorityDiffers
+        bool awaitsRepair = !isAdvisory && verdict.Comparison.Outcome == ComparisonOutcome.MinorityDiffers
             && verdict.Comparison.Differing.Contains(server.NodeId) && verdict.Majority is null;
         _attemptsLeft = awaitsRepair ? MaxAttempts : Math.Max(0, _attemptsLeft - 1);
 

@@ -88,7 +88,10 @@ internal sealed class StateDigests
     /// last hour. A repair takes only seconds, so the alert stays on for an hour in order to be noticed.
     /// </summary>
     public bool NeedsAttention => _isDiverged || OpenDifference?.Outcome == ComparisonOutcome.NoMajority
-        || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
+        || (IsAdvisory && OpenDifference is not null) || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
+
+    /// <summary>Whether this member's latest digest was advisory, so that no difference is repaired.</summary>
+    internal bool IsAdvisory { get; private set; }
 
     /// <summary>Whether this member had been repaired before when it was last found to differ.</summary>
     internal bool HasDifferedAgain => _backoff.Delay > 0;
@@ -234,13 +237,13 @@ internal sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         StateComparison comparison = verdict.Comparison;
-        _history.Record(comparison);
+        _history.Record(comparison, IsAdvisory);
 
         // The flag is only cleared here. CompareOwn alone sets it, once this member's own digest has matched.
         if (comparison.Differing.Count > 0 && !comparison.Agreeing.Contains(server.NodeId))
             AgreesWithMajority = false;
 
-        _confirmation.OnVerdict(server, verdict);
+        _confirmation.OnVerdict(server, verdict, IsAdvisory);
         _coordinator?.OnVerdict(verdict);
         _pending.OnComparisonEnded(comparison);
         if (_own is { } own && own.Index == comparison.Index)
@@ -278,6 +281,7 @@ internal sealed class StateDigests
         {
             own.Stage = DigestStage.Replied;
             own.Digest = digest;
+            IsAdvisory = digest?.IsAdvisory ?? IsAdvisory;
             Reply(server, own.Leader, own.Index, digest);
             CompareOwn(server, own);
         });
@@ -285,16 +289,18 @@ internal sealed class StateDigests
 
     private void Reply(RaftServer server, int leader, long index, ComputedDigest? digest)
     {
+        // A leader with another build does not know which digests are advisory, and must not act on them.
+        bool counts = _confirmation.IsConfirmed && digest is not { IsAdvisory: true };
         if (leader == server.NodeId)
-            _coordinator!.OnDigest(server, leader, index, digest, _confirmation.IsConfirmed);
+            _coordinator!.OnDigest(server, leader, index, digest, counts);
         else
-            DigestCodec.WriteReply(_links.LinkTo(leader)?.Queue, index, digest, _confirmation.IsConfirmed);
+            DigestCodec.WriteReply(_links.LinkTo(leader)?.Queue, index, digest, counts);
     }
 
     /// <summary>Compares this member's digest with the majority's, once both have arrived.</summary>
     private void CompareOwn(RaftServer server, OwnDigest own)
     {
-        if (own != _own || own is not { Digest: { } digest, Majority: { } majority })
+        if (own != _own || own is not { Digest: { IsAdvisory: false } digest, Majority: { } majority })
             return;
 
         if (digest.Version != majority.Version)

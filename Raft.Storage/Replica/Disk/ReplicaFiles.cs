@@ -25,6 +25,7 @@ public sealed class ReplicaFiles : IDisposable
     internal const string PeersName = "raft.peers";
     internal const string ResultsName = "raft.results";
     internal const string RefusalsName = "raft.refusals";
+    internal const string StoppedName = "raft.stopped";
     internal const string VersionName = "raft.version";
     internal const string WitnessName = "raft.witness";
     internal const string AcceptedName = "raft.accepted";
@@ -38,7 +39,7 @@ public sealed class ReplicaFiles : IDisposable
     [
         .. AtomicallyReplacedNames,
         .. AtomicallyReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
-        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName, AcceptedName,
+        StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, StoppedName, WitnessName, AcceptedName,
         ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName, PeersName,
     ];
 

@@ -1,5 +1,5 @@
 # Three replicas of ConfigurationService that form a cluster by themselves. Clients use http://settings.
-# docs/library/embedding-deploys.md explains how to build the image, deploy, replace a volume and add replicas.
+# docs/library/embedding-deploys.md explains how to make the image and the secret, deploy, replace a volume and add replicas.
 # The project's tests run these pods as plain processes. No real Kubernetes cluster has run this file.
 ---
 apiVersion: v1
@@ -80,6 +80,10 @@ spec:
             - {name: Raft__Address, value: "$(POD_NAME).settings-nodes.$(POD_NAMESPACE).svc:7001"}
             # A new pod's name may not resolve yet, so the node cannot derive this from its address. For IPv6: "[::]:7001".
             - {name: Raft__Listen, value: "0.0.0.0:7001"}
+            # The pods share one self-signed certificate for *.settings-nodes.NAMESPACE.svc, and admit nobody without it.
+            - {name: Raft__CertificateFile, value: /tls/tls.crt}
+            - {name: Raft__KeyFile, value: /tls/tls.key}
+            - {name: Raft__AuthoritiesFile, value: /tls/tls.crt}
             # The first three pods form the cluster, and later ones join through them. Keep this list when you add replicas.
             - {name: Raft__Members__0, value: "settings-0.settings-nodes.$(POD_NAMESPACE).svc:7001"}
             - {name: Raft__Members__1, value: "settings-1.settings-nodes.$(POD_NAMESPACE).svc:7001"}
@@ -118,8 +122,11 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /tls, readOnly: true}
             - {name: tmp, mountPath: /tmp}
       volumes:
+        - name: tls
+          secret: {secretName: settings-tls, defaultMode: 288} # 0440
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:

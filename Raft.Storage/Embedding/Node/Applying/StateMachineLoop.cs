@@ -41,12 +41,15 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     // Null unless the state machine keeps its state in a database of its own.
     private readonly DurableState<TResult>? _durable;
     private readonly EntryApplier<TResult> _applier;
+    private readonly DeployCheck<TResult>? _deploys;
     private readonly RaftNodeOptions _options;
     private readonly ILogger _logger;
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
     private Request? _undeliveredRead; // the last inline read, until its result is passed on
     private bool _areReadsScheduled;
+    private bool _isReplayingAhead;
+    private volatile bool _hasFailed;
     private volatile bool _isStopped; // no further work runs
     private volatile bool _isAbandoned;
 
@@ -71,6 +74,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             machine, _durable, Version, _results, watchers, Watchdog, () => Replica, options);
         _applier = new EntryApplier<TResult>(
             this, machine, _durable, _results, watchers, options.EntryObserver, logger);
+        _deploys = DeployCheck<TResult>.For(machine, options, logger);
 
         // Slow entries trigger a snapshot, to limit how long a restart replays the log. Exempt are a state machine with
         // its own database, which replays nothing, and a program that has turned snapshots off, which may lack Save.
@@ -101,7 +105,14 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
     public bool IsSkippedByOperator(long index) => Gate.IsSkipped(index);
 
-    public void MarkApplied(in LogEntry entry) => SetApplied(entry.Id, entry.Time);
+    public void MarkApplied(in LogEntry entry)
+    {
+        if (!_isReplayingAhead)
+            SetApplied(entry.Id, entry.Time);
+    }
+
+    /// <summary>Called when the node has failed, so that its stop does not count as a clean one.</summary>
+    public void MarkFailed() => _hasFailed = true;
 
     /// <inheritdoc cref="DurableState{TResult}.Open"/>
     public void Open(ReplicaFiles files)
@@ -129,6 +140,25 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
                 "An earlier node has used this {Type}, and the log is applied to it again. Give each node a new one",
                 _machine.GetType().Name);
         }
+    }
+
+    /// <summary>
+    /// Called once the snapshot is loaded, and before Raft starts. After a deploy, it replays the log up to the last
+    /// clean stop. Raft delivers those entries again, and they then only advance the applied index.
+    /// </summary>
+    /// <exception cref="StorageException">This build reaches another state.</exception>
+    /// <exception cref="RaftEntryFailedException">It cannot apply an entry.</exception>
+    public void CheckDeploy(ReplicaFiles files, long snapshotIndex)
+    {
+        if (_deploys?.FindStateOfOtherBuild(files, snapshotIndex) is not { } stopped)
+            return;
+
+        Snapshots.ReplayedAhead = stopped.Last.Index;
+        Invoke(() =>
+        {
+            ReplayAhead(DeployCheck<TResult>.ReadEntries(files.Log!, snapshotIndex + 1, stopped.Last.Index));
+            _deploys.Verify(stopped, files);
+        });
     }
 
     /// <summary>Null unless the database holds entries that the log lacks. Called within a step.</summary>
@@ -246,7 +276,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Replica.Snapshots.TakeIfDue();
     }
 
-    protected override void OnFailed() => StopAndFailRequests();
+    protected override void OnFailed()
+    {
+        MarkFailed();
+        StopAndFailRequests();
+    }
 
     protected override void Dispose(bool disposing)
     {
@@ -259,8 +293,13 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         if (AppliedIndex > 0 && !IsMachineReusable())
             UsedMachines.AddOrUpdate(_machine, null); // so that PrepareReplay can warn if a later node gets it
 
-        if (!_isAbandoned && !IsDiverged)
-            _applier.Refusals?.Save(AppliedIndex);
+        if (_isAbandoned || IsDiverged)
+            return;
+
+        _applier.Refusals?.Save(AppliedIndex);
+        bool isStateSound = !_hasFailed && !IsInstallingSnapshot && !Replica.Digests.IsDiverged;
+        if (isStateSound && Replica.Files is { } files)
+            _deploys?.Save(files, LastApplied, Replica.Snapshots.Latest);
     }
 
     /// <summary>
@@ -325,10 +364,29 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             read.Schedule(); // continues its caller on the thread pool
     }
 
+    private void ReplayAhead(IEnumerable<LogEntry> entries)
+    {
+        MeasureEntries(_limitsReplayTime);
+        _isReplayingAhead = true;
+        foreach (LogEntry entry in entries)
+        {
+            Watchdog.Enter(StateMachineActivity.Applying, entry.Index);
+            _applier.Apply(entry, waiter: null);
+            _results.Expire(entry.Time);
+        }
+
+        _isReplayingAhead = false;
+        MeasureEntries(isEntry: false);
+    }
+
     private void ExecuteEntry(in StateMachineWork work)
     {
         Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
-        _applier.Apply(work.Entry, work.Request as Request<TResult>);
+        if (work.Entry.Index <= Snapshots.ReplayedAhead)
+            MarkApplied(work.Entry);
+        else
+            _applier.Apply(work.Entry, work.Request as Request<TResult>);
+
         RecordProposalId(work);
         _results.Expire(work.Entry.Time);
         PayloadBlock.Release(work.Entry.Payload);

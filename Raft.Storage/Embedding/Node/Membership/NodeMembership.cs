@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Testing;
 
 namespace Raft.Storage.Node;
 
@@ -13,6 +14,9 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     // Nodes that are started together need a moment to find each other; only a longer wait deserves a warning.
     private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(2);
+
+    // Members call a missing one every 100 ms.
+    private static readonly TimeSpan ListeningTime = TimeSpan.FromMilliseconds(500);
 
     private readonly RaftNodeOptions _options;
     private readonly NodeMember _member;
@@ -59,6 +63,9 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     }
 
     public string Address => _options.Address;
+
+    /// <summary>Whether this node, with an empty directory, would found a cluster without asking any other.</summary>
+    public bool ListsOnlyItself => _options.Members.All(member => HostPort.AreSame(member, Address));
 
     private ReplicaFiles Files => _member.Replica.Files!;
 
@@ -121,6 +128,9 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     public async Task<string> BootstrapAsync(string? clusterId)
     {
         await Platform.Yield(); // off the socket loop, because the start may save a large database
+        if (ListsOnlyItself && _options.Transport is not MemoryNetwork.Port)
+            await EnsureNobodyCallsAsync().ConfigureAwait(false);
+
         Files.IsWitness = false;
         Files.SaveIdentity(clusterId ?? Metadata.NewClusterId(), nodeId: 1, isFounding: true);
         _startRaft();
@@ -173,6 +183,27 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     public void Fail(Exception exception) => _member.Fail(exception);
 
     public void Dispose() => Cluster.Dispose();
+
+    /// <summary>
+    /// A founder that has lost its disk looks like a new node, but its former members still call it. A running node is
+    /// never stopped for such a call, because it has served, and any stray caller could end it.
+    /// </summary>
+    private async Task EnsureNobodyCallsAsync()
+    {
+        // The program's first call must not time out meanwhile.
+        TimeSpan wait = _options.Timeout / 2 < ListeningTime ? _options.Timeout / 2 : ListeningTime;
+        await Task.WhenAny(Platform.Delay(wait), Platform.Share(_member.Ended)).ConfigureAwait(false);
+        if (_member.Ended.IsCompleted)
+            throw new OperationCanceledException();
+
+        if (_member.CallingCluster is { } cluster)
+        {
+            throw RaftUnavailableException.Permanent(
+                $"This node has an empty directory, but members of cluster {cluster} expect one of theirs at "
+                + $"{Address}. It founds no second cluster. To let it join theirs, add their addresses to "
+                + $"{nameof(RaftNodeOptions.Members)}. For a new cluster, stop them first, or use another address.");
+        }
+    }
 
     private void ThrowIfWitnessRoleChanged()
     {

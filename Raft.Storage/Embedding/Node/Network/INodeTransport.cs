@@ -10,6 +10,12 @@ internal delegate Task ConnectionHandler(string remote, Func<CancellationToken, 
 /// <summary>Opens the connections of one node: over TCP, or over a <see cref="RaftTransport"/>.</summary>
 internal interface INodeTransport
 {
+    /// <summary>Called before the node touches its files. A program's own transport answers for itself.</summary>
+    /// <exception cref="ArgumentException">The node would admit anybody from another machine.</exception>
+    void EnsureProtected()
+    {
+    }
+
     /// <summary>Accepts connections until the result is disposed.</summary>
     /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>
     IDisposable Listen(ConnectionHandler handler, ILogger logger);

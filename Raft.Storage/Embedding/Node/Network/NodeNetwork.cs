@@ -10,15 +10,16 @@ namespace Raft.Storage.Node;
 /// </summary>
 internal sealed class NodeNetwork : IPeerLinks, IDisposable
 {
+    private readonly INodeTransport _transport;
     private readonly PeerMesh _mesh;
     private readonly NodeAcceptor _acceptor;
 
     public NodeNetwork(RaftNodeOptions options, INodeHost host, RaftTracing tracing, ILogger logger)
     {
-        INodeTransport transport = TransportOf(options);
-        Dialer = new NodeDialer(options, transport, host);
+        _transport = TransportOf(options);
+        Dialer = new NodeDialer(options, _transport, host);
         _mesh = new PeerMesh(Dialer, tracing, logger);
-        _acceptor = new NodeAcceptor(transport, NodeConnection.HandshakeTimeout(options), host, logger);
+        _acceptor = new NodeAcceptor(_transport, NodeConnection.HandshakeTimeout(options), host, logger);
     }
 
     public NodeDialer Dialer { get; }
@@ -34,6 +35,9 @@ internal sealed class NodeNetwork : IPeerLinks, IDisposable
     /// <summary>The application version of a node that this one has dialed; null without a connection.</summary>
     public int? OfferOf(int nodeId) =>
         _mesh.LinkTo(nodeId) is { HasOutbound: true } ? Dialer.Offers.GetValueOrDefault(nodeId) : null;
+
+    /// <inheritdoc cref="INodeTransport.EnsureProtected"/>
+    public void EnsureProtected() => _transport.EnsureProtected();
 
     /// <summary>Starts listening.</summary>
     /// <exception cref="System.Net.Sockets.SocketException">The address cannot be bound.</exception>

@@ -12,6 +12,25 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
 
     private readonly NodeTls? _tls = options.Certificate is null ? null : new NodeTls(options);
 
+    // Resolved once, so that the node binds the endpoint that was checked.
+    private IPEndPoint LocalEndPoint => field ??= options.Listen ?? Resolve();
+
+    public void EnsureProtected()
+    {
+        if (_tls is not null || options.TrustedNetwork || Platform.IsSimulated)
+            return;
+
+        // The resolved endpoint counts, because a machine's own name may stand for all its addresses.
+        if (!IPAddress.IsLoopback(LocalEndPoint.Address))
+        {
+            throw new ArgumentException(
+                $"This node would listen on {LocalEndPoint} without TLS, so anyone who reaches that port could read "
+                + $"and change its state. Set {nameof(options.Certificate)} and {nameof(options.Authorities)}, or in a "
+                + $"host {nameof(RaftHostOptions.CertificateFile)}. If only trusted programs can reach the port, set "
+                + $"{nameof(options.TrustedNetwork)} to true.");
+        }
+    }
+
     public IDisposable Listen(ConnectionHandler handler, ILogger logger)
     {
         int port = RaftNodeOptions.SplitAddress(options.Address, nameof(options.Address)).Port;
@@ -63,15 +82,27 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
             || resolved.Equals(DebianHostAddress);
     }
 
+    /// <exception cref="SocketException">The host is unknown; the message names it.</exception>
+    private IPEndPoint Resolve()
+    {
+        (string host, int port) = RaftNodeOptions.SplitAddress(options.Address, nameof(options.Address));
+        try
+        {
+            return new IPEndPoint(ListenAddress(host, Dns.GetHostAddresses(host), Dns.GetHostName()), port);
+        }
+        catch (SocketException exception)
+        {
+            throw CannotListen(exception);
+        }
+    }
+
     /// <exception cref="SocketException">The address cannot be bound; the message names it.</exception>
     private Socket Bind()
     {
-        (string host, int port) = RaftNodeOptions.SplitAddress(options.Address, nameof(options.Address));
+        IPEndPoint where = LocalEndPoint;
         Socket? listener = null;
         try
         {
-            IPEndPoint where = options.Listen
-                ?? new IPEndPoint(ListenAddress(host, Dns.GetHostAddresses(host), Dns.GetHostName()), port);
             listener = new Socket(where.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
             if (options.Listen is null && where.Address.Equals(IPAddress.IPv6Any))
                 listener.DualMode = true;
@@ -83,11 +114,13 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
         catch (SocketException exception)
         {
             listener?.Dispose();
-            string address = options.Listen is { } other ? $"{other}" : options.Address;
-            throw new SocketException((int)exception.SocketErrorCode,
-                $"This node cannot listen on {address}: {exception.Message}");
+            throw CannotListen(exception);
         }
     }
+
+    private SocketException CannotListen(SocketException cause) => new(
+        (int)cause.SocketErrorCode,
+        $"This node cannot listen on {options.Listen?.ToString() ?? options.Address}: {cause.Message}");
 
     private async Task ServeAsync(Socket socket, ConnectionHandler handler)
     {

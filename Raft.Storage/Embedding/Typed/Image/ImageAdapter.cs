@@ -31,6 +31,9 @@ internal sealed class ImageAdapter(
     /// <summary>The shapes and converted values that the new image refers to by their position here.</summary>
     public List<object> Passed { get; } = [];
 
+    /// <summary>Why the new image must not be read; null if it may.</summary>
+    public string? Loss { get; private set; }
+
     public void WriteAll(Place root)
     {
         json.WriteStartArray();
@@ -84,6 +87,9 @@ internal sealed class ImageAdapter(
             {
                 if (place is Slot && shape is CollectionShape items and not FrozenShape)
                     ReplaceLostComparer(_graph.Unwrap(stored), items, place);
+
+                if (catalog.Purpose == ImagePurpose.State)
+                    Loss ??= DescribeLostComparer(_graph.Unwrap(stored), shape, place);
 
                 WriteContent(_graph.Follow(stored), shape, Member(stored, ImageFormat.Type)?.GetString(), isShared);
             }
@@ -240,6 +246,27 @@ internal sealed class ImageAdapter(
             json.WriteString(ImageFormat.Code, CodeValues.FromConstructor);
             json.WriteEndObject();
         }
+    }
+
+    /// <summary>
+    /// Null unless the class of a stored comparer is gone, and no initializer has another. Commands and dictionary
+    /// values are not checked, because no snapshot with the earlier build could replace their stored form.
+    /// </summary>
+    private string? DescribeLostComparer(JsonElement value, Shape shape, Place place)
+    {
+        CollectionShape? items = (shape as ObjectShape)?.Collection ?? shape as CollectionShape;
+        if (items?.Comparer is not { } comparerPlace || Member(value, ImageFormat.Comparer) is not { } comparer)
+            return null;
+
+        // A comparer that exists but does not fit belongs to another kind of collection, which the program has left.
+        string? name = Member(comparer, ImageFormat.Type)?.GetString();
+        bool isGone = name is not null && ShapeOfStored(comparer, comparerPlace) is null
+            && catalog.Names.FindChanged(name, typeof(object), mayHaveMoved: false) is null;
+        bool isReplaced = shape is CollectionShape and not FrozenShape && place is Slot { HasInitialComparer: true };
+        return isGone && !isReplaced
+            ? $"A {shape.Type.DisplayName()} was stored with the comparer {name}, which this build lacks. The default "
+                + "one would not find the same keys, so keep a class with that name."
+            : null;
     }
 
     // A stored comparer is lost if this build has no fitting class. If none was stored, the default one was in use,

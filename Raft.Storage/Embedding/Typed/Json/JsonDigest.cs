@@ -20,7 +20,9 @@ internal static class JsonDigest
         destination.Write(bytes);
     }
 
-    public static UInt128 Of(ReadOnlySpan<byte> json)
+    /// <param name="json">The value.</param>
+    /// <param name="isIgnored">Selects, by their names, the properties that are left out.</param>
+    public static UInt128 Of(ReadOnlySpan<byte> json, Func<string, bool>? isIgnored = null)
     {
         // "name" is the hash of the current property name, or 0 if there is none. "sum" adds up the hashes of the
         // members of the current object or array. Both are pushed when a nested object or array begins, and popped when
@@ -32,6 +34,9 @@ internal static class JsonDigest
         {
             switch (reader.TokenType)
             {
+                case JsonTokenType.PropertyName when isIgnored?.Invoke(reader.GetString()!) == true:
+                    reader.Skip();
+                    break;
                 case JsonTokenType.PropertyName:
                     name = Hash(reader.ValueSpan);
                     break;

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Raft.Core;
 using Raft.Core.Tests.Packages;
@@ -19,14 +20,15 @@ internal sealed class SampleManifestWalkTests
     [Category("Nightly")]
     public async Task TheSet_Forms_GetsANewVersion_ReplacesAVolume_AndGrowsToFive()
     {
-        if (InstalledProgram.Find("curl") is null)
-            Assert.Ignore("curl is not installed.");
+        if (InstalledProgram.Find("curl") is null || InstalledProgram.Find("openssl") is null)
+            Assert.Ignore("curl or openssl is not installed.");
         using Machines machines = await Machines.StartAsync(5, i => $"10.0.0.{i}");
         JsonNode[] objects = await ChartRelease.ParseAsync(
             machines.Root, await File.ReadAllTextAsync(Path.Combine(Sample, "kubernetes.yml")));
         SampleStatefulSet set = new(machines, objects);
         AssertAllSelectThePods(objects, set);
         AssertAPodPausesBeforeItStops(set.Spec["template"]!["spec"]!);
+        await CreateSecretAsync(machines, set);
         string first = await BuildAsync(machines.Root, version: 1);
         string second = await BuildAsync(machines.Root, version: 2);
         List<string> keys = [];
@@ -85,6 +87,14 @@ internal sealed class SampleManifestWalkTests
                 await set.ExpectAsync(ordinal, "/settings", string.Concat(keys.Select(key => $"(?=.*\"{key}\")")));
             }
         }
+    }
+
+    /// <summary>Makes the certificate with the manual's command.</summary>
+    private static async Task CreateSecretAsync(Machines machines, SampleStatefulSet set)
+    {
+        string page = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "library", "embedding-deploys.md"));
+        Match commands = Regex.Match(page, @"(?s)(openssl req .*?)\nkubectl create secret tls (\S+)");
+        await machines.TypeAsync(1, $"(cd {set.SecretOf(commands.Groups[2].Value)} && {commands.Groups[1].Value})");
     }
 
     private static void AssertAllSelectThePods(JsonNode[] objects, SampleStatefulSet set)

@@ -13,7 +13,7 @@ namespace Redis.Server.Tests.Documents.Walks;
 [UnsupportedOSPlatform("windows")]
 internal sealed class SampleStatefulSet(Machines machines, JsonNode[] objects)
 {
-    private const string Namespace = "shop";
+    private const string Namespace = "default";
 
     private readonly SortedDictionary<int, string> _addresses = [];
     private readonly JsonNode _set = objects.Single(one => $"{one["kind"]}" == "StatefulSet");
@@ -104,6 +104,9 @@ internal sealed class SampleStatefulSet(Machines machines, JsonNode[] objects)
         $"'{pattern}' from {path} in pod {ordinal}", async () => Regex.IsMatch(
             await machines.TypeAsync(ordinal + 1, Curl($"-m 15 {options}", UrlOf(ordinal, path, "http"))), pattern));
 
+    /// <summary>The folder with the files of a secret.</summary>
+    public string SecretOf(string name) => Directory.CreateDirectory(Path.Combine(machines.Root, name)).FullName;
+
     private static string Curl(string options, string url) => $"curl -s --noproxy '*' {options} {url}";
 
     private string NameOf(int ordinal) => $"{_set["metadata"]!["name"]}-{ordinal}";
@@ -116,6 +119,9 @@ internal sealed class SampleStatefulSet(Machines machines, JsonNode[] objects)
         return $"http://{_addresses[ordinal]}:{named["containerPort"]}{path}";
     }
 
+    private string MountPathOf(JsonNode volume) =>
+        $"{Container["volumeMounts"]!.AsArray().Single(one => $"{one!["name"]}" == $"{volume["name"]}")!["mountPath"]}";
+
     private Task AwaitProbeAsync(int ordinal, string probe) =>
         Eventually.TrueAsync($"the {probe} of pod {ordinal}", () => PassesAsync(ordinal, probe));
 
@@ -127,10 +133,13 @@ internal sealed class SampleStatefulSet(Machines machines, JsonNode[] objects)
         string address = _addresses[ordinal] = $"10.0.0.{100 + _created++}";
         await machines.TypeAsync(ordinal + 1, $"ip addr flush dev eth0 && ip addr add {address}/24 dev eth0");
 
-        string claim = $"{Spec["volumeClaimTemplates"]![0]!["metadata"]!["name"]}";
-        JsonArray mounts = Container["volumeMounts"]!.AsArray();
-        string mount = $"{mounts.Single(one => $"{one!["name"]}" == claim)!["mountPath"]}";
-        string volume = Directory.CreateDirectory(ClaimOf(ordinal)).FullName;
+        JsonNode claim = Spec["volumeClaimTemplates"]![0]!["metadata"]!;
+        JsonNode secret = Spec["template"]!["spec"]!["volumes"]!.AsArray().Single(one => one!["secret"] is not null)!;
+        Dictionary<string, string> folders = new()
+        {
+            [MountPathOf(claim)] = Directory.CreateDirectory(ClaimOf(ordinal)).FullName,
+            [MountPathOf(secret)] = SecretOf($"{secret["secret"]!["secretName"]}"),
+        };
         Dictionary<string, string> variables = new(Variables) { ["DOTNET_EnableDiagnostics"] = "0" };
         foreach (JsonNode? variable in Container["env"]!.AsArray())
         {
@@ -138,8 +147,9 @@ internal sealed class SampleStatefulSet(Machines machines, JsonNode[] objects)
             {
                 "metadata.name" => NameOf(ordinal),
                 "metadata.namespace" => Namespace,
-                "" => Regex.Replace($"{variable["value"]}", $@"\$\((\w+)\)|^{mount}(?=/|$)",
-                    match => match.Groups[1].Success ? variables[match.Groups[1].Value] : volume),
+                "" => Regex.Replace(
+                    $"{variable["value"]}", $@"\$\((\w+)\)|^({string.Join('|', folders.Keys)})(?=/|$)",
+                    match => match.Groups[1].Success ? variables[match.Groups[1].Value] : folders[match.Value]),
                 var field => throw new NotSupportedException(field),
             };
         }

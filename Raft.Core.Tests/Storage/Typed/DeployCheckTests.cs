@@ -1,0 +1,244 @@
+using System.Security.Cryptography;
+using System.Text.Json;
+using NUnit.Framework;
+using Raft.Storage;
+using Raft.Storage.Testing;
+
+namespace Raft.Core.Tests.Storage.Typed;
+
+/// <summary>After a clean stop, another build starts only if it replays the log to the same state.</summary>
+internal sealed class DeployCheckTests
+{
+    private const string Rewrites = "another state than the node had";
+
+    private static readonly JsonSerializerOptions Json = JsonSerializerOptions.Default;
+
+    private interface IAccount : IStateMachine<long>
+    {
+        Task<long> DepositAsync(long amount, Guid token);
+
+        Task<long> BalanceAsync();
+    }
+
+    [Test]
+    [Category("Threads")]
+    public async Task AChangedRule_IsRefused_AndChangesNoFile([Values] bool hasSnapshot, [Values] bool hasSchema)
+    {
+        using TemporaryDirectory directory = new();
+        IAccount old = new Account<First>(fee: 0, hasSchema);
+        await using (RaftNode<long> node = await StartAsync(old))
+        {
+            await old.DepositAsync(100, Guid.NewGuid());
+            if (hasSnapshot)
+                await node.TakeSnapshotAsync();
+
+            await old.DepositAsync(100, Guid.NewGuid());
+        }
+
+        string[] files = Files();
+        Assert.That(() => StartAsync(new Account<Second>(fee: 5, hasSchema)),
+            Throws.InstanceOf<StorageException>().With.Message.Contains(Rewrites).And.Message.Contains("raft.stopped"));
+        Assert.That(Files(), Is.EqualTo(files));
+        await using (await StartAsync(old = new Account<First>(fee: 0, hasSchema)))
+            Assert.That(await old.BalanceAsync(), Is.EqualTo(200));
+
+        File.Delete(directory["raft.stopped"]);
+        await using (await StartAsync(old = new Account<Second>(fee: 5, hasSchema)))
+            Assert.That(await old.BalanceAsync(), Is.EqualTo(hasSnapshot ? 195 : 190));
+
+        Task<RaftNode<long>> StartAsync(IAccount machine) => RaftNode.StartAsync(
+            new() { Directory = directory.Path, Address = "node:1", Transport = new MemoryNetwork().At("node:1") },
+            machine);
+
+        string[] Files() => [.. Directory.GetFiles(directory.Path).Order()
+            .Select(file => $"{file} {Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)))}")];
+    }
+
+    [Test]
+    public void ARollingDeploy_OfTheSameRules_AppliesEachCommandOnce_AndKeepsItsTokens()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Account<First>(fee: 0));
+        Guid token = Guid.NewGuid();
+        Deposit(cluster[2], token);
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+        {
+            Deposit(node);
+            Deploy(cluster, node, _ => new Account<Second>(fee: 0));
+            Assert.That(Deposit(node, token), Is.EqualTo(100));
+            Assert.That(((Account<Second>)node.StateMachine).Applied, Is.EqualTo(node.Id + 1));
+            node.Call(started => started.TakeSnapshotAsync());
+        }
+
+        Assert.That(cluster.Nodes.Select(BalanceAt), Is.All.EqualTo(400));
+        Assert.That(cluster.Nodes.SelectMany(node => node.Messages), Has.None.Contains("replay"));
+    }
+
+    [Test]
+    public void ANodeThatStopsBeforeItFindsALeader_StillChecksTheNextBuild()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Account<First>(fee: 0));
+        Deposit(cluster[2]);
+        cluster.Network.Isolate(2);
+        Deploy(cluster, cluster[2], _ => new Account<Second>(fee: 0));
+        cluster.RunFor(3000);
+        Assert.That(Deploy(cluster, cluster[2], _ => new Account<Second>(fee: 5)), Does.Contain(Rewrites));
+    }
+
+    [Test]
+    public void TheBuildThatStopped_AlwaysStarts()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<First>(fee: 5)), Is.Null);
+    }
+
+    [Test]
+    public void ANewSkip_ChangesTheStateOnPurpose()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        long index = cluster[1].Node.Status!.Cursors.Applied;
+        cluster[1].ConfigureNode = options => options with { SkippedEntries = [index] };
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0)), Is.Null);
+        Assert.That(BalanceAt(cluster[1]), Is.Zero);
+    }
+
+    [Test]
+    public void AnAddedMember_Passes_ButHidesNoChangedRule([Values(0, 5)] int fee)
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        string? failure = Deploy(cluster, cluster[1], _ => new CountingAccount(fee));
+        Assert.That(failure, fee == 0 ? Is.Null : Does.Contain(Rewrites));
+    }
+
+    [Test]
+    public void APrivateCache_OnlyWarns()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        cluster[1].Call(_ => ((Account<First>)cluster[1].StateMachine).ReadAsync(books => books.CountRead()));
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0)), Is.Null);
+        Assert.That(cluster[1].Messages, Has.One.Contains("may replay the log to another state"));
+    }
+
+    [Test]
+    public void AChangedTimer_IsRefused()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0) { Days = 1 });
+        Deposit(cluster[1]);
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0) { Days = 1 }), Is.Null);
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0) { Days = 2 }), Does.Contain(Rewrites));
+    }
+
+    [Test]
+    public void AStateMachineOfBytes_IsCheckedByItsDigest([Values(0, 5)] int fee)
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new RawAccount<First>(fee: 0));
+        cluster[1].Propose(100);
+        string? failure = Deploy(cluster, cluster[1], _ => new RawAccount<Second>(fee));
+        Assert.That(failure, fee == 0 ? Is.Null : Does.Contain(Rewrites));
+        if (failure is null)
+            Assert.That(cluster[1].Propose(1), Is.EqualTo(101));
+    }
+
+    private static long Deposit(SimulatedRaftNode<long> node, Guid? token = null) =>
+        node.Call(_ => ((IAccount)node.StateMachine).DepositAsync(100, token ?? Guid.NewGuid()));
+
+    private static long BalanceAt(SimulatedRaftNode<long> node) =>
+        node.Call(_ => ((IAccount)node.StateMachine).BalanceAsync());
+
+    /// <summary>Returns why the build does not start; null if it does.</summary>
+    private static string? Deploy(
+        SimulatedNodes<long> cluster, SimulatedRaftNode<long> node, Func<int, IStateMachine<long>> build)
+    {
+        node.Stop();
+        node.CreateStateMachine = build;
+        node.MayFail = true;
+        node.Start();
+        cluster.RunUntil(() => node.Node.Member.Replica.IsStarted || node.Node.Completion.IsFaulted);
+        return node.Node.Completion.Exception?.InnerException!.Message;
+    }
+
+    // The class of a state machine is a part of its build.
+    private struct First;
+
+    private struct Second;
+
+    private sealed class Books
+    {
+        private int _reads;
+
+        public long Balance { get; set; }
+
+        public int CountRead() => ++_reads;
+    }
+
+    private sealed class CountedBooks
+    {
+        private int _reads;
+
+        public long Balance { get; set; }
+
+        public int Deposits { get; set; }
+
+        public Guid Id { get; } = Guid.NewGuid();
+
+        public int CountRead() => ++_reads;
+    }
+
+    private sealed class Schema : IRaftSerializer
+    {
+        public void Serialize<T>(Stream destination, T value) => JsonSerializer.Serialize(destination, value);
+
+        public T Deserialize<T>(Stream source) => JsonSerializer.Deserialize<T>(source)!;
+    }
+
+    private sealed class Account<TBuild>(int fee, bool hasSchema = false) : RaftStateMachine<Books, long, long>(
+        new(), hasSchema ? new Schema() : new Raft.Storage.Typed.JsonRaftSerializer(Json)), IAccount
+    {
+        public int Days { get; init; }
+
+        public int Applied { get; private set; }
+
+        public Task<long> DepositAsync(long amount, Guid token) => ProposeAsync(amount, token);
+
+        public Task<long> BalanceAsync() => ReadAsync(books => books.Balance);
+
+        protected override long Apply(long command)
+        {
+            Applied++;
+            if (Days > 0)
+                SetTimer("interest", TimeSpan.FromDays(Days), 1);
+
+            return State.Balance += command - fee;
+        }
+    }
+
+    private sealed class CountingAccount(int fee) : RaftStateMachine<CountedBooks, long, long>(new(), Json)
+    {
+        protected override long Apply(long command)
+        {
+            State.Deposits++;
+            return State.Balance += command - fee;
+        }
+    }
+
+    private sealed class RawAccount<TBuild>(int fee) : IStateMachine<long>
+    {
+        private int _balance;
+
+        public long Apply(in LogEntry entry) => _balance += entry.Payload.Span[0] - fee;
+
+        public void Save(Stream snapshot) => snapshot.WriteByte((byte)_balance);
+
+        public void Restore(Stream snapshot) => _balance = snapshot.ReadByte();
+
+        // Its format differs between the builds.
+        public Action<Stream> CaptureDigest()
+        {
+            byte[] bytes = [(byte)_balance, (byte)typeof(TBuild).Name.Length];
+            return digest => digest.Write(bytes);
+        }
+    }
+}
