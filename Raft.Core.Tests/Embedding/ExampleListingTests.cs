@@ -36,8 +36,8 @@ public sealed class ExampleListingTests
     }
 
     [Test]
-    public void ThePackageAndTheManualBeginWithTheSameExample() => Assert.That(
-        Read("../Raft.Storage/README.md").Split("```")[1], Is.EqualTo(Read("embedding.md").Split("```")[1]));
+    public void TheManualHasThePackagesFirstExample() =>
+        Assert.That(Read("embedding.md").Split("```"), Does.Contain(Read("../Raft.Storage/README.md").Split("```")[1]));
 
     private static string Read(string path) => Regex.Replace(File.ReadAllText(Path.Combine(Docs, path)), @"\s+", " ");
 }

@@ -76,6 +76,20 @@ public sealed class ExampleTests
     }
 
     [Test]
+    public void SeatBooking_KeepsABooking_WhenTheLeaderIsKilled() => Check((addresses, directory) =>
+    {
+        using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
+        second.AskUntil("A1", "free");
+        second.Ask("A1 ann", "1 booked");
+        third.Ask("A1 bob", "A1 is taken.");
+        first.Terminate(); // the bootstrap node, which leads
+        third.AskUntil("A1", "ann");
+
+        ExampleProcess Start(int node) =>
+            new(ProgramOf("SeatBooking"), [.. addresses[node..], .. addresses[..node]], directory);
+    });
+
+    [Test]
     public void NetworkCounter_LosesNoWrite_WhenANodeIsKilled() => Check((addresses, directory) =>
         CounterProcesses.Check("dotnet", [ProgramOf("NetworkCounter")], addresses, directory));
 
