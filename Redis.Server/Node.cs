@@ -200,8 +200,8 @@ internal sealed class Node : INode
             UserEntries userEntries = new(users);
             // Log entries can also contain internal commands, which clients cannot call.
             CommandTable logCommands =
-                new([.. users.Table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows,
-                    UnblockEntry.CreateRow(ClientCommands.Unblock)]);
+                new([.. users.Table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows, .. FenceCommands.Rows,
+                    LastIdCommand.Row, UnblockEntry.CreateRow(ClientCommands.Unblock)]);
             CommandContext context = EngineState.Create(logCommands, users.Replicated, AddHostState);
             return new State(table, users, userEntries, context);
         }
@@ -219,6 +219,7 @@ internal sealed class Node : INode
             foreach (ServerModule module in ModuleList.All)
                 module.AddState(context);
 
+            context.State.SnapshotParts.Add(ClusterOrigins.Of(context));
             context.State.SnapshotParts.Add(PopReplies.Of(context));
             context.State.SnapshotParts.Add(new AppliedProposalsPart(AppliedProposalsPart.Of(context)));
         }

@@ -47,6 +47,7 @@ public sealed class GeneratedLogProperties
     [
         ("A kind of step sends it around other commands", "raft.once"),
         ("The clients of whole clusters send it, beside a SnapshotTwin", "raft.release"),
+        ("It stands for a fence, which the proxies of whole clusters send", "raft.void raft.voidshared"),
         ("Nodes and tools propose it, and the simulators of whole clusters run it beside a SnapshotTwin",
             "raft.answers raft.backup raft.restore raft.unblock"),
     ];

@@ -4,17 +4,46 @@ namespace Redis.Server.Protocol;
 /// What a node and the client-side proxy agree on. Both may be of other releases, so nothing here may change.
 /// </summary>
 /// <remarks>
-/// The proxy begins each connection with RAFT.PROXY. The reply is "ID LOGIN HEALTH": an id of the node's process,
-/// "locked" if the connection needs a login and otherwise "open", and the text of RAFT.HEALTH.
-/// Before it resends writes, it may ask "RAFT.ERRORS token …". The reply has an element for each token: the text of the
-/// error with which its request has ended without a stored reply, or null if the node knows of none.
+/// <para>
+/// The proxy begins each link with "RAFT.PROXY 2". The reply is "ID LOGIN VERSION GROUPS ORIGINS HEALTH": an id of the
+/// node's process, "locked" if the link needs a login and otherwise "open", the group version, the cluster ids of the
+/// node's own group and then of the other groups, those of the clusters that it was recovered from, and the text of
+/// RAFT.HEALTH. Ids are separated by commas. The other requests need a login, but no permission:
+/// </para>
+/// <code>
+/// RAFT.FENCE token group (argc arg…)…   1 if the token's request has run; 0 if it has not, and now never will
+/// RAFT.ASOF token                       later requests without a token see the state before that token's request
+/// RAFT.ASOF AT position                 a later WATCH watches from the position in the reply to an earlier one
+/// RAFT.ASOF                             ends either mode
+/// RAFT.RESUME position                  later subscriptions begin at a position that another node has pushed
+/// RAFT.RESUME AGO milliseconds          later subscriptions begin that long before the first RAFT.RESUME
+/// RAFT.RESUME                           delivers the messages that these subscriptions have missed
+/// RAFT.LASTID key                       the id that XREAD takes $ for; it needs the permission for XREAD
+/// </code>
+/// <para>
+/// The proxy of release 0.13.0 sends RAFT.PROXY alone, and gets "ID LOGIN HEALTH". Before it resends writes, it may ask
+/// "RAFT.ERRORS token …". The reply has an element for each token: the text of the error with which its request has
+/// ended without a stored reply, or null if the node knows of none.
+/// </para>
 /// </remarks>
 internal static class ProxyProtocol
 {
     public const string Command = "raft.proxy";
+    public const string Revision = "2";
+
+    /// <summary>The group version that this revision needs.</summary>
+    public const int GroupVersion = 13;
+
     public const string ErrorsCommand = "raft.errors";
+    public const string FenceCommand = "raft.fence";
+    public const string AsOfCommand = "raft.asof";
+    public const string ResumeCommand = "raft.resume";
+    public const string LastIdCommand = "raft.lastid";
     public const string Locked = "locked";
     public const string Open = "open";
+
+    /// <summary>Stands for an empty list of cluster ids.</summary>
+    public const string None = "-";
 
     /// <summary>The reason for which a follower that does not forward requests is of no use to a proxy.</summary>
     public const string Redirecting = "redirecting";
@@ -24,4 +53,18 @@ internal static class ProxyProtocol
 
     /// <summary>Precedes a close that is meant for the client, as after CLIENT KILL. No reply looks like it.</summary>
     public static ReadOnlySpan<byte> KillNotice => ">1\r\n+killed\r\n"u8;
+
+    /// <summary>
+    /// Followed by a position and CRLF, this push says that a subscriber has exactly the messages before that position.
+    /// It precedes the confirmation of a subscription, and follows messages before any other reply does.
+    /// </summary>
+    public static ReadOnlySpan<byte> PositionPrefix => ">2\r\n+at\r\n+"u8;
+
+    public static ReadOnlySpan<byte> Unfenced => "UNFENCED the request was sent to another shard group"u8;
+
+    public static ReadOnlySpan<byte> AsOfLost => "ASOFLOST this node does not know that earlier state"u8;
+
+    public static ReadOnlySpan<byte> AsOfWrite => "ASOFWRITE an earlier state cannot be changed"u8;
+
+    public static ReadOnlySpan<byte> ResumeLost => "RESUMELOST this node lacks messages since that position"u8;
 }

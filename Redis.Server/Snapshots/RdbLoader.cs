@@ -129,6 +129,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
         Progress.End();
         applyLoop.Invoke(() => Adopt(loaded, reader.Extras));
+        if (isImport && SnapshotFields.Read(reader.Extras) is { } origin)
+            ClusterOrigins.Of(context).OnImported(origin.ClusterId);
+
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
             Platform.UnixMilliseconds - Progress.StartedAt);
         return reader.Offset;

@@ -121,7 +121,8 @@ internal static class UnsavedState
         ]),
         ("What one node has seen, or keeps for its clients and its Redis replicas",
         [
-            "Databases Observer", "EngineStep Effects", "OnceExecutor LastErrors",
+            "Databases Observer", "EngineStep Effects", "OnceExecutor LastErrors", "Databases Journal",
+            "ClusterOrigins _ids",
             "ReplicaFeed _offsets _effects", "Backlog _chunks _readers First", "BackupTimes _beganAt _scheduledAt",
             "ShardState Changes Refusal", "PublishedMessages _buffer _bytes _firstRetained",
             "PopReplyStore _sources _index", "PopReplies _commands",
@@ -137,14 +138,14 @@ internal static class UnsavedState
         [
             "BlockedClients _readyKeys", "BlockingCommands Reserving _wakingKey", "EngineStep IsAbandoned",
             "ChangeStream _isInEntry _needsReopen", "PendingChanges HasReset _end _readAt",
-            "Databases Clock IsNoTouch RerunCutoff", "KeyTable _measuredCount _modifiedSlots",
+            "Databases Clock IsNoTouch RerunCutoff Past", "KeyTable _measuredCount _modifiedSlots",
             "RecentChanges _isInRecordedEntry", "ReplicatedWatches _changed", "DataReplacement IsApplyingUpstream",
-            "ElementBlocks Recycled", "ReplicatedUsers TimeOfChange",
+            "ElementBlocks Recycled", "ReplicatedUsers TimeOfChange", "OnceExecutor _localParts",
         ]),
         ("Varies only in objects outside the state: frozen views, removed scripts and dropped or local watches",
         [
             "ElementTable _frozen", "ExpiryTable _frozenEarliest", "CachedScript _isRemoved",
-            "WatchSet EarliestExpiry _isDirty _sent _confirmed",
+            "WatchSet EarliestExpiry _isDirty _sent _confirmed _carried _brokenAt",
         ]),
         ("Options, which a snapshot stores with the codec of their entry", ["DataOptions *", "ChangeStreamOptions *"]),
         ("Needs whole nodes, whose simulators make the same comparison",

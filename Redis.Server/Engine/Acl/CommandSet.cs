@@ -81,6 +81,7 @@ internal sealed class CommandSet
 
     public bool Allows(Command command, CommandArgs args)
     {
+        command = command.PermittedAs ?? command;
         if (IsAll || Has(command) || command.Has(CommandFlags.NoAuth) || command.Has(CommandTraits.NeedsNoPermission))
             return true;
 

@@ -116,6 +116,7 @@ internal sealed class EngineStep(CommandContext context)
         _databases.Now = time;
         _microseconds.Reset();
         _databases.RecentChanges.BeginEntry(entry.Index, time);
+        _databases.Journal.BeginStep(entry.Index, ordinal, time);
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
         _databases.StoredReplies.StopCountingExpired(time); // towards maxmemory
         Effects?.BeginEntry();

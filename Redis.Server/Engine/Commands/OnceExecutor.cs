@@ -33,6 +33,12 @@ internal sealed class OnceExecutor(CommandContext context)
     // A writer may reserve this much more than it writes.
     private const int SpareBytes = 64;
 
+    // What is stored for a fenced token in place of a fingerprint, so that no request matches it.
+    private const ulong FencedFingerprint = 0;
+
+    // The elements of the captured reply that the client gets in another form, in their order.
+    private readonly List<(Range Stored, byte[] Sent)> _localParts = [];
+
     private RespWriter? _clientReply; // set from Begin to End, while CapturedReply takes its place
     private long _bufferLimit; // the same on all nodes; unlimited while the group has no memory budget
     private long _changedKeysAtBegin;
@@ -135,6 +141,38 @@ internal sealed class OnceExecutor(CommandContext context)
         return isStored;
     }
 
+    /// <summary>Replies 1 if the token's request has run, or 0 if it was fenced before; else returns false.</summary>
+    public bool TryAnswerFence(in OnceRequest fence)
+    {
+        bool isKnown = Replies.TryFind(fence.Token, fence.Hash, context.Now, out StoredReply stored);
+        if (isKnown)
+            context.Reply.Integer(stored.Fingerprint != FencedFingerprint);
+
+        return isKnown;
+    }
+
+    /// <summary>
+    /// Uses up a token that has no stored reply, so that no copy of its request can run, and replies 0. A copy that is
+    /// blocked has had no effect yet, and is ended.
+    /// </summary>
+    public void Fence(in OnceRequest fence)
+    {
+        if (!HasSpaceForAnyReply && !FitsInReserve(fence, replyLength: 0))
+        {
+            context.Reply.Error(Errors.OverHardLimit(context.Version));
+            return;
+        }
+
+        if (FindBlockedAttempt(fence.Token) is { } waiter)
+            context.State.Waiting.Supersede(waiter);
+
+        Replies.Add(new OnceRequest(fence.Token, FencedFingerprint, fence.Slot, fence.Version), [], RetainedUntil);
+        context.Reply.Integer(0);
+    }
+
+    /// <summary>Makes the client get other bytes for a part of the captured reply than those that are stored.</summary>
+    public void ReplaceForClient(Range stored, ReadOnlySpan<byte> sent) => _localParts.Add((stored, sent.ToArray()));
+
     /// <summary>Ends a new request with a transient error, without running it.</summary>
     public void Refuse(in OnceRequest request, ReadOnlySpan<byte> error)
     {
@@ -189,7 +227,7 @@ internal sealed class OnceExecutor(CommandContext context)
             // An empty reply records that the request has run, but that its reply was too long to store.
             Store(request, [], _hadSpaceAtBegin);
             if (RunsAtHardLimit && !CapturedReply.IsDropped)
-                Send(CapturedReply.Written, request.Version, reply);
+                Send(WithLocalParts(), request.Version, reply);
             else
                 reply.Error(TooLongError);
         }
@@ -203,10 +241,11 @@ internal sealed class OnceExecutor(CommandContext context)
         else
         {
             StoreNowOrOnClaim(request);
-            Send(CapturedReply.Written, request.Version, reply);
+            Send(WithLocalParts(), request.Version, reply);
         }
 
         CapturedReply.Clear();
+        _localParts.Clear();
     }
 
     /// <summary>Runs a blocked client's command again, and stores the reply if the command has a token.</summary>
@@ -271,6 +310,25 @@ internal sealed class OnceExecutor(CommandContext context)
             reply.Raw(answer);
         else if (!reply.IsMuted)
             ReplyTranslation.Write(answer, reply);
+    }
+
+    private ReadOnlySpan<byte> WithLocalParts()
+    {
+        ReadOnlySpan<byte> captured = CapturedReply.Written;
+
+        // A fault in a later command replaces the whole transaction's reply with an error.
+        if (_localParts.Count == 0 || !captured.StartsWith("*"u8))
+            return captured;
+
+        ByteBuilder reply = new();
+        Index copied = 0;
+        foreach ((Range stored, byte[] sent) in _localParts)
+        {
+            reply.PutRaw(captured[copied..stored.Start]).PutRaw(sent);
+            copied = stored.End;
+        }
+
+        return reply.PutRaw(captured[copied..]).ToArray();
     }
 
     private bool MayGrowCapturedReply(long length)

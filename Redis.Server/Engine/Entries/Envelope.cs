@@ -57,6 +57,9 @@ internal readonly ref struct Envelope
     /// <summary>The idempotency token of a transaction; empty if it has none.</summary>
     public readonly ReadOnlySpan<byte> Token;
 
+    /// <summary>The state that a proxy's read asks for (<see cref="AsOfPayload"/>); else empty.</summary>
+    public readonly ReadOnlySpan<byte> AsOf;
+
     /// <summary>The innermost payload: a command, a transaction or an internal entry.</summary>
     public readonly ReadOnlySpan<byte> Request;
 
@@ -71,12 +74,14 @@ internal readonly ref struct Envelope
         Limits = LimitsPayload.Take(ref payload);
         HasCaller = CallerPayload.Take(ref payload, out Caller);
         ReplyVersion = OncePayload.Take(ref payload, out Token);
+        AsOf = AsOfPayload.Take(ref payload);
         Request = payload;
     }
 
     /// <summary>Whether the payload is a command without headers. This common case needs no envelope parsing.</summary>
     public static bool IsBareCommand(ReadOnlySpan<byte> payload) =>
-        payload[0] == EntryPayload.Command && !DatabasePayload.Is(payload) && !OncePayload.Is(payload);
+        payload[0] == EntryPayload.Command && !DatabasePayload.Is(payload) && !OncePayload.Is(payload)
+        && !AsOfPayload.Is(payload);
 
     /// <summary>
     /// Prepares a request for forwarding to another shard group, by stripping the headers that are meaningful only in

@@ -80,6 +80,10 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         if (context.Table.Lookup(args) is not { } command || RefusalCommand.Rows.Contains(command))
             return null;
 
+        // A fence names a key only to reach that key's shard group.
+        if (FenceCommands.Includes(command))
+            return null;
+
         Command called = command.Called;
         AclDenial denial = user.Rights!.Check(called, args, context.Version);
         if (!denial.IsDenied)

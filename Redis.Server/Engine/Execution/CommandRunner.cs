@@ -171,7 +171,17 @@ internal sealed class CommandRunner
     public void BeginApply(
         in PreparedRequest request, EntryPosition entry, long time, EngineClient? client, int ordinal)
     {
+        // An entry must not depend on this node's journal.
+        if (!request.AsOf.IsEmpty)
+        {
+            _context.Reply.Error(ProxyProtocol.AsOfLost);
+            PrepareTick(out PreparedRequest tick);
+            BeginApply(tick, entry, time, client, ordinal);
+            return;
+        }
+
         SetUpContextFor(request);
+        Observers.BeginStep(entry.Index, ordinal, time);
         _context.Step.BeginApply(entry, time, ordinal);
 
         // A transaction with watched keys evicts later, in CheckWatchesAndEvict, because it may evict one of them.
@@ -187,7 +197,11 @@ internal sealed class CommandRunner
     }
 
     /// <summary>The second half, which lets waiters and Redis replicas see the request's changes.</summary>
-    public void EndApply() => _context.Step.EndApply(ExpiresActively ? MaxExpiriesPerEntry : 0);
+    public void EndApply()
+    {
+        _context.Step.EndApply(ExpiresActively ? MaxExpiriesPerEntry : 0);
+        Observers.Channels.Ring.EndStep();
+    }
 
     /// <summary>
     /// Applies an entry without a request, such as a leader's no-op or a membership change. Such an entry advances
@@ -196,6 +210,7 @@ internal sealed class CommandRunner
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
         _context.Request = new CurrentRequest();
+        Observers.BeginStep(entry.Index, ordinal: 0, time);
         _context.Step.BeginApply(entry, time);
         if (beginsTerm)
         {
@@ -431,6 +446,15 @@ internal sealed class CommandRunner
     {
         ReadOnlySpan<byte> payload = request.Payload.Span;
         OnceRequest once = OnceRequestOf(request);
+        if (FenceCommands.Includes(request.Command))
+        {
+            // A request that has run here keeps its reply here, even if its slot has moved.
+            if (!_once.TryAnswerFence(once) && AdmitOrRedirect(request))
+                _once.Fence(once);
+
+            return;
+        }
+
         if (_once.TryReplyToDuplicate(once, out ReadOnlySpan<byte> repeated))
         {
             // The retry does not run, but a SELECT in its transaction must still take effect for this client. And the
@@ -459,6 +483,7 @@ internal sealed class CommandRunner
 
     private void ExecuteAndStoreReply(in PreparedRequest request, in OnceRequest once, EngineClient? client)
     {
+        _context.Databases.Journal.OnToken(once.Hash);
         _once.Begin(once.Version);
         try
         {

@@ -50,6 +50,10 @@ internal sealed class LocalObservers(CommandContext context, Action<Exception> o
     // A reply that a script sees, or that is stored for an idempotency token, must be the same on every node.
     private bool IsReplyReplicated => context.Request.RepliesToScript || context.State.Once.IsRecording;
 
+    /// <summary>Called before each request of an entry.</summary>
+    public void BeginStep(long index, int ordinal, long time) => Channels.Ring.BeginStep(
+        index, ordinal, time, isWanted: context.Databases.Journal.IsRecording || _counts.HasSubscribers);
+
     public override void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Channels.Publish(channel, message);
 

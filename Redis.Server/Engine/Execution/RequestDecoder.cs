@@ -23,6 +23,7 @@ internal ref struct PreparedRequest
     public ulong? ResumedFingerprint; // for a blocking command that is proposed again: the original request's hash
     public ReadOnlyMemory<byte> Token; // the idempotency token
     public ReadOnlyMemory<byte> Watched; // a transaction's WATCHed keys, encoded
+    public ReadOnlySpan<byte> AsOf; // the state that a proxy's read asks for; empty for any other request
 }
 
 /// <summary>Decodes the payloads of entries and reads, and writes the error for one that cannot run.</summary>
@@ -167,6 +168,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         if (envelope.HasUser)
             request.UserName = envelope.User.Name;
         request.Database = database;
+        request.AsOf = envelope.AsOf;
         request.ResumedFingerprint = envelope.ResumedFingerprint;
         request.Watched = Envelope.AsMemory(envelope.Watched, payload);
         request.Circumstances = new CurrentRequest

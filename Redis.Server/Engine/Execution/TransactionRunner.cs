@@ -59,7 +59,12 @@ internal sealed class TransactionRunner(
             if (client?.UnloggedRequestAt(position) is { } unlogged)
                 args = decoder.Parse(unlogged, out _);
 
-            RunQueued(decoder.Resolve(args), args, client, admittedBytes);
+            Command? command = decoder.Resolve(args);
+            if (context.State.Once.IsRecording && command is not null && HasLocalReply(command))
+                RunApartFromStoredReply(command, args, client, admittedBytes);
+            else
+                RunQueued(command, args, client, admittedBytes);
+
             frames = frames[length..];
         }
 
@@ -101,6 +106,39 @@ internal sealed class TransactionRunner(
             RunTime(command, args, client);
         else if (client is not null)
             RunNodeLocal(command, args, client);
+    }
+
+    private static bool HasLocalReply(Command command) =>
+        command.Handler is null || command.Has(CommandTraits.NodeLocalReply);
+
+    /// <summary>
+    /// Runs a command whose reply differs between nodes, in a proxy's transaction with a token. The client gets that
+    /// reply, but all nodes store one that they can agree on.
+    /// </summary>
+    private void RunApartFromStoredReply(Command command, CommandArgs args, EngineClient? client, long admittedBytes)
+    {
+        RespWriter stored = context.Reply;
+        using RespWriter sent = new() { Version = stored.Version, ErrorWritten = stored.ErrorWritten };
+        context.Reply = sent;
+        try
+        {
+            RunQueued(command, args, client, admittedBytes);
+        }
+        finally
+        {
+            context.Reply = stored;
+        }
+
+        int start = stored.Length;
+        if (command.FullName is "time" or "ping" or "echo")
+            KeylessCommands.Run(command, args, context);
+        else if (command.FullName is "unwatch")
+            stored.Ok();
+        else
+            stored.Raw("-ERR it was done, but its reply was lost with its node\r\n"u8);
+
+        if (client is not null)
+            context.State.Once.ReplaceForClient(start..stored.Length, sent.Written);
     }
 
     private void RunNodeLocal(Command command, CommandArgs args, EngineClient client)

@@ -63,7 +63,11 @@ internal static class ExpireCommands
         ReservedKeys.Of(context)?.OnExpirySet(args[1], at: NoExpiry);
         bool persisted = !context.Keyspace.FindForWrite(args[1]).IsNone && context.Keyspace.ClearExpiry(args[1]);
         if (persisted)
-            context.Keyspace.SignalModified(args[1], EventClass.Generic, "persist"u8);
+        {
+            context.Keyspace.SignalExpiryModified(args[1]);
+            context.Keyspace.Notify(EventClass.Generic, "persist"u8, args[1]);
+        }
+
         context.Reply.Integer(persisted);
     }
 
@@ -115,7 +119,8 @@ internal static class ExpireCommands
         else
         {
             keyspace.SetExpiry(key, at);
-            keyspace.SignalModified(key, EventClass.Generic, "expire"u8);
+            keyspace.SignalExpiryModified(key);
+            keyspace.Notify(EventClass.Generic, "expire"u8, key);
         }
 
         context.Reply.Integer(1);

@@ -102,8 +102,11 @@ internal static class KeyCommands
         EndFlush(context, args);
     }
 
-    public static void DbSize(CommandContext context, CommandArgs args) =>
+    public static void DbSize(CommandContext context, CommandArgs args)
+    {
+        context.Databases.Past?.RequireUnchangedKeys();
         context.Reply.Integer(context.Keyspace.Count);
+    }
 
     private static void Count(CommandContext context, CommandArgs args)
     {

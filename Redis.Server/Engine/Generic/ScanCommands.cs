@@ -20,6 +20,7 @@ internal static class ScanCommands
 
     public static void ListKeys(CommandContext context, CommandArgs args)
     {
+        context.Databases.Past?.RequireUnchangedKeys();
         Keyspace keyspace = context.Keyspace;
         ReadOnlySpan<byte> pattern = args[1];
         bool matchesAll = pattern.SequenceEqual("*"u8);
@@ -40,6 +41,7 @@ internal static class ScanCommands
     {
         if (!ScanOptions.TryParse(context, args, 1, RedisType.None, out ScanOptions options))
             return;
+        context.Databases.Past?.RequireUnchangedKeys();
         Keyspace keyspace = context.Keyspace;
         List<int> found = [];
         ulong cursor = options.Cursor;
@@ -73,6 +75,7 @@ internal static class ScanCommands
 
     public static void RandomKey(CommandContext context, CommandArgs args)
     {
+        context.Databases.Past?.RequireUnchangedKeys();
         Keyspace keyspace = context.Keyspace;
         // Expired keys must not be returned. Like Redis, stop after 100 tries if nearly all have expired.
         const int MaxTries = 100;

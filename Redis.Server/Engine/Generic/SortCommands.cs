@@ -101,7 +101,10 @@ internal static class SortCommands
         // In Redis, SORT permanently converts a listpack sorted set to a skiplist. SORT_RO must not write, so it skips
         // the conversion.
         if (mayStore && source.Object is SortedSetValue { Packed: not null })
+        {
             ((SortedSetValue)context.Keyspace.FindForWrite(args[1]).Object!).ConvertToTable();
+            context.Databases.Journal.OnChanged(context.Keyspace.Number, args[1], JournalMarks.ValueChanged);
+        }
 
         // A constant BY pattern (one without '*') disables sorting.
         bool mustSort = options.By is not { IsConstant: true };

@@ -15,6 +15,8 @@ internal sealed class Channels
     // The current message, encoded for RESP2 and RESP3. The index is the protocol version minus 2.
     private readonly RespWriter[] _writers = [new() { Version = 2 }, new() { Version = 3 }];
 
+    public MessageRing Ring { get; } = new();
+
     /// <summary>The publisher of keyspace notifications; null while they are disabled.</summary>
     public KeyspaceNotifications? Notifications { get; set; }
 
@@ -33,6 +35,9 @@ internal sealed class Channels
 
     /// <summary>Whether there are no subscriptions of any kind.</summary>
     public bool IsEmpty => _tables[0].Count + _tables[1].Count + _tables[2].Count == 0;
+
+    /// <summary>Whether a message could reach a subscriber of this node, now or after it has moved here.</summary>
+    public bool HasAudience => !IsEmpty || Ring.IsRecording;
 
     /// <summary>The number of channels, patterns or shard channels that have subscribers.</summary>
     public int Count(SubscriptionKind kind) => _tables[(int)kind].Count;
@@ -60,7 +65,9 @@ internal sealed class Channels
         }
 
         table.ValueAt(index).Add(subscriber);
-        Changed?.Invoke(new Topic(kind, table.KeyArrayAt(index)));
+        Topic topic = new(kind, table.KeyArrayAt(index));
+        subscriber.Subscriptions.Resumption?.OnSubscribed(topic);
+        Changed?.Invoke(topic);
     }
 
     /// <summary>Removes a subscription, if the client has it.</summary>
@@ -94,8 +101,11 @@ internal sealed class Channels
     /// PUBLISH: sends a message to the subscribers of the channel and of every matching pattern. Returns the number of
     /// receivers.
     /// </summary>
-    public int Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
-        Publish(channel, message, isServerEvent: false, filter: null);
+    public int Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
+    {
+        Ring.Add(channel, message, isSharded: false);
+        return Publish(channel, message, isServerEvent: false, filter: null);
+    }
 
     /// <summary>
     /// Publishes a server event such as +switch-master. It is not delivered to patterns that begin with a wildcard,
@@ -108,7 +118,7 @@ internal sealed class Channels
     private int Publish(
         ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isServerEvent, Predicate<ISubscriber>? filter)
     {
-        int receivers = Deliver(SubscriptionKind.Channel, "message"u8, channel, message, filter);
+        int receivers = Deliver(SubscriptionKind.Channel, channel, message, filter);
         Dict<HashSet<ISubscriber>> patterns = _tables[(int)SubscriptionKind.Pattern];
         for (int i = 0; i < patterns.Count; i++)
         {
@@ -117,7 +127,7 @@ internal sealed class Channels
                 continue;
             foreach (ISubscriber subscriber in patterns.ValueAt(i))
             {
-                if (filter is null || filter(subscriber))
+                if (Receives(subscriber, filter))
                     subscriber.Push(EncodeMatch(subscriber.ProtocolVersion, pattern, channel, message));
             }
 
@@ -131,8 +141,32 @@ internal sealed class Channels
     /// <summary>
     /// SPUBLISH: sends a message to the subscribers of the shard channel. Returns the number of receivers.
     /// </summary>
-    public int PublishToShard(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
-        Deliver(SubscriptionKind.ShardChannel, "smessage"u8, channel, message, filter: null);
+    public int PublishToShard(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
+    {
+        Ring.Add(channel, message, isSharded: true);
+        return Deliver(SubscriptionKind.ShardChannel, channel, message, filter: null);
+    }
+
+    /// <summary>Writes a message for the subscribers of a channel or a shard channel.</summary>
+    public static void WriteMessage(
+        RespWriter writer, SubscriptionKind kind, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
+    {
+        writer.PushHeader(3);
+        writer.BulkString(kind == SubscriptionKind.ShardChannel ? "smessage"u8 : "message"u8);
+        writer.BulkString(channel);
+        writer.BulkString(message);
+    }
+
+    /// <summary>Writes a message for the subscribers of a pattern.</summary>
+    public static void WriteMatch(
+        RespWriter writer, ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message)
+    {
+        writer.PushHeader(4);
+        writer.BulkString("pmessage"u8);
+        writer.BulkString(pattern);
+        writer.BulkString(channel);
+        writer.BulkString(message);
+    }
 
     /// <summary>
     /// Unsubscribes clients from shard channels whose slot has moved to another group, and notifies them as Redis does.
@@ -180,8 +214,11 @@ internal sealed class Channels
         }
     }
 
-    private int Deliver(SubscriptionKind kind, ReadOnlySpan<byte> messageType, ReadOnlySpan<byte> channel,
-        ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter)
+    private static bool Receives(ISubscriber subscriber, Predicate<ISubscriber>? filter) =>
+        subscriber.Subscriptions.Resumption is null && (filter is null || filter(subscriber));
+
+    private int Deliver(
+        SubscriptionKind kind, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, Predicate<ISubscriber>? filter)
     {
         Dict<HashSet<ISubscriber>> table = _tables[(int)kind];
         int index = table.Count == 0 ? -1 : table.IndexOf(channel);
@@ -190,8 +227,8 @@ internal sealed class Channels
         HashSet<ISubscriber> subscribers = table.ValueAt(index);
         foreach (ISubscriber subscriber in subscribers)
         {
-            if (filter is null || filter(subscriber))
-                subscriber.Push(Encode(subscriber.ProtocolVersion, messageType, channel, message));
+            if (Receives(subscriber, filter))
+                subscriber.Push(Encode(subscriber.ProtocolVersion, kind, channel, message));
         }
 
         ClearWriters();
@@ -202,17 +239,12 @@ internal sealed class Channels
     /// Encodes a message once for all subscribers with the same protocol version. Call ClearWriters before the next
     /// message.
     /// </summary>
-    private ReadOnlySpan<byte> Encode(int version, ReadOnlySpan<byte> messageType, ReadOnlySpan<byte> channel,
+    private ReadOnlySpan<byte> Encode(int version, SubscriptionKind kind, ReadOnlySpan<byte> channel,
         ReadOnlySpan<byte> message)
     {
         RespWriter writer = _writers[version - 2];
         if (writer.Length == 0)
-        {
-            writer.PushHeader(3);
-            writer.BulkString(messageType);
-            writer.BulkString(channel);
-            writer.BulkString(message);
-        }
+            WriteMessage(writer, kind, channel, message);
 
         return writer.Written;
     }
@@ -222,13 +254,7 @@ internal sealed class Channels
     {
         RespWriter writer = _writers[version - 2];
         if (writer.Length == 0)
-        {
-            writer.PushHeader(4);
-            writer.BulkString("pmessage"u8);
-            writer.BulkString(pattern);
-            writer.BulkString(channel);
-            writer.BulkString(message);
-        }
+            WriteMatch(writer, pattern, channel, message);
 
         return writer.Written;
     }

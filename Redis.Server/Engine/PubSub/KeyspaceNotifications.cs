@@ -30,7 +30,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<EventClass> 
             return;
         }
 
-        if ((wanted & kind) == 0 || channels.IsEmpty)
+        if ((wanted & kind) == 0 || !channels.HasAudience)
             return;
         if (_isReading && kind == EventClass.KeyMiss)
         {
@@ -88,7 +88,7 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<EventClass> 
     private bool PublishesFields()
     {
         EventClass wanted = classes();
-        return (wanted & EventClass.SubkeyChannels) != 0 && (wanted & EventClass.Hash) != 0 && !channels.IsEmpty;
+        return (wanted & EventClass.SubkeyChannels) != 0 && (wanted & EventClass.Hash) != 0 && channels.HasAudience;
     }
 
     private void Publish(EventClass enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)

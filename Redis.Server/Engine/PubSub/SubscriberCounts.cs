@@ -30,6 +30,8 @@ internal sealed class SubscriberCounts : ISnapshotPart
     /// <summary>Whether no node has a report. Other threads may read it as a hint.</summary>
     public bool IsEmpty => _nodes.Count == 0;
 
+    public bool HasSubscribers => _nodes.Count > 0 && _totals[0].Count + _totals[1].Count + _totals[2].Count > 0;
+
     /// <summary>The last accepted report of each node.</summary>
     public IEnumerable<ReportId> Reports => _nodes.Values.Select(static counts => counts.Last);
 

@@ -15,6 +15,9 @@ internal sealed class Subscriptions(Action<bool>? onChanged = null)
     private readonly Dict<bool>?[] _names = new Dict<bool>?[3];
     private volatile int _total;
 
+    /// <summary>Set while a proxy makes the subscriptions again. No message is delivered meanwhile.</summary>
+    public Resumption? Resumption { get; set; }
+
     /// <summary>The approximate memory used by the subscriptions. Thread-safe.</summary>
     public long Bytes { get; private set; }
 
@@ -31,7 +34,9 @@ internal sealed class Subscriptions(Action<bool>? onChanged = null)
 
     public int Count(SubscriptionKind kind) => _names[(int)kind]?.Count ?? 0;
 
-    public bool Contains(Topic topic) => _names[(int)topic.Kind]?.Contains(topic.Name) == true;
+    public bool Contains(Topic topic) => Contains(topic.Kind, topic.Name);
+
+    public bool Contains(SubscriptionKind kind, ReadOnlySpan<byte> name) => _names[(int)kind]?.Contains(name) == true;
 
     /// <summary>Returns a copy of the subscribed names of one kind.</summary>
     public byte[][] NamesOf(SubscriptionKind kind)

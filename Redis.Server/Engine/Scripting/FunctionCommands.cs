@@ -43,6 +43,7 @@ internal static class FunctionCommands
 
     private static void Call(CommandContext context, CommandArgs args, bool isReadOnly)
     {
+        context.Databases.Past?.RequireUnchangedFunctions();
         if (Scripts.Of(context).Libraries.FindFunction(args[1]) is not { } found)
         {
             context.Reply.Error("ERR Function not found"u8);
@@ -178,6 +179,7 @@ internal static class FunctionCommands
 
     private static void Dump(CommandContext context, CommandArgs args)
     {
+        context.Databases.Past?.RequireUnchangedFunctions();
         using FunctionPayload payload = new();
         context.Reply.BulkString(payload.Write(Scripts.Of(context).Libraries.All.Select(library => library.Code)));
     }
@@ -283,6 +285,7 @@ internal static class FunctionCommands
             }
         }
 
+        context.Databases.Past?.RequireUnchangedFunctions();
         FunctionLibrary[] shown =
             [.. Scripts.Of(context).Libraries.All.Where(library => pattern is null
                 || Glob.Matches(pattern, Encoding.Latin1.GetBytes(library.Name), ignoreCase: true))];

@@ -176,6 +176,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             _functions.TryRemove(function.Name, out _);
         Release(library);
         UpdateTotals(library, sign: -1);
+        scripts.Context.Databases.Journal.OnFunctionsChanged();
         return true;
     }
 
@@ -185,6 +186,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             Release(library);
         _libraries.Clear();
         _functions.Clear();
+        scripts.Context.Databases.Journal.OnFunctionsChanged();
         Volatile.Write(ref _count, 0);
         Volatile.Write(ref _bytes, 0);
         Volatile.Write(ref _computedTextBytes, 0);
@@ -295,6 +297,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     {
         UpdateTotals(library, sign: 1);
         _libraries.Add(library.Name, library);
+        scripts.Context.Databases.Journal.OnFunctionsChanged();
         foreach (RegisteredFunction function in library.Functions)
             _functions[function.Name] = (library, function);
     }

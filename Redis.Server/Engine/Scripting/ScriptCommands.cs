@@ -158,6 +158,8 @@ internal static class ScriptCommands
 
     private static void AddToCache(CommandContext context, CachedScript script)
     {
+        context.Databases.Journal.OnScriptsChanged(Encoding.ASCII.GetBytes(script.Sha));
+
         // Older releases never evict scripts, so eviction starts only once all members support it.
         if (context.Version >= GroupVersion.RecentScripts)
             Scripts.Of(context).Cache.AddEvictable(script);
@@ -174,11 +176,14 @@ internal static class ScriptCommands
         int keys = 0;
         if (args[1].Length == ScriptCache.DigestLength && !TryParseKeyCount(context, args, Errors.NotInteger, out keys))
             return;
-        if (Scripts.Of(context).Cache.Find(args[1]) is { } script)
+        if (Scripts.Of(context).Cache.Find(args[1]) is { } script && !IsNewerThanRead(context, script))
             Run(context, script, args, keys, isRoCommand);
         else
             context.Reply.Error("NOSCRIPT No matching script. Please use EVAL."u8);
     }
+
+    private static bool IsNewerThanRead(CommandContext context, CachedScript script) =>
+        context.Databases.Past?.IsScriptNewer(Encoding.ASCII.GetBytes(script.Sha)) == true;
 
     private static void Run(CommandContext context, CachedScript script, CommandArgs args, int keys, bool isRoCommand)
     {
@@ -228,6 +233,9 @@ internal static class ScriptCommands
         if (script is null)
             return;
 
+        if (Scripts.Of(context).Cache.Find(sha) is null)
+            context.Databases.Journal.OnScriptsChanged(Encoding.ASCII.GetBytes(sha));
+
         Scripts.Of(context).Cache.Pin(script);
         context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.Script, sha);
         context.Reply.BulkString(Encoding.ASCII.GetBytes(sha));
@@ -235,6 +243,7 @@ internal static class ScriptCommands
 
     private static void Exists(CommandContext context, CommandArgs args)
     {
+        context.Databases.Past?.RequireUnchangedScripts();
         context.Reply.ArrayHeader(args.Count - 2);
         for (int i = 2; i < args.Count; i++)
             context.Reply.Integer(Scripts.Of(context).Cache.Find(args[i]) is not null);
@@ -249,6 +258,7 @@ internal static class ScriptCommands
         }
 
         Scripts.Of(context).Cache.Clear();
+        context.Databases.Journal.OnScriptsChanged(addedDigest: default);
         context.State.SharedItemObserver?.OnScriptsFlushed();
         context.Reply.Ok();
     }

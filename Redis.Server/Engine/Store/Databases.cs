@@ -180,6 +180,11 @@ internal sealed class Databases
 
     public RecentChanges RecentChanges { get; } = new();
 
+    public ChangeJournal Journal { get; } = new();
+
+    /// <summary>The earlier state that the running read sees; null in an entry and in any other read.</summary>
+    public PastState? Past { get; set; }
+
     /// <summary>A counter that is incremented for every modification of a key.</summary>
     public long ChangedKeys { get; set; }
 

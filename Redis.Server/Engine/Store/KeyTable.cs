@@ -168,6 +168,32 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return entry.IsOutOfLine ? _slots[entry.OutOfLineIndex].Value : ValueIn(entry.Record);
     }
 
+    /// <summary>The whole record of the key at an index; empty if its value is in a slot.</summary>
+    public ReadOnlySpan<byte> RecordAt(int index)
+    {
+        ref KeyEntry entry = ref EntryAt(index);
+        if (entry.IsOutOfLine)
+            return default;
+
+        byte[] block = _records.Open(entry.Record, out RecordHeader header, out int start);
+        return block.AsSpan(start - header.NameLength - RecordHeader.Size, header.Units * RecordArena.Unit);
+    }
+
+    /// <summary>Whether the running log entry has moved the value at an index out of its record.</summary>
+    public bool IsUnpackedAt(int index) => EntryAt(index) is { IsOutOfLine: true } entry
+        && _slots[entry.OutOfLineIndex].Record != RecordArena.NullAddress;
+
+    /// <summary>The value of a record, which begins at an offset of a block.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static RedisValue ValueIn(byte[] block, RecordHeader header, int start) => header.Kind switch
+    {
+        RecordKind.Text => RedisValue.InRecord(block, start, header.ValueLength, header.Tag),
+        RecordKind.Integer => RedisValue.FromInteger(PackedValue.ReadInteger(block.AsSpan(start, header.ValueLength))),
+        RecordKind.None => default,
+        >= RecordKind.LongText => ValueInLongRecord(block, header, start),
+        _ => new RedisValue(PackedValue.Open(header.Kind, header.Tag, block, start, header.ValueCapacity)),
+    };
+
     /// <summary>Returns the value at an index, for modification in place.</summary>
     public RedisValue ValueForWrite(int index)
     {
@@ -390,15 +416,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private RedisValue ValueIn(uint record)
     {
         byte[] block = _records.Open(record, out RecordHeader header, out int start);
-        return header.Kind switch
-        {
-            RecordKind.Text => RedisValue.InRecord(block, start, header.ValueLength, header.Tag),
-            RecordKind.Integer =>
-                RedisValue.FromInteger(PackedValue.ReadInteger(block.AsSpan(start, header.ValueLength))),
-            RecordKind.None => default,
-            >= RecordKind.LongText => ValueInLongRecord(block, header, start),
-            _ => new RedisValue(PackedValue.Open(header.Kind, header.Tag, block, start, header.ValueCapacity)),
-        };
+        return ValueIn(block, header, start);
     }
 
     private static RedisValue ValueInLongRecord(byte[] block, RecordHeader header, int start)

@@ -127,6 +127,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public RedisValue Find(ReadOnlySpan<byte> key)
     {
+        if (PastHolderOf(key) is { } past)
+            return past.Find(key);
+
         ref KeyEntry entry = ref _keys.Find(key, out int index);
         if (Unsafe.IsNullRef(ref entry) || CheckExpired(in entry, index))
         {
@@ -157,6 +160,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public RedisValue Peek(ReadOnlySpan<byte> key)
     {
+        if (PastHolderOf(key) is { } past)
+            return past.Peek(key);
+
         ref KeyEntry entry = ref _keys.Find(key, out int index);
         return Unsafe.IsNullRef(ref entry) || CheckExpired(in entry, index) ? default : _keys.ValueAt(index);
     }
@@ -268,6 +274,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public long ExpiryOf(ReadOnlySpan<byte> key)
     {
+        if (PastHolderOf(key) is { } past)
+            return past.ExpiryOf(key);
+
         ref KeyEntry entry = ref _keys.Find(key, out _);
         bool hasExpiry = !Unsafe.IsNullRef(ref entry) && entry.ExpirySlot != NoExpirySlot;
         return hasExpiry ? _expiries.TimeOf(entry.ExpirySlot) : -1;
@@ -404,6 +413,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.Blocked.OnSwapping(Number, this, other);
         _databases.Blocked.OnSwapping(other.Number, other, this);
         _databases.RecentChanges.OnDatabaseReplaced();
+        _databases.Journal.Clear();
         _watched?.OnSwapping(other);
         other._watched?.OnSwapping(this);
         RegisterForEndEntry();
@@ -424,6 +434,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void SignalModified(ReadOnlySpan<byte> key)
     {
         RecordChange(key);
+        _databases.Observer?.OnModified(key);
+    }
+
+    /// <summary>Like <see cref="SignalModified(ReadOnlySpan{byte})"/>, if only the key's expiry has changed.</summary>
+    public void SignalExpiryModified(ReadOnlySpan<byte> key)
+    {
+        RecordChange(key, JournalMarks.BreaksWatch);
         _databases.Observer?.OnModified(key);
     }
 
@@ -537,13 +554,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
     {
         ref KeyEntry entry = ref _keys.Find(key, out _);
-        if (Unsafe.IsNullRef(ref entry) || _databases.Frequencies is not null)
+        if (DiffersFromPast(key) || Unsafe.IsNullRef(ref entry) || _databases.Frequencies is not null)
             return 0;
         return Databases.SecondsSince(entry.Usage, now);
     }
 
     /// <summary>The <see cref="KeyEntry.Usage"/> of a key that the caller has found.</summary>
-    public int UsageOf(ReadOnlySpan<byte> key) => _keys.Find(key, out _).Usage;
+    public int UsageOf(ReadOnlySpan<byte> key) => DiffersFromPast(key) ? 0 : _keys.Find(key, out _).Usage;
 
     public int UsageAt(int index) => _keys.EntryAt(index).Usage;
 
@@ -613,7 +630,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public long MemoryOf(ReadOnlySpan<byte> key)
     {
         int index = _keys.IndexOf(key);
-        if (index < 0)
+        if (DiffersFromPast(key) || index < 0)
             return 0;
 
         // The table's own count lags behind a value that the running entry has changed in place.
@@ -623,7 +640,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     /// <summary>A key's nominal size (see <see cref="KeyTable"/>), or 0 if it is absent.</summary>
     public long NominalMemoryOf(ReadOnlySpan<byte> key) =>
-        _keys.IndexOf(key) is >= 0 and int index ? _keys.NominalMemoryAt(index) : 0;
+        !DiffersFromPast(key) && _keys.IndexOf(key) is >= 0 and int index ? _keys.NominalMemoryAt(index) : 0;
 
     /// <summary>CONFIG RESETSTAT.</summary>
     public void ResetStatistics()
@@ -735,6 +752,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         RegisterForEndEntry();
         _databases.RecentChanges.OnDatabaseReplaced();
+        _databases.Journal.Clear();
         _watched?.OnFlushed();
         // A snapshot in progress keeps the old tables, which are now immutable.
         _snapshot = null;
@@ -771,7 +789,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         }
 
         Touch(ref found, index, isWrite: true);
-        BeforeModify(index);
+        BeforeModify(index, JournalMarks.ValueChanged);
         RedisValue former = _keys.OutOfLineValueAt(index);
         _databases.Blocked.OnKeyDeleting(Number, key, former);
         if (_expiringHashes.Count > 0)
@@ -789,6 +807,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
         RegisterForEndEntry();
         entry.SnapshotEpoch = SnapshotEpoch;
         Slots?.OnKeyAdded(index, key);
+        if (_databases.Journal.IsRecording)
+            _databases.Journal.OnCreated(Number, _keys.HashAt(index), key);
+
         _databases.Observer?.OnEvent(Number, EventClass.New, "new"u8, key);
     }
 
@@ -803,8 +824,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void RecordChange(ReadOnlySpan<byte> key)
+    private void RecordChange(
+        ReadOnlySpan<byte> key, JournalMarks marks = JournalMarks.BreaksWatch | JournalMarks.ValueChanged)
     {
+        _databases.Journal.OnChanged(Number, key, marks);
         _databases.ChangedKeys++;
         _databases.RecentChanges.OnModified(Number, key);
         _watched?.OnModified(key);
@@ -891,6 +914,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         RemoveAt(index);
         ExpiredKeys++;
+        _databases.Journal.OnChanged(Number, key, JournalMarks.ValueChanged);
         _watched?.OnExpired(key);
         _databases.Observer?.OnExpired(key);
         if (isDueToFields)
@@ -904,9 +928,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
         if (_expiringHashes.Count > 0)
             _expiringHashes.Remove(index);
         int last = _keys.Count - 1;
-        BeforeModify(index);
+        BeforeModify(index, JournalMarks.ValueChanged);
         // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.
-        BeforeModify(last);
+        BeforeMove(last);
         if (_keys.EntryAt(index).ExpirySlot != NoExpirySlot)
             _expiries.Remove(index);
         _databases.Blocked.OnKeyDeleting(Number, _keys.KeyAt(index), _keys.OutOfLineValueAt(index));
@@ -925,11 +949,27 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>
-    /// Must precede any modification of a key. It saves the key to a snapshot in progress and marks the database as
-    /// modified by the current log entry.
+    /// Must precede any modification of a key. It saves the key to the journal and to a snapshot in progress, and marks
+    /// the database as modified by the current log entry.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void BeforeModify(int index)
+    private void BeforeModify(int index, JournalMarks marks = JournalMarks.None)
+    {
+        if (_databases.Journal.IsRecording)
+            _databases.Journal.OnModifying(Number, _keys, index, ExpiryAt(index), marks);
+
+        BeforeMove(index);
+    }
+
+    /// <summary>In a read of an earlier state, the database with a key's old value; null if it is unchanged.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private Keyspace? PastHolderOf(ReadOnlySpan<byte> key) => _databases.Past?.FindHolder(Number, _keys, key);
+
+    /// <summary>The journal keeps neither a key's usage nor its memory, so true fails the read.</summary>
+    private bool DiffersFromPast(ReadOnlySpan<byte> key) => _databases.Past?.RequireUnchanged(Number, key) == false;
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void BeforeMove(int index)
     {
         RegisterForEndEntry();
         if (_snapshot != null && _keys.EntryAt(index).SnapshotEpoch != SnapshotEpoch)

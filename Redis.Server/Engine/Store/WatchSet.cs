@@ -14,6 +14,9 @@ namespace Redis.Server.Engine.Store;
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
+    /// <summary>For <see cref="OnCarried"/>: it is unknown what has happened to the keys.</summary>
+    public const long BrokenFromStart = -1;
+
     // The overhead of one watched key. The key is stored twice: in this set, and in its database's WatchTable.
     private const int EntryBytes = 150;
 
@@ -23,6 +26,11 @@ internal sealed class WatchSet(Action? onChange = null)
     // The number of WATCH commands that the client has sent, and of those that have succeeded. Each has one writer.
     private volatile int _sent;
     private volatile int _confirmed;
+
+    // The number of WATCH commands that have begun at an earlier place in the journal, and the first item since then
+    // that has modified one of their keys.
+    private int _carried;
+    private long _brokenAt = long.MaxValue;
 
     /// <summary>Whether the set belongs to a local client rather than to the replicated state.</summary>
     public bool IsLocal => onChange is null;
@@ -64,6 +72,19 @@ internal sealed class WatchSet(Action? onChange = null)
 
     /// <summary>A WATCH of the client has succeeded.</summary>
     public void OnWatchConfirmed() => _confirmed = Math.Min(_confirmed + 1, _sent);
+
+    /// <summary>Records the journal's first item that breaks a WATCH which has begun in an earlier state.</summary>
+    public void OnCarried(long brokenAt)
+    {
+        _carried++;
+        _brokenAt = Math.Min(_brokenAt, brokenAt);
+        if (brokenAt != long.MaxValue)
+            MarkDirty();
+    }
+
+    /// <summary>Whether an EXEC at an earlier place would have replied with null. Later changes do not count.</summary>
+    public bool AbortsExecAt(JournalPoint point) =>
+        HasUnconfirmedWatch || _carried < _sent || _brokenAt < point.Item || EarliestExpiry < point.Time;
 
     /// <summary>
     /// Encodes the keys for a transaction's log entry or a snapshot. Each has its database (4 bytes), whether it
@@ -154,6 +175,8 @@ internal sealed class WatchSet(Action? onChange = null)
         _isDirty = false;
         _sent = 0;
         _confirmed = 0;
+        _carried = 0;
+        _brokenAt = long.MaxValue;
         EarliestExpiry = long.MaxValue;
     }
 }

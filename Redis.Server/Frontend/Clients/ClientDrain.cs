@@ -44,6 +44,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         PauseClients(PauseKind.All, milliseconds: int.MaxValue);
         EndUsedConnections();
         WithdrawBlockedCommands();
+        EndProxyLinks();
         MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || LocalAndRelayedQueues.Any(MayHavePopInFlight);
 
         // InAnyOrder has the same clients as clients.All, but does not sort them by age.
@@ -96,12 +97,29 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             // A paused client has already sent its next request, so it is too late to warn its pool. ClosePaused or
             // CloseIdle ends its connection later.
             bool isPausedOrPeer = client.IsPaused || client.Info.PeerUser is not null;
-            if (isPausedOrPeer || client.Requests.IsSubmitting)
+            if (isPausedOrPeer || client.Lifecycle.IsMovable || client.Requests.IsSubmitting)
                 continue;
 
             bool hasBeenUsed = client.Requests.LastPublished > 0; // the number of its last submitted request
             if (hasBeenUsed)
                 client.End(ConnectionState.Stopping);
+        }
+    }
+
+    /// <summary>
+    /// Ends a proxy's link once it has its replies, even if it is paused or subscribes, because the proxy continues at
+    /// another node. A link that only probes stays, and learns that this node is stopping.
+    /// </summary>
+    private void EndProxyLinks()
+    {
+        foreach (ClientConnection client in clients.All.Where(static client => client.Lifecycle.IsMovable))
+        {
+            bool isUsed = client.Requests.LastPublished > 0 || client.IsPaused;
+            if (!isUsed || client.Lifecycle.State >= ConnectionState.Stopping || !IsDrained(client.Requests))
+                continue;
+
+            applyLoop.Responder.Positions.Send(client.Requests);
+            client.Lifecycle.EndStream(ConnectionState.Stopping);
         }
     }
 

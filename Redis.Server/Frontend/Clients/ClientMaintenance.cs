@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Clients;
 /// <summary>Periodic maintenance of client connections.</summary>
 internal sealed class ClientMaintenance(
     ClientRegistry clients, SubscriptionBarrier subscriptions, ReportedRole role, Action sampleRates,
-    ClientEviction eviction, Action checkTlsMemory, ClientEvents events, ServerOptions options)
+    ClientEviction eviction, Action checkTlsMemory, ClientEvents events, ProxyHistory history, ServerOptions options)
     : IDisposable
 {
     private const int TicksPerSecond = 10;
@@ -32,8 +32,12 @@ internal sealed class ClientMaintenance(
         clients.Order.OnTick(options.Raft.ForwardingTimeout);
         role.OnTick();
         events.OnTick();
+        history.UpdateLimits();
         if (++_ticks % TicksPerSecond == 0)
+        {
             CloseIdleAndSlow();
+            history.OnSecond();
+        }
     }
 
     private void CloseIdleAndSlow()

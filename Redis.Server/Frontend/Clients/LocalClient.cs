@@ -318,20 +318,36 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     {
         Affinity.Require(ThreadRole.Apply);
         if (connection.Info.Logins.Refuses(LoginUse.Push))
+        {
+            node.ApplyLoop.Responder.Positions.End(Requests);
             return;
+        }
 
         node.ApplyLoop.Responder.Push(Requests, message, beforeReply);
         KillIfTooSlow();
     }
 
     /// <inheritdoc cref="ISubscriber.CloseAfterPending"/>
-    public void CloseAfterPending() => connection.End(ConnectionState.Dismissed);
+    public void CloseAfterPending()
+    {
+        node.ApplyLoop.Responder.Positions.End(Requests);
+        connection.End(ConnectionState.Dismissed);
+    }
+
+    /// <summary>Writes the position from which a proxy can continue a subscription that is about to be made.</summary>
+    public void WritePosition(RespWriter reply)
+    {
+        if (Requests.Lifecycle.IsMovable && Subscriptions.Resumption is null && connection.Info.ModulePort is null)
+            node.ApplyLoop.Responder.Positions.Begin(Requests, reply);
+    }
 
     /// <summary>Ends the client's subscriptions, monitoring and tracking.</summary>
     public void EndPushes()
     {
         Affinity.Require(ThreadRole.Apply);
         Channels.UnsubscribeAll(this);
+        Subscriptions.Resumption = null;
+        node.ApplyLoop.Responder.Positions.End(Requests);
         node.Meter.Monitors.Remove(this);
         IsMonitor = false;
         EndTracking();

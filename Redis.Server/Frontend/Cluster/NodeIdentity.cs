@@ -1,3 +1,4 @@
+using System.Text;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Peers;
 
@@ -6,8 +7,23 @@ namespace Redis.Server.Frontend.Cluster;
 /// <summary>The ids and the version with which this node identifies itself to others. Thread-safe.</summary>
 internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> files, Func<int> version)
 {
+    private (string Id, ulong Hash) _hashed = ("", 0);
+
     /// <summary>The cluster id, 32 characters; empty outside a cluster.</summary>
     public string ClusterId => files()?.Identity.ClusterId ?? "";
+
+    /// <summary>Stands for the cluster id in a <see cref="ProxyPosition"/>. Apply thread only.</summary>
+    public ulong ClusterHash
+    {
+        get
+        {
+            string id = ClusterId;
+            if (id != _hashed.Id)
+                _hashed = (id, SipHash.Hash(Encoding.UTF8.GetBytes(id)));
+
+            return _hashed.Hash;
+        }
+    }
 
     /// <summary>
     /// This node's id. Until the node has created or joined a cluster, it is the configured id, or 0 if there is none.

@@ -311,6 +311,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     private void ResetNow(ClientConnection client, RespWriter reply)
     {
         client.Transaction.Close();
+        client.AsOf = null;
         if (client.Requests.Watches is { } watches)
             applyLoop.Unwatch(watches);
 

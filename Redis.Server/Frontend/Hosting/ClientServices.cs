@@ -25,6 +25,8 @@ internal sealed class ClientServices
             node.Options.Raft);
 
         TrackingLimit = new(node.Options, node.Engine, node.ApplyLoop, capacity.Heap);
+        ProxyHistory history = new(node.Engine, node.ApplyLoop, node.Options);
+        capacity.Heap.AddFirst(() => history.IsHolding, history.Release);
         ClientEviction eviction = new(clients, node.Options, logger);
         capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
         TlsMemory = ResidentLimit.OfProcess is { } resident
@@ -40,7 +42,8 @@ internal sealed class ClientServices
             node.ApplyLoop, node.Users, clients, Role, node.Status.Freezes);
         Maintenance = new(clients, Subscriptions, Role,
             () => node.Meter.Sampler.Sample(clients.Traffic, node.Meter.Statistics.Processed, capacity.UsedMemory),
-            eviction, () => TlsMemory?.Check(capacity.UsedMemory, KeyEvictor.EnforcedMaxMemory), events, node.Options);
+            eviction, () => TlsMemory?.Check(capacity.UsedMemory, KeyEvictor.EnforcedMaxMemory), events, history,
+            node.Options);
         events.Subscribe();
     }
 

@@ -44,6 +44,9 @@ internal sealed class HeapPressure
     /// <summary>Registers something that can give memory back. Holders are asked in the order of these calls.</summary>
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
 
+    /// <summary>Registers a holder that is asked before all others, because it keeps memory only in case.</summary>
+    public void AddFirst(Func<bool> isHolding, Action release) => _holders.Insert(0, (isHolding, release));
+
     /// <summary>
     /// Registers a holder that keeps the old values of changed keys, such as a running snapshot or digest.
     /// Each write makes it grow by more than MakeSpaceFor was told. So in a heap of up to MaxSmallHeap, it must release

@@ -144,6 +144,9 @@ internal class Command
     /// <summary>The command that the client called, whose permission and statistics count.</summary>
     public Command Called => Form?.ClientCommand ?? this;
 
+    /// <summary>For a command that ACL rules cannot name, the one whose permission it needs; otherwise null.</summary>
+    public Command? PermittedAs { get; init; }
+
     /// <summary>Null for containers and for commands handled outside the state machine.</summary>
     public CommandHandler? Handler { get; init; }
 

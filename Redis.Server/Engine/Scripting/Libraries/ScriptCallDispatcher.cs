@@ -38,7 +38,11 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
         if (context.State.Slots?.RefusalInScript(command, args) is { } slotError)
             return slotError;
         if (run.IsReadOnly && command.MayWrite)
+        {
+            context.Databases.Past?.HasRefusedWrite = true;
             return "ERR Write commands are not allowed from read-only scripts.";
+        }
+
         if (context.State.Forbids(command)) // the data are read-only, as under REPLICAOF
             return Encoding.ASCII.GetString(Errors.ReadOnly);
         if (context.Request.ScriptLimits.LacksReplicas && command.ChangesKeys)

@@ -152,11 +152,12 @@ internal static class StringCommands
         else if (options.Expiry.IsSpecified)
         {
             SetExpiryAndNotify(context, key, expiresAt);
-            context.Keyspace.SignalModified(key);
+            context.Keyspace.SignalExpiryModified(key);
         }
         else if (options.Persist && context.Keyspace.ClearExpiry(key))
         {
-            context.Keyspace.SignalModified(key, EventClass.Generic, "persist"u8);
+            context.Keyspace.SignalExpiryModified(key);
+            context.Keyspace.Notify(EventClass.Generic, "persist"u8, key);
         }
     }
 

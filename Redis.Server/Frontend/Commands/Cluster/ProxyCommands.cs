@@ -1,8 +1,8 @@
+using System.Globalization;
 using System.Text;
 using Raft.Core;
-using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Clients;
-using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Security;
 
@@ -10,47 +10,118 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>The commands of the client-side proxy, which <see cref="ProxyProtocol"/> describes.</summary>
 /// <remarks>
-/// No group version has introduced them, so another member may lack them. They are therefore absent from the tables
-/// that ACL rules and scripts see, whose effects all members must compute alike.
+/// Another member may lack them. They are therefore absent from the tables that ACL rules and scripts see, whose
+/// effects all members must compute alike.
 /// </remarks>
 internal sealed class ProxyCommands(
-    ClusterMembership membership, RaftSection options, ClientRegistry clients, CommandContext context)
+    ClusterMembership membership, IGroupView group, ServerApplyLoop applyLoop, ModuleHooks hooks,
+    ClientRegistry clients, CommandContext context)
 {
-    private const CommandFlags Flags = CommandFlags.Fast | CommandFlags.NoScript | CommandFlags.NoMulti
-        | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
+    private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading
+        | CommandFlags.Stale | CommandFlags.NoBarrier;
+
+    private const CommandFlags HelloFlags = Flags | CommandFlags.Fast | CommandFlags.NoAuth | CommandFlags.AllowBusy;
+    private const CommandFlags HiddenFlags = Flags | CommandFlags.SkipMonitor | CommandFlags.SkipSlowlog;
 
     private readonly string _processId = Convert.ToHexStringLower(Platform.RandomBytes(8));
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        new LocalCommand<ProxyCommands>(ProxyProtocol.Command, 1, Flags | CommandFlags.NoAuth | CommandFlags.AllowBusy,
-            AclCategories.Connection, self => (client, _, reply) => reply.Raw(self.Switch(client)))
+        new LocalCommand<ProxyCommands>(ProxyProtocol.Command, -1, HelloFlags, AclCategories.Connection,
+            self => (client, _, reply) => reply.Raw(self.GreetFirstRevision(client)))
         {
-            InlineReply = self => self.Switch,
+            InlineReply = self => self.GreetFirstRevision,
+            Subcommands =
+            [
+                new LocalCommand<ProxyCommands>(ProxyProtocol.Revision, 2, HelloFlags, AclCategories.Connection,
+                    self => (client, _, reply) => reply.Raw(self.Greet(client)))
+                { InlineReply = self => self.Greet },
+            ],
         },
-        new LocalCommand<ProxyCommands>(ProxyProtocol.ErrorsCommand, -2,
-            Flags | CommandFlags.SkipMonitor | CommandFlags.SkipSlowlog, AclCategories.Connection,
-            self => (_, args, reply) => self.WriteErrors(args, reply))
+        new LocalCommand<ProxyCommands>(ProxyProtocol.ErrorsCommand, -2, HiddenFlags | CommandFlags.Fast,
+            AclCategories.Connection, self => (_, args, reply) => self.WriteErrors(args, reply))
         {
             Traits = CommandTraits.NeedsNoPermission,
             AllowsPipelining = true,
         },
+
+        // BUSY must not refuse it, because the requests after it would then run in the wrong mode.
+        new LocalCommand<ProxyCommands>(ProxyProtocol.AsOfCommand, -1,
+            HiddenFlags | CommandFlags.Fast | CommandFlags.AllowBusy, AclCategories.Connection, _ => ConfirmAsOf)
+        {
+            Traits = CommandTraits.NeedsNoPermission,
+            AllowsPipelining = true,
+            IsAllowedToSubscribers = true,
+            OnArrival = _ => SetAsOf,
+        },
+        new LocalCommand<ProxyCommands>(ProxyProtocol.ResumeCommand, -1, HiddenFlags, AclCategories.Connection,
+            self => self.Resume)
+        {
+            Traits = CommandTraits.NeedsNoPermission,
+            IsAllowedToSubscribers = true,
+        },
+        FenceRules.Row,
+        LastIdCommand.Row,
     ];
+
+    private SubscriberPositions Positions => applyLoop.Responder.Positions;
 
     public static CommandTable RemoveFrom(CommandTable table) => table.Where(static row => !Rows.Contains(row));
 
-    private byte[] Switch(ClientConnection client)
+    private static string Join(IEnumerable<string> ids) =>
+        string.Join(',', ids.Where(static id => id.Length > 0).Select(Uri.EscapeDataString)) is { Length: > 0 } list
+            ? list : ProxyProtocol.None;
+
+    private static bool IsWellFormedAsOf(CommandArgs args) => args.Count < 3 || (args.Count == 3 && args.Is(1, "at"u8));
+
+    private static void SetAsOf(ClientConnection client, CommandArgs args)
+    {
+        if (!IsWellFormedAsOf(args))
+            return;
+
+        client.AsOf = args.Count switch
+        {
+            1 => null,
+            2 => [(byte)AsOfKind.Token, .. args[1]],
+            _ => [(byte)AsOfKind.Position, .. args[2]],
+        };
+    }
+
+    private static void ConfirmAsOf(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        if (IsWellFormedAsOf(args))
+            reply.Ok();
+        else
+            reply.Error(Errors.Syntax);
+    }
+
+    private byte[] GreetFirstRevision(ClientConnection client) => Describe(client, facts: "");
+
+    private byte[] Greet(ClientConnection client)
+    {
+        int version = group.AppliedVersion;
+        if (version >= ProxyProtocol.GroupVersion)
+            client.Lifecycle.IsMovable = client.Transaction.AcceptsAnyToken = true;
+
+        context.Databases.Journal.OnProxySeen();
+        string own = group.Self.ClusterId;
+        IEnumerable<string> others = hooks.Topology?.Groups.Select(static one => one.Id).Except([own]) ?? [];
+        return Describe(client, string.Create(CultureInfo.InvariantCulture,
+            $"{version} {Join(others.Prepend(own))} {Join(ClusterOrigins.Of(context).Ids)} "));
+    }
+
+    private byte[] Describe(ClientConnection client, string facts)
     {
         client.Lifecycle.IsBehindProxy = client.Info.SeesStandalone = true;
         client.Requests.RepeatsScriptReplies = true;
         NodeReadiness readiness = membership.Readiness;
         if (clients.IsStopping)
             readiness = readiness with { NotReadyReason = ProxyProtocol.Stopping };
-        else if (!options.Forwards && readiness.Role is not (RaftRole.Leader or null))
+        else if (!client.Options.Raft.Forwards && readiness.Role is not (RaftRole.Leader or null))
             readiness = readiness with { NotReadyReason = ProxyProtocol.Redirecting };
 
         string login = client.Info.Logins.Refuses(LoginUse.Request) ? ProxyProtocol.Locked : ProxyProtocol.Open;
-        return Encoding.ASCII.GetBytes($"+{_processId} {login} {HealthCommand.Describe(readiness)}\r\n");
+        return Encoding.ASCII.GetBytes($"+{_processId} {login} {facts}{HealthCommand.Describe(readiness)}\r\n");
     }
 
     private void WriteErrors(CommandArgs args, RespWriter reply)
@@ -63,5 +134,64 @@ internal sealed class ProxyCommands(
             else
                 reply.Null();
         }
+    }
+
+    private void Resume(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
+        long ago = 0;
+        bool isAgo = args.Count == 3 && args.Is(1, "ago"u8) && Numbers.TryParseInteger(args[2], out ago) && ago >= 0;
+        Subscriptions subscriptions = client.ApplySide.Subscriptions;
+        if (args.Count > 2 && !isAgo)
+        {
+            reply.Error(Errors.Syntax);
+        }
+        else if (subscriptions.Resumption is null && (args.Count == 1 || subscriptions.Total > 0))
+        {
+            reply.Error("ERR RAFT.RESUME must enclose all subscriptions of its connection"u8);
+        }
+        else if (args.Count == 1)
+        {
+            Replay(client, reply);
+        }
+        else
+        {
+            Positions.End(client.Requests);
+            Resumption resumption = subscriptions.Resumption ??= new Resumption(group.ReadTime());
+            if (isAgo)
+                resumption.BeginAgo(ago);
+            else
+                resumption.ContinueFrom(ParsePosition(args[1]));
+
+            reply.Ok();
+        }
+    }
+
+    private MessagePosition? ParsePosition(ReadOnlySpan<byte> text) =>
+        ProxyPosition.Parse(text) is { } position && position.Group == group.Self.ClusterHash
+            ? new MessagePosition(position.Index, position.Detail) : null;
+
+    /// <summary>After a failure the client stays without messages, so that none can hide the gap.</summary>
+    private void Replay(ClientConnection client, RespWriter reply)
+    {
+        LocalClient subscriber = client.ApplySide;
+        Subscriptions subscriptions = subscriber.Subscriptions;
+        bool wasMuted = reply.IsMuted;
+        reply.IsMuted = !client.Lifecycle.SendsReplies; // CLIENT REPLY OFF does not suppress messages
+        MessageRing ring = subscriber.Channels.Ring;
+        bool isReplayed = !client.Info.Logins.Refuses(LoginUse.Push)
+            && subscriptions.Resumption!.TryReplay(ring, applyLoop.AppliedIndex, subscriptions, reply);
+
+        // The messages are dropped if they exceed client-output-buffer-limit.
+        if (!isReplayed || reply.IsDropped)
+        {
+            reply.Clear();
+            reply.Error(ProxyProtocol.ResumeLost);
+            return;
+        }
+
+        subscriptions.Resumption = null;
+        Positions.Begin(client.Requests, reply);
+        reply.IsMuted = wasMuted;
+        reply.Ok();
     }
 }

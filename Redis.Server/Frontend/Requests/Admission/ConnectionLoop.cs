@@ -290,7 +290,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         if (client.Requests.Watches is { } watches)
             node.ApplyLoop.Post(() => node.ApplyLoop.Unwatch(watches));
 
-        if (client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null)
+        if (client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null || client.Lifecycle.IsMovable)
             node.ApplyLoop.Post(client.ApplySide.EndPushes);
     }
 }

@@ -389,10 +389,27 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         {
             StageTransactionControl(command, args, frame);
         }
+        else if (command == FenceRules.Row)
+        {
+            StageFence(args);
+        }
         else
         {
             _classifier.Stage(command, args, frame, token);
         }
+    }
+
+    private void StageFence(CommandArgs args)
+    {
+        (Command? fence, byte[] bytes) = FenceRules.Rewrite(client.Commands, node.Hooks.Topology, args);
+        if (fence is null)
+        {
+            Refuse(FenceRules.Row, bytes);
+            return;
+        }
+
+        CommandArgs innerArgs = RequestParser.ArgsOf(bytes).From(OnceCommand.PrefixArgumentCount);
+        _classifier.Stage(fence, innerArgs, bytes, new StagedToken(IsInFrame: true));
     }
 
     private void StageTransactionControl(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)

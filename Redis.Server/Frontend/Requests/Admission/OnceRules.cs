@@ -19,7 +19,7 @@ internal static class OnceRules
         if (command?.Name == Gate.RaftPrefix)
             command = client.Commands.Lookup(args.From(Gate.SkipRaftPrefixes(client, args, first: 0)));
 
-        return command == OnceCommand.Row
+        return command == OnceCommand.Row || command == FenceRules.Row
             || (command is not null && TransactionControl.IsExec(command) && client.Transaction.HasIdempotencyToken);
     }
 
@@ -37,7 +37,7 @@ internal static class OnceRules
                 return NoCommandError;
             if (queue.HasIdempotencyToken)
                 return OneTokenPerTransactionError;
-            if (client.Requests.Watches is not null)
+            if (client.Requests.Watches is not null && !queue.AcceptsAnyToken)
                 return WatchError;
             return null;
         }
@@ -48,7 +48,7 @@ internal static class OnceRules
         if (innerCommand is null)
             return null;
 
-        bool forbidsToken = innerCommand == OnceCommand.Row
+        bool forbidsToken = innerCommand == OnceCommand.Row || innerCommand == FenceRules.Row
             || TransactionControl.IsControl(innerCommand, queue)
             || innerCommand.Name == "raft.restore" // its replies depend on each node's memory and speed
             || ChangesClusterFromNode(innerCommand);
@@ -77,7 +77,7 @@ internal static class OnceRules
     /// </summary>
     public static byte[]? RefusalOfExec(TransactionQueue queue)
     {
-        if (!queue.HasIdempotencyToken)
+        if (!queue.HasIdempotencyToken || queue.AcceptsAnyToken)
             return null;
 
         Command? local = queue.Frames.FirstOrDefault(static queued => HasLocalReply(queued.Command)).Command;

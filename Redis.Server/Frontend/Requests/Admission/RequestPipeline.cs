@@ -62,6 +62,9 @@ internal sealed class RequestPipeline
     private long _lastWatch;
     private long _lastWrite;
 
+    // The client's AsOf while a request without a token is being staged; otherwise null.
+    private byte[]? _asOf;
+
     public RequestPipeline(PipelineContext node, ClientConnection client)
     {
         _node = node;
@@ -163,6 +166,10 @@ internal sealed class RequestPipeline
         if (kind is RequestKind.Local or RequestKind.Reply)
             return _requests.Stage(kind, command, bytes);
 
+        // Even a write is only a read of an earlier state, which the engine refuses.
+        if (_asOf is not null)
+            (kind, bytes) = (RequestKind.Read, AsOfPayload.Wrap(_asOf, bytes.Span));
+
         if (kind == RequestKind.Write)
         {
             _batchHasWrite = true;
@@ -222,6 +229,9 @@ internal sealed class RequestPipeline
     {
         WatchSet watches = _requests.Watches ??= new WatchSet();
         watches.OnWatchSent(); // the WATCH counts as failed until its read has succeeded
+        if (_asOf is null && _client.Lifecycle.IsMovable)
+            bytes = AsOfPayload.Wrap(AsOfPayload.Present, bytes.Span);
+
         Stage(RequestKind.Read, watch, bytes).WatchesToExtend = watches;
         _lastWatch = _requests.LastStaged;
     }
@@ -417,10 +427,13 @@ internal sealed class RequestPipeline
         }
     }
 
-    /// <summary>Whether a request may have to wait: for routing, for an earlier request, or for a pause.</summary>
+    /// <summary>
+    /// Whether a request may have to wait: for routing, for an earlier request, or for a pause. RAFT.ASOF needs the
+    /// slow path too.
+    /// </summary>
     private bool MayHaveToWait() =>
         _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered
-        || _node.Clients.Order.IsAnyPauseActive || _node.Clients.Order.IsBusy;
+        || _node.Clients.Order.IsAnyPauseActive || _node.Clients.Order.IsBusy || _client.AsOf is not null;
 
     /// <summary>
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
@@ -428,7 +441,8 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool TryStageWithAllChecks(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
-        if (OnceRules.HasToken(_client, command, args) && MayPrecedeFreeze)
+        bool hasToken = OnceRules.HasToken(_client, command, args);
+        if (hasToken && MayPrecedeFreeze)
         {
             _client.End(ConnectionState.Closing);
             return true;
@@ -444,7 +458,11 @@ internal sealed class RequestPipeline
         if (reason == WaitReason.None)
             reason = TakeTurn(inner, innerArgs, ordering, endInInput);
         if (reason == WaitReason.None)
+        {
+            _asOf = hasToken ? null : _client.AsOf;
             reason = _gate.Stage(command, args, frame);
+            _asOf = null;
+        }
 
         if (reason != WaitReason.None)
         {

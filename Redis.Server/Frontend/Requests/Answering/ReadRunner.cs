@@ -33,6 +33,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     private static readonly Refusal Loading = Refusal.Loading.With("Redis is loading the dataset in memory");
 
     private readonly CommandContext _context = runner.Context;
+    private readonly AsOfReader _asOf = new(runner);
 
     // Consecutive reads of one client form a batch. They share one key prefetch and one reading of the leader's clock,
     // which is valid for all of them, because they all arrived before it was taken.
@@ -59,8 +60,12 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         responder.BeginReply(queue);
         runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
-        if (!prepared.IsQuick && isInline)
+        bool isInPast = AsOfReader.IsInPast(prepared);
+        if (isInline && (!prepared.IsQuick || isInPast))
             return DeferToDedicatedThread(queue);
+
+        if (isInPast)
+            return RunInPast(queue, read, prepared);
 
         if (runner.IsWritingFunction(prepared) && CanConvertToWrite(queue))
             return ConvertToWrite(queue, read);
@@ -79,6 +84,9 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         else if (responder.TryRedirect(queue, read.Payload))
             return ReadOutcome.Waiting; // its key belongs to another shard group, which answers it
 
+        if (!prepared.AsOf.IsEmpty)
+            _asOf.AddPosition(PositionAt(loop.ClusterTime));
+
         responder.EndReply(queue, read);
         return ReadOutcome.Answered;
     }
@@ -95,15 +103,21 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             read.MarkReady();
 
         responder.BeginReply(queue);
-        if (IsAbortedByWatch(read, time))
+        runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
+        if (AsOfReader.IsInPast(prepared))
+        {
+            _asOf.Read(prepared, loop.LastApplied.Position, PositionAt(time), queue, read.Watches);
+        }
+        else if (IsAbortedByWatch(read, time))
         {
             WriteAbortedExec();
         }
         else
         {
-            runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
             runner.Read(prepared, loop.LastApplied.Position, clusterTime: time, now: time,
                 isByClusterTime: true, queue);
+            if (!prepared.AsOf.IsEmpty)
+                _asOf.AddPosition(PositionAt(time));
         }
 
         responder.EndReply(queue, read);
@@ -111,6 +125,19 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     /// <summary>Makes the next read begin a new batch, with a new timestamp.</summary>
     public void EndBatch() => _lastInBatch = 0;
+
+    private ProxyPosition PositionAt(long time) => new(group.Self.ClusterHash, loop.AppliedIndex, time);
+
+    private ReadOutcome RunInPast(RequestQueue queue, ClientRequest read, in PreparedRequest prepared)
+    {
+        _context.State.Slots?.BeginRequest(); // the read may end before it asks for its slot
+        _asOf.Read(prepared, loop.LastApplied.Position, PositionAt(loop.ClusterTime), queue, read.Watches);
+        if (responder.TryRedirect(queue, read.Payload))
+            return ReadOutcome.Waiting;
+
+        responder.EndReply(queue, read);
+        return ReadOutcome.Answered;
+    }
 
     private void BeginBatch(RequestQueue queue, long first)
     {

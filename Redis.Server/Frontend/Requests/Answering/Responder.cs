@@ -35,6 +35,7 @@ internal sealed class Responder
         _context = runner.Context;
         _meter = meter;
         Invalidations = runner.Observers.Invalidations;
+        Positions = new SubscriberPositions(loop, runner.Observers.Channels.Ring, group);
         _reply = _context.Reply;
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
@@ -45,6 +46,8 @@ internal sealed class Responder
     }
 
     public Invalidations Invalidations { get; }
+
+    public SubscriberPositions Positions { get; }
 
     /// <summary>The client whose request is running; null for an entry of another node.</summary>
     public RequestQueue? Running { get; private set; }
@@ -143,6 +146,9 @@ internal sealed class Responder
         Affinity.Require(ThreadRole.Apply);
         EndRunningRequest(); // the previous request may have blocked, or deferred its reply
         Running = queue;
+        if (queue?.OwedPosition is not null)
+            Positions.SendIfOwed(queue);
+
         _reply.Clear();
         _reply.InlineLimit = int.MaxValue; // no length at which the reply is left to the dedicated thread
         _reply.IsMuted = queue is null || queue.WantsNoReply;
@@ -170,6 +176,8 @@ internal sealed class Responder
             ReplaceFalseTimeout(queue, reply);
 
         queue.NoteOutcome(request, reply);
+        if (queue.OwedPosition is not null)
+            Positions.SendIfOwed(queue); // a blocked command is answered without BeginReply
 
         // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
@@ -231,6 +239,9 @@ internal sealed class Responder
         }
 
         queue.Output.Append(message);
+        if (!isAhead)
+            Positions.OnPushed(queue);
+
         ScheduleFlush(queue);
     }
 
@@ -253,6 +264,7 @@ internal sealed class Responder
         foreach (RequestQueue queue in _unflushed)
         {
             queue.IsFlushPending = false;
+            Positions.SendIfOwed(queue);
             queue.Output.Flush();
         }
 

@@ -129,6 +129,9 @@ internal sealed class ClientConnection
     /// <summary>Set by ASKING: another shard group has redirected the client's next request here.</summary>
     public bool IsAsking { get; set; }
 
+    /// <summary>Set by RAFT.ASOF: the point of an <see cref="AsOfPayload"/> for the following requests.</summary>
+    public byte[]? AsOf { get; set; }
+
     /// <summary>
     /// Whether the client is of the given type, as in CLIENT LIST TYPE and CLIENT KILL TYPE. The type must be in lower
     /// case. Monitors count as normal.

@@ -62,6 +62,12 @@ internal sealed class ConnectionLifecycle(SendQueue output)
     /// </summary>
     public bool IsBehindProxy { get; set; }
 
+    /// <summary>
+    /// Whether that proxy fences its tokens, and continues its watches and subscriptions at another node. The proxy of
+    /// release 0.13.0 does not.
+    /// </summary>
+    public bool IsMovable { get; set; }
+
     public bool MayBeginRequest => State < ConnectionState.Quiescing;
 
     /// <summary>False if a blocking command could pop an element that nobody receives. Network thread only.</summary>

@@ -50,6 +50,12 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <summary>Whether <see cref="Responder"/> will flush the output at the end of its batch.</summary>
     public bool IsFlushPending { get; set; }
 
+    /// <summary>Whether the client is a subscriber that a proxy can move (<see cref="SubscriberPositions"/>).</summary>
+    public bool GetsPositions { get; set; }
+
+    /// <summary>The position after the messages in the output, until it is queued too.</summary>
+    public MessagePosition? OwedPosition { get; set; }
+
     /// <summary>Whether a write has ended with an unknown outcome, and no later one was acknowledged.</summary>
     public bool HasWriteInDoubt { get; private set; }
 

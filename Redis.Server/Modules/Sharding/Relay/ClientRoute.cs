@@ -139,6 +139,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     {
         if (client.IsAsking)
             return null;
+        if (command == FenceRules.Row)
+            return FenceRules.SlotOf(client.Commands, args);
         if (isExec && SlotOfQueued() is { } queued)
             return queued;
         return _commands.FirstSlot(command, args);

@@ -221,7 +221,7 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
         WatchSet? watchesToExtend = null;
         if (IsWatch(head))
             watchesToExtend = RestartWatchAt(queue, link);
-        else
+        else if (new Envelope(head.Payload.Span).AsOf.IsEmpty)
             traits |= RelayTraits.Writes; // the target runs it through its log, which is correct for a read too
 
         byte[]? token = relay.Prepare(queue, head);

@@ -57,6 +57,10 @@ internal sealed class DepartingKeys(CommandContext context, ShardState state)
         // Keys left behind when a slot was given away are outdated once the slot is imported again.
         RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
 
+        // The journal lacks what happens to a slot's keys in another group.
+        if (before is null || !next.Own.Ranges.SequenceEqual(before.Own.Ranges))
+            context.Databases.Journal.Clear();
+
         // Invalidate client-side caches if any slot departs, and end shard subscriptions in slots that are elsewhere.
         context.Observers.OnSlotsChanged(Departs, slot => next.PlaceOf(slot) == SlotPlace.Elsewhere);
         RedirectBlockedClients();

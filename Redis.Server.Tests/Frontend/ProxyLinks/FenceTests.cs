@@ -1,0 +1,180 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Memory;
+using Redis.Server.Protocol;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Frontend.ProxyLinks;
+
+/// <summary>How a proxy learns which node it has reached, and which of its writes have run.</summary>
+internal sealed class FenceTests : LinkSimulation
+{
+    private const string OfAnother = "-ERR the token belongs to another request";
+
+    [Test]
+    public void TheGreeting_NamesVersionAndCluster_EvenBeforeALogin()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--requirepass secret" });
+        string id = Cluster.Leader.Server.Host.Self.ClusterId;
+
+        Assert.That(ProxyProtocol.GroupVersion, Is.EqualTo(GroupVersion.Fences));
+        Assert.That(Cluster.Leader.Connect().Pipeline("RAFT.PROXY 2", "RAFT.PROXY", Fence("t", "INCR n"))
+            .Select(reply => reply[reply.IndexOf(' ', StringComparison.Ordinal)..]), Is.EqualTo(
+            [$" locked {GroupVersion.Newest} {id} - leader ready", " locked leader ready",
+                " Authentication required."]));
+    }
+
+    [Test]
+    public void ARecoveredCluster_NamesItsOrigin_AlsoAfterARestart()
+    {
+        SimulatedNode survivor = Cluster[2];
+        string lost = survivor.Server.Host.Self.ClusterId;
+        Cluster[1].Crash();
+        Cluster[3].Crash();
+        Assert.That(survivor.Recover().ExitCode, Is.Zero);
+        survivor.Start();
+        Cluster.RunUntil(() => survivor.IsLoaded && survivor.IsLeader);
+        Cluster.ComparesStatesAtEnd = false;
+
+        string[] words = survivor.Call("RAFT.PROXY 2").Split(' ');
+        Assert.That(words[3], Is.Not.EqualTo(lost));
+        Assert.That(words[4], Is.EqualTo(lost));
+    }
+
+    [Test]
+    public void AFence_TellsWhetherItsRequestHasRun_AndStopsALateCopy()
+    {
+        SimulatedClient old = Link(Cluster[2], "RAFT.ONCE a INCR n");
+        SimulatedClient next = Link(Cluster[3]);
+
+        Assert.That(next.Pipeline(Fence("b", "INCR n"), Fence("a", "INCR n"), Fence("b", "INCR n")),
+            Is.EqualTo(["0", "1", "0"]));
+        Assert.That(old.Call("RAFT.ONCE b INCR n"), Is.EqualTo(OfAnother));
+        Assert.That(next.Pipeline("RAFT.ONCE a INCR n", "GET n"), Is.EqualTo(["1", "1"]));
+        AssertAlike();
+    }
+
+    [Test]
+    public void AFence_EndsABlockedPop_WhichThenTakesNothing()
+    {
+        Link(Cluster[2]).Send("RAFT.ONCE t BLPOP jobs 0");
+        WaitForBlocked(Cluster[2], 1);
+
+        Assert.That(Link(Cluster[3]).Pipeline(Fence("t", "BLPOP jobs 0"), "RPUSH jobs a", "LLEN jobs"),
+            Is.EqualTo(["0", "1", "1"]));
+    }
+
+    [Test]
+    public void AFence_NeedsNoPermission_AndNoSpaceBelowMaxmemory_AndPassesAPauseOfWrites()
+    {
+        Cluster.Leader.Call("ACL SETUSER app on nopass");
+        SimulatedClient link = Link(Cluster[3], "CONFIG SET maxmemory 1", "CLIENT PAUSE 100000 WRITE", "AUTH app x");
+        Cluster.Leader.Call("ACL SETUSER other on");
+
+        Assert.That(link.Pipeline(Fence("a", "SET k v"), Fence("b", "NOSUCH k"), Fence("c", "GET", "DEL k")),
+            Is.All.EqualTo("0"));
+    }
+
+    [TestCase("RAFT.FENCE t g 2 GET")]
+    [TestCase("RAFT.FENCE t g 0")]
+    [TestCase("RAFT.FENCE \"\" g 1 FLUSHALL")]
+    public void AMalformedFence_IsAnError(string fence) =>
+        Assert.That(Cluster.Leader.Call(fence), Is.EqualTo("-ERR syntax error"));
+
+    [Test]
+    public void AFenceThatCannotBeRecorded_Fails()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 8 << 20 });
+        MemoryBudget budget = Cluster[1].Server.Context.Budget;
+        SimulatedClient link = Link(Cluster[1]);
+        link.Call("EVAL \"for i = 1, 99999 do redis.call('RPUSH', 'filler', string.rep('x', 500)) end\" 0");
+        string[] tokens = [.. Enumerable.Range(0, 1000).Select(i => $"{i}".PadLeft(250, 't'))];
+
+        string[] replies = link.Pipeline([.. tokens.Select(token => Fence(token, "DEL k"))]);
+
+        Assert.That((replies[0], budget.HasSpaceForWrite), Is.EqualTo(("0", false)));
+        Assert.That(replies[^1], Does.StartWith("-OOM"));
+        Assert.That(link.Call("DEL filler"), Is.EqualTo("1"));
+        Assert.That(link.Call($"RAFT.ONCE {tokens[^1]} DEL k"), Is.EqualTo("0"));
+    }
+
+    [Test]
+    public void AHeldGroup_RunsNoFence_AndTreatsTheLinkAsOfTheEarlierProxy()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = GroupVersion.Fences - 1 });
+        SimulatedClient link = Link(Cluster[2]);
+
+        Assert.That(link.Call(Fence("t", "INCR n")), Does.StartWith("-ERR"));
+        Assert.That(link.Pipeline("RAFT.ONCE t INCR n", "WATCH n", "SUBSCRIBE c"),
+            Is.EqualTo(["1", "OK", "[subscribe, c, 1]"]));
+    }
+
+    [Test]
+    public void ATransactionWithLocalCommands_HasAToken_AndAllNodesStoreTheSameReply([Values(2, 3)] int protocol)
+    {
+        string[] transaction =
+            ["MULTI", "RAFT.ONCE t", "TIME", "CLIENT GETNAME", "INCR n", "ECHO e", "OBJECT IDLETIME n", "EXEC"];
+        SimulatedClient old = Link(Cluster[2], $"HELLO {protocol}", "CLIENT SETNAME me", "WATCH n");
+        SimulatedClient next = Link(Cluster[3], $"HELLO {protocol}");
+
+        string first = old.Pipeline(transaction)[^1];
+        string again = next.Pipeline(transaction)[^1];
+
+        const string lost = "-ERR it was done, but its reply was lost with its node";
+        Assert.That(first, Does.Match(@"^\[OK, \[\d+, \d+\], me, 1, e, 0\]$"));
+        Assert.That(again, Is.EqualTo(first.Replace("me, 1, e, 0", $"{lost}, 1, e, {lost}", StringComparison.Ordinal)));
+        Assert.That(Cluster.Leader.Connect().Pipeline(transaction)[^1], Does.Contain("cannot have a token"));
+        AssertAlike();
+    }
+
+    [Test]
+    public void AStoppingNode_EndsEveryUsedLink_OnceItHasAnswered([Values(1, 2)] int id)
+    {
+        SimulatedNode node = Cluster[id];
+        SimulatedClient probe = Link(node), writer = Link(node), paused = Link(node), watcher = Link(node, "WATCH k");
+        SimulatedClient blocked = Link(node), subscriber = Link(node, "SUBSCRIBE c");
+        blocked.Send("RAFT.ONCE b BLPOP jobs 0");
+        WaitForBlocked(node, 1);
+        long before = node.LastIndex;
+        writer.Send("RAFT.ONCE w INCR n");
+        Cluster.RunUntil(() => Cluster[1].LastIndex > before);
+
+        node.Stop();
+        Cluster.RunFor(1);
+        paused.Send("RAFT.ONCE p INCR n");
+        SimulatedClient[] used = [writer, paused, watcher, blocked, subscriber];
+        Cluster.RunUntil(() => used.All(link => link.IsClosed), TimeSpan.FromMilliseconds(40));
+
+        Assert.That(probe.Call("RAFT.PROXY 2"), Does.EndWith(" stopping"));
+        Assert.That((writer.Read(), paused.Available, blocked.Available), Is.EqualTo(("1", 0, 0)));
+        Cluster.RunUntil(() => !node.IsUp);
+        Assert.That(Link(Cluster[3]).Pipeline(Fence("p", "INCR n"), Fence("b", "BLPOP jobs 0")), Is.All.EqualTo("0"));
+    }
+
+    [TestCase("owner", "return redis.call('GET', 'public')", "a")]
+    [TestCase("owner", "return redis.call('GET', 'secret')", "b")]
+    [TestCase("guest", "return redis.call('GET', 'secret')", "a")]
+    public void AScriptThatOnlyReads_GetsNoReplyThatIsStoredForAnotherRequest(string user, string script, string arg)
+    {
+        const string first = "RAFT.ONCE t EVAL \"return redis.call('GET', 'secret')\" 0 a";
+        SimulatedClient link = Link(Cluster[2], "ACL SETUSER owner on nopass ~* +@all",
+            "ACL SETUSER guest on nopass ~public +@all", "SET secret hidden", "AUTH owner x", first,
+            "DEL secret", $"EVAL \"{script}\" 0");
+        Assert.That(link.Call(first), Is.EqualTo("hidden"));
+
+        link.Call($"AUTH {user} x");
+        Assert.That(link.Call($"RAFT.ONCE t EVAL \"{script}\" 0 {arg}"), Is.EqualTo("nil").Or.Contain("permission"));
+    }
+
+    [Test]
+    public void TheLastIdOfAStream_NeedsThePermissionToReadIt()
+    {
+        SimulatedClient link = Link(Cluster[2], "XADD s 5-1 f v", "XDEL s 5-1", "SET string v",
+            "ACL SETUSER reader on nopass ~s +xread", "ACL SETUSER writer on nopass ~* +xadd");
+
+        Assert.That(link.Pipeline("RAFT.LASTID s", "RAFT.LASTID none", "RAFT.LASTID string"),
+            Is.EqualTo(["5-1", "0-0", "0-0"]));
+        Assert.That(link.Pipeline("AUTH reader x", "RAFT.LASTID s", "RAFT.LASTID t", "AUTH writer x", "RAFT.LASTID s")
+            .Select(reply => reply.Split(' ')[0]), Is.EqualTo(["OK", "5-1", "-NOPERM", "OK", "-NOPERM"]));
+    }
+}

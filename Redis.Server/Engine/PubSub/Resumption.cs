@@ -1,0 +1,59 @@
+using Redis.Server.Engine.Store;
+
+namespace Redis.Server.Engine.PubSub;
+
+/// <summary>
+/// The subscriptions that a proxy is making again for a client whose node it has left (RAFT.RESUME). The client gets no
+/// message until all are made, and then the missed ones at once, so that their order holds across subscriptions.
+/// </summary>
+/// <param name="beganAt">The leader's clock at the first RAFT.RESUME.</param>
+internal sealed class Resumption(long beganAt)
+{
+    private static readonly MessagePosition Never = new(long.MaxValue, 0);
+
+    // The subscriptions that the earlier node has not confirmed, and when their client asked for them.
+    private readonly Dictionary<Topic, long> _unconfirmed = [];
+    private MessagePosition _position = Never;
+    private long? _askedAt;
+
+    /// <summary>Makes the following subscriptions continue from a position; null if it is not of this group.</summary>
+    public void ContinueFrom(MessagePosition? position) =>
+        (_position, _askedAt) = (position ?? new MessagePosition(long.MinValue, 0), null);
+
+    /// <summary>Makes the following subscriptions begin some milliseconds before the first RAFT.RESUME.</summary>
+    public void BeginAgo(long milliseconds) => _askedAt = beganAt - milliseconds;
+
+    public void OnSubscribed(Topic topic)
+    {
+        if (_askedAt is { } time)
+            _unconfirmed[topic] = time;
+    }
+
+    /// <summary>Writes the missed messages. Returns false, and writes nothing, if the ring lacks some.</summary>
+    public bool TryReplay(MessageRing ring, long appliedIndex, Subscriptions subscriptions, RespWriter output)
+    {
+        if (_position != Never && !ring.Covers(_position, appliedIndex))
+            return false;
+
+        byte[][] patterns = subscriptions.NamesOf(SubscriptionKind.Pattern);
+        long earliestCall = _unconfirmed.Values.DefaultIfEmpty(long.MaxValue).Min();
+        foreach (RecentMessage message in ring.Since(_position, earliestCall))
+        {
+            SubscriptionKind kind = message.IsSharded ? SubscriptionKind.ShardChannel : SubscriptionKind.Channel;
+            if (subscriptions.Contains(kind, message.Channel) && IsMissed(message, kind, message.Channel))
+                Channels.WriteMessage(output, kind, message.Channel, message.Text);
+
+            foreach (byte[] pattern in message.IsSharded ? [] : patterns)
+            {
+                if (IsMissed(message, SubscriptionKind.Pattern, pattern) && Glob.Matches(pattern, message.Channel))
+                    Channels.WriteMatch(output, pattern, message.Channel, message.Text);
+            }
+        }
+
+        return true;
+    }
+
+    private bool IsMissed(in RecentMessage message, SubscriptionKind kind, ReadOnlySpan<byte> name) =>
+        _unconfirmed.Count > 0 && _unconfirmed.TryGetValue(new Topic(kind, name.ToArray()), out long askedAt)
+            ? message.Time >= askedAt : !message.Position.Precedes(_position);
+}
