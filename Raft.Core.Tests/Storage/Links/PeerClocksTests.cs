@@ -23,13 +23,25 @@ internal sealed class PeerClocksTests
     }
 
     [Test]
-    public void AFewSecondsOfSkew_AreTolerated()
+    public void AFewSecondsOfSkew_AreCorrected_ButNotReported([Values(-4_900, -250, 250, 4_900)] long ahead)
     {
-        Hear(2, 4_900);
-        Hear(3, -4_900);
-        Hear(4, 4_000);
-        Hear(5, 4_000);
-        Assert.That((_clocks.MajorityTime, _clocks.Correction, _clocks.OffsetOf(2)), Is.EqualTo((_calendar, 0L, 0L)));
+        for (int node = 2; node <= 5; node++)
+            Hear(node, ahead);
+        Assert.That((_clocks.Correction, _clocks.IsOwnClockWrong, _clocks.OffsetOf(2)), Is.EqualTo((ahead, false, 0L)));
+    }
+
+    [Test]
+    public void LateReplies_CorrectNothing([Values] bool isTimed, [Values] bool isFirst)
+    {
+        for (int node = 2; node <= 5; node++)
+        {
+            if (!isFirst)
+                Hear(node, 0);
+
+            _clocks.Record(node, _calendar - 9000, isTimed ? TimeSpan.FromSeconds(9) : null, _members, self: 1);
+        }
+
+        Assert.That((_clocks.Correction, _clocks.IsOwnClockWrong), Is.EqualTo((0L, false)));
     }
 
     [Test]
@@ -37,8 +49,9 @@ internal sealed class PeerClocksTests
     {
         Hear(2, -Hour);
         Hear(3, -Hour + 700);
-        Assert.That(_clocks.Correction, Is.Zero, "who has not said may agree with this node");
+        Assert.That(_clocks.IsOwnClockWrong, Is.False, "who has not said may agree with this node");
         Hear(4, -Hour - 700);
+        Assert.That(_clocks.IsOwnClockWrong);
         Assert.That(_clocks.MajorityTime, Is.EqualTo(_calendar - Hour).Within(1000));
         Assert.That(_clocks.FindAccurateVoter([1, 2, 3]), Is.EqualTo(2));
     }
@@ -70,9 +83,10 @@ internal sealed class PeerClocksTests
     public void NodesTooOldToReportTheirTime_CountAsAgreeing()
     {
         for (int node = 2; node <= 5; node++)
-            _clocks.Record(node, 0, _members);
+            _clocks.Record(node, 0, TimeSpan.Zero, _members, self: 1);
         Assert.That(_clocks.Correction, Is.Zero);
     }
 
-    private void Hear(int node, long ahead) => _clocks.Record(node, _calendar + ahead, _members);
+    private void Hear(int node, long ahead) =>
+        _clocks.Record(node, _calendar + ahead, TimeSpan.Zero, _members, self: 1);
 }

@@ -111,6 +111,9 @@ internal sealed class FrameDispatcher<TWaiter>(
         if (!request.Entries.IsEmpty)
             driver.Counters.AppendsWithEntriesReceived++;
 
+        if (!request.Entries.IsEmpty && request.Term >= server.Term)
+            parts.Status.RecordClusterTime(request.Entries.Span[^1].Time);
+
         // A new term is saved in the background, and must be durable before its entries are stored. Until then, a
         // request counts only as a heartbeat.
         if (!driver.Steps.Terms!.MayStore(request.Term))
@@ -122,11 +125,11 @@ internal sealed class FrameDispatcher<TWaiter>(
     private void OnAppendReply(RaftServer server, int from, ref ByteReader reader)
     {
         AppendReply reply = MessageCodec.ReadAppendReply(ref reader);
-        parts.Status.Record(from, time: reader.OptionalLong(), server.Configuration);
+        TimeSpan? roundTrip = roundTrips.OnReply(server, from, reply.Term, reply.Round);
+        parts.Status.Record(server, from, time: reader.OptionalLong(), roundTrip);
         parts.Status.Record(from, (PeerStatusFlags)reader.OptionalLong());
         parts.Links.LinkTo(from)?.Appends.OnReply(reply);
         readQuorum.OnReply(from, reply.Round);
-        roundTrips.OnReply(server, from, reply.Term, reply.Round);
         syncTimes.OnReply(server, from, reply);
         if (reply.Success && reply.Term == server.Term)
             driver.Acknowledgers.OnSynced(server, from, reply.Match);
@@ -159,7 +162,7 @@ internal sealed class FrameDispatcher<TWaiter>(
     private void OnVoteReply(RaftServer server, int from, ref ByteReader reader)
     {
         VoteReply reply = MessageCodec.ReadVoteReply(ref reader);
-        parts.Status.Record(from, time: reader.OptionalLong(), server.Configuration);
+        parts.Status.Record(server, from, time: reader.OptionalLong(), roundTrips.OnReply(reply));
         server.Time = host.EntryTime; // if this vote wins the election, the first entry gets this time
         server.Receive(from, reply);
     }

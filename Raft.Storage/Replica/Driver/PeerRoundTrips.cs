@@ -10,6 +10,7 @@ namespace Raft.Storage.Driver;
 internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 {
     private readonly Dictionary<int, RoundTripEstimator> _peers = [];
+    private (long Term, bool IsPreVote, TimeSpan SentAt) _campaign; // the first request for these votes
 
     public bool IsPipelined(int peer) => _peers.TryGetValue(peer, out RoundTripEstimator? link) && link.Depth > 1;
 
@@ -23,15 +24,28 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
         link.OnSent(term, number);
     }
 
-    public void OnReply(RaftServer server, int from, long term, long number)
+    /// <inheritdoc cref="RoundTripEstimator.OnReply"/>
+    public TimeSpan? OnReply(RaftServer server, int from, long term, long number)
     {
-        if (_peers.TryGetValue(from, out RoundTripEstimator? link) && link.OnReply(term, number) is { } sample)
-        {
-            server.SetPipelineDepth(from, link.Depth);
-            tracing.Write(RaftTrace.RaftLibrary,
-                $"round trip to node {from}: {(long)sample.TotalMicroseconds} us, pipeline depth {link.Depth}");
-        }
+        if (!_peers.TryGetValue(from, out RoundTripEstimator? link) || link.OnReply(term, number) is not { } sample)
+            return null;
+
+        server.SetPipelineDepth(from, link.Depth);
+        tracing.Write(RaftTrace.RaftLibrary,
+            $"round trip to node {from}: {(long)sample.TotalMicroseconds} us, pipeline depth {link.Depth}");
+        return sample;
     }
+
+    public void OnSent(in VoteRequest request)
+    {
+        if (_campaign.Term != request.Term || _campaign.IsPreVote != request.IsPreVote)
+            _campaign = (request.Term, request.IsPreVote, time.Elapsed());
+    }
+
+    /// <summary>At least the round trip of a vote. Null for a refusal, which may answer an earlier campaign.</summary>
+    public TimeSpan? OnReply(in VoteReply reply) =>
+        reply.Granted && _campaign.Term == reply.Term && _campaign.IsPreVote == reply.IsPreVote
+            ? time.Elapsed() - _campaign.SentAt : null;
 }
 
 /// <summary>

@@ -341,6 +341,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public override void Send(int to, in VoteRequest message)
     {
+        _roundTrips.OnSent(message);
+
         // Pre-votes are dropped while the term is slow to save, because a new election would waste the running one.
         if (!message.IsPreVote || Steps.Terms!.MayRequestPreVotes(Steps.Server!.Options))
             base.Send(to, message);

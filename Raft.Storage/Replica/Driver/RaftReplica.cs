@@ -357,6 +357,7 @@ public abstract class RaftReplica : IDriverOwner, IDisposable
         // Compaction needs the time of the snapshot's last entry, and gets SnapshotTime if that entry is damaged.
         log.SnapshotTime = snapshot?.Time ?? 0;
         log.CanRepairDamage = true;
+        Clocks.RecordClusterTime(log.Last.Index > log.Base.Index ? log.TimeAt(log.Last.Index) : log.SnapshotTime);
         if (snapshot is not null)
         {
             Files!.Snapshots.ComputeChecksum(); // to detect later damage to the file

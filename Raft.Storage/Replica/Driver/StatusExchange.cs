@@ -44,7 +44,10 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
         }
     }
 
-    public void Record(int member, long time, ClusterConfiguration members) => clocks.Record(member, time, members);
+    public void Record(RaftServer server, int member, long time, TimeSpan? roundTrip) =>
+        clocks.Record(member, time, roundTrip, server.Configuration, server.NodeId);
+
+    public void RecordClusterTime(long time) => clocks.RecordClusterTime(time);
 
     public void Record(int member, PeerStatusFlags flags)
     {

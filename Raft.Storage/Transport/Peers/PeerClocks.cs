@@ -4,26 +4,30 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Compares this node's wall clock with the clocks of its peers. The leader's clock stamps the log entries, and those
-/// timestamps decide expiry on all nodes, so a wrong clock must be detected. Peers send their time with votes and
+/// Compares this node's wall clock with the clocks of its peers. The leader stamps the log entries, and those
+/// timestamps decide expiry on all nodes, so a wrong clock must be corrected. Peers send their time with votes and
 /// append replies, which lets a new leader check its clock before its first entry. The queries are thread-safe.
 /// </summary>
+/// <remarks>
+/// A clock is recorded as its "epoch": its reading minus this node's monotonic clock. Both advance together, so an
+/// epoch changes only when the wall clock is set.
+/// </remarks>
 /// <param name="wallClock">This node's wall clock, in milliseconds since the Unix epoch. It may jump.</param>
 /// <param name="monotonicClock">A monotonic clock, in milliseconds.</param>
 internal sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
 {
-    /// <summary>Clock differences below this many milliseconds are ignored, because messages take time.</summary>
+    /// <summary>A clock that is off by this many milliseconds is reported, and its node does not stay leader.</summary>
     internal const long Tolerance = 5000;
 
-    // The clocks are compared again only if one of them jumps by at least this many milliseconds.
-    private const long MinChange = 1000;
+    // In milliseconds: the least difference that is corrected, and the least change of a clock that is recorded.
+    private const long MinCorrection = 250;
+    private const long MinChange = 50;
 
-    /// <summary>
-    /// Each peer's "epoch": its wall clock minus this node's monotonic clock. Both clocks advance together, so an epoch
-    /// changes only when the wall clock is set.
-    /// </summary>
     private readonly ConcurrentDictionary<int, long> _epochs = [];
-    private volatile Comparison _comparison = new(ClusterConfiguration.Empty, LocalEpoch: 0, Correction: 0);
+    private volatile Comparison? _comparison;
+
+    // The epoch of cluster time, as of the last entry that this node has received, or its last comparison as a leader.
+    private long _clusterEpoch;
 
     internal long LocalTime => wallClock();
 
@@ -33,43 +37,51 @@ internal sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock
         get
         {
             long now = wallClock();
-            return now + RefreshComparison(now - monotonicClock()).Correction;
+            return now + CorrectionAt(now - monotonicClock());
         }
     }
 
-    /// <summary>The majority's time minus this node's, in milliseconds; 0 within the tolerance.</summary>
-    public long Correction => RefreshComparison(wallClock() - monotonicClock()).Correction;
+    /// <summary>The majority's time minus this node's, in milliseconds; 0 below a quarter of a second.</summary>
+    public long Correction => CorrectionAt(LocalEpoch);
+
+    /// <summary>Whether a majority of the voters is known to differ from this node's clock by the tolerance.</summary>
+    internal bool IsOwnClockWrong => LocalEpoch is var local && Refresh(local) is { } comparison
+        && Math.Abs(Math.Clamp(local, comparison.Earliest, comparison.Latest) - local) >= Tolerance;
+
+    private long LocalEpoch => wallClock() - monotonicClock();
 
     /// <summary>
-    /// How many milliseconds a peer's clock is ahead of the majority's; 0 if within the tolerance or unknown.
+    /// How many milliseconds a peer's clock is ahead of the majority's; 0 if within five seconds or unknown.
     /// </summary>
     public long OffsetOf(int nodeId)
     {
-        long localEpoch = wallClock() - monotonicClock();
+        long localEpoch = LocalEpoch;
         if (!_epochs.TryGetValue(nodeId, out long epoch))
             return 0;
 
-        long error = epoch - localEpoch - RefreshComparison(localEpoch).Correction;
+        long error = epoch - localEpoch - CorrectionAt(localEpoch);
         return Math.Abs(error) < Tolerance ? 0 : error;
     }
 
-    /// <summary>Records the time that a peer has sent.</summary>
+    /// <summary>Records the time that a peer has sent in a reply.</summary>
     /// <param name="from">The peer.</param>
-    /// <param name="time">Its wall clock; 0 from a release that does not send it.</param>
+    /// <param name="time">Its wall clock; 0 if it has sent none.</param>
+    /// <param name="roundTrip">The time since the request was sent; null if that is unknown.</param>
     /// <param name="members">The current configuration.</param>
-    internal void Record(int from, long time, ClusterConfiguration members)
+    /// <param name="self">This node's id.</param>
+    internal void Record(int from, long time, TimeSpan? roundTrip, ClusterConfiguration members, int self)
     {
-        long epoch = time - monotonicClock();
-        bool hasChanged = time != 0 && IsNewOrHasJumped(from, epoch);
-        if (hasChanged)
-            _epochs[from] = epoch;
-
-        if (!ReferenceEquals(members, _comparison.Members))
+        bool hasChanged = time != 0 && TryUpdateEpoch(from, time - monotonicClock(), roundTrip);
+        bool hasOtherMembers = !ReferenceEquals(members, _comparison?.Members);
+        if (hasOtherMembers)
             _epochs.ForgetRemoved(members);
 
-        if (hasChanged || !ReferenceEquals(members, _comparison.Members))
-            _comparison = Compare(members, wallClock() - monotonicClock());
+        if (hasChanged || hasOtherMembers)
+            _comparison = Compare(members, self, LocalEpoch);
     }
+
+    /// <summary>Records the timestamp of the newest entry that a leader has sent, or that the log has.</summary>
+    internal void RecordClusterTime(long time) => Volatile.Write(ref _clusterEpoch, time - monotonicClock());
 
     /// <summary>
     /// Discards the peers' recorded times, which become stale when this node no longer receives replies.
@@ -77,55 +89,79 @@ internal sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock
     internal void Clear()
     {
         _epochs.Clear();
-        _comparison = new Comparison(ClusterConfiguration.Empty, LocalEpoch: 0, Correction: 0);
+        _comparison = null;
     }
 
     /// <summary>Returns the first of these voters whose clock is known to agree with the majority, or 0.</summary>
     internal int FindAccurateVoter(IEnumerable<int> voters) =>
         voters.FirstOrDefault(id => _epochs.ContainsKey(id) && OffsetOf(id) == 0);
 
-    /// <summary>Returns the cached comparison, or a new one if this node's wall clock has been set since.</summary>
-    private Comparison RefreshComparison(long localEpoch)
+    /// <summary>
+    /// Moves a peer's epoch only as far as a reply proves, so that a late reply does not look like a slow clock. The
+    /// peer has read its clock before now, and after the request was sent.
+    /// </summary>
+    private bool TryUpdateEpoch(int peer, long least, TimeSpan? roundTrip)
     {
-        Comparison last = _comparison;
-        if (Math.Abs(localEpoch - last.LocalEpoch) < MinChange || last.Members.Members.Count == 0)
+        long most = roundTrip is { } elapsed ? least + (long)elapsed.TotalMilliseconds : long.MaxValue;
+        bool isKnown = _epochs.TryGetValue(peer, out long known);
+        long assumed = isKnown ? known : LocalEpoch;
+        long epoch = Math.Clamp(assumed, least, most);
+        bool isNews = Math.Abs(epoch - assumed) >= MinChange || (!isKnown && roundTrip is not null);
+        if (isNews)
+            _epochs[peer] = epoch;
+
+        return isNews;
+    }
+
+    private long CorrectionAt(long localEpoch)
+    {
+        long correction = Refresh(localEpoch)?.Chosen - localEpoch ?? 0;
+        return Math.Abs(correction) < MinCorrection ? 0 : correction;
+    }
+
+    /// <summary>Returns the cached comparison, or a new one if this node's wall clock has been set since.</summary>
+    private Comparison? Refresh(long localEpoch)
+    {
+        Comparison? last = _comparison;
+        if (last is null || Math.Abs(localEpoch - last.LocalEpoch) < MinChange)
             return last;
 
-        Comparison current = Compare(last.Members, localEpoch);
-        _comparison = current;
-        return current;
+        Comparison current = Compare(last.Members, last.Self, localEpoch);
+        return Interlocked.CompareExchange(ref _comparison, current, last) == last ? current : _comparison;
     }
 
     /// <summary>
-    /// Computes the correction. If a majority of the voters is ahead of this node's clock, the correction is the
-    /// largest amount by which a majority is ahead. The same applies, with a negative sign, if a majority is behind.
-    /// Otherwise the correction is 0. A voter whose time is unknown counts as agreeing with this node.
+    /// Finds the median of the voters' clocks. While some are unknown, as after the death of a leader, it can only be
+    /// narrowed down to a range. The end of that range which is nearer to cluster time is then taken, so that no expiry
+    /// is brought forward.
     /// </summary>
-    private Comparison Compare(ClusterConfiguration members, long localEpoch)
+    private Comparison Compare(ClusterConfiguration members, int self, long localEpoch)
     {
-        long correction = members.Members.Select(member => OffsetFromLocal(member.Id, localEpoch))
-            .Where(offset => offset != 0 && members.HasMajority(offset, IsOffByAtLeast))
-            .DefaultIfEmpty().MaxBy(Math.Abs);
-        return new Comparison(members, localEpoch, correction);
+        long[] known = [.. members.Members.Select(EpochOf).OfType<long>()];
+        long[] reached = Array.FindAll(known, epoch => members.HasMajority(voter => EpochOf(voter) >= epoch));
+        long[] unpassed = Array.FindAll(known, epoch => members.HasMajority(voter => EpochOf(voter) <= epoch));
+        if (reached.Length == 0)
+            return new Comparison(members, self, localEpoch, long.MinValue, long.MaxValue, Chosen: null);
 
-        bool IsOffByAtLeast(Member voter, long offset)
-        {
-            long ahead = OffsetFromLocal(voter.Id, localEpoch);
-            return offset > 0 ? ahead >= offset : ahead <= offset;
-        }
-    }
+        long earliest = reached.Max();
+        long latest = unpassed.Min();
+        long cluster = Volatile.Read(ref _clusterEpoch);
+        long chosen = cluster - earliest > latest - cluster ? latest : earliest;
+        Volatile.Write(ref _clusterEpoch, chosen);
+        return new Comparison(members, self, localEpoch, earliest, latest, chosen);
 
-    private bool IsNewOrHasJumped(int nodeId, long epoch) =>
-        !_epochs.TryGetValue(nodeId, out long known) || Math.Abs(epoch - known) >= MinChange;
-
-    private long OffsetFromLocal(int nodeId, long localEpoch)
-    {
-        long ahead = _epochs.TryGetValue(nodeId, out long epoch) ? epoch - localEpoch : 0;
-        return Math.Abs(ahead) < Tolerance ? 0 : ahead;
+        long? EpochOf(Member member) =>
+            member.Id == self ? localEpoch
+            : _epochs.TryGetValue(member.Id, out long epoch) ? epoch
+            : null;
     }
 
     /// <param name="Members">The configuration that was compared.</param>
-    /// <param name="LocalEpoch">This node's wall clock minus the monotonic clock, at that time.</param>
-    /// <param name="Correction">See <see cref="PeerClocks.Correction"/>.</param>
-    private sealed record Comparison(ClusterConfiguration Members, long LocalEpoch, long Correction);
+    /// <param name="Self">This node's id.</param>
+    /// <param name="LocalEpoch">This node's epoch at that time.</param>
+    /// <param name="Earliest">The least that the median of the voters' epochs can be.</param>
+    /// <param name="Latest">The most that it can be.</param>
+    /// <param name="Chosen">The epoch for timestamps; null until a majority of the clocks is known.</param>
+    private sealed record Comparison(
+        ClusterConfiguration Members, int Self, long LocalEpoch, long Earliest, long Latest, long? Chosen);
 }

@@ -464,7 +464,7 @@ internal sealed class GeneratedRun : IDisposable
             _history.Snapshots.Add((node.Id, node.ReadSnapshot()));
         }
 
-        if (node.ClockSkew != TimeSpan.Zero && (node.IsLeader || node.ClockSkew.Duration().TotalSeconds >= 4))
+        if (node.ClockSkew != TimeSpan.Zero && (node.IsLeader || node.ClockSkew.Duration().TotalSeconds >= 0.2))
         {
             // Followers' clocks count only if they differ so much that a majority of them corrects the leader's.
             long skew = (long)node.ClockSkew.TotalMilliseconds;

@@ -4,17 +4,15 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Membership;
 
 /// <summary>
-/// Monitors the leader's wall clock. If it differs from the majority's, the leader logs a warning and transfers
-/// leadership to a node whose clock is right. Until the transfer, <see cref="PeerClocks"/> stamps the leader's entries
-/// with the majority's time. The leader also logs while cluster time is ahead of the clocks
-/// (<see cref="ClusterClock"/>).
+/// Monitors the leader's wall clock. If it is seconds from the majority's, the leader logs a warning and transfers
+/// leadership to a node whose clock is right. <see cref="PeerClocks"/> stamps the leader's entries with the majority's
+/// time in any case. The leader also logs while cluster time is ahead of the clocks (<see cref="ClusterClock"/>).
 /// </summary>
 internal sealed class ClockSkewMonitor(MembershipContext context)
 {
     private const int ChecksBetweenAttempts = 10;
 
-    // A single failed check is ignored. After this process was paused, the replies that queued up carry old timestamps,
-    // which make a correct clock look wrong.
+    // A single failed check is ignored. When all clocks are set at once, this one looks wrong until replies arrive.
     private const int ChecksUntilCertain = 2;
 
     private const int ChecksBetweenWarnings = 600;
@@ -25,7 +23,7 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
     /// <summary>Call about once a second.</summary>
     public void Check()
     {
-        bool isSkewed = context.IsLeader && context.Replica.Clocks.Correction != 0;
+        bool isSkewed = context.IsLeader && context.Replica.Clocks.IsOwnClockWrong;
         _failedChecks = isSkewed ? _failedChecks + 1 : 0;
         if (IsDue(_failedChecks, ChecksBetweenAttempts))
             TransferLeadership();
