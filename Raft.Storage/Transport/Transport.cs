@@ -33,6 +33,14 @@ internal abstract class Transport : IDuplexPipe, ISendTarget
     /// </summary>
     public TransportReader Reader => field ??= new TransportReader(this);
 
+    /// <summary>
+    /// Whether frames have checksums from here on, in both directions. The handshake between two nodes sets it.
+    /// </summary>
+    internal bool HasFrameChecksums { get; set; }
+
+    /// <summary>Where frames for another node are sent.</summary>
+    internal ISendTarget Frames => field ??= new FrameSender(this);
+
     /// <summary>The peer's address, or null if it is unknown.</summary>
     public virtual EndPoint? Remote => null;
 

@@ -112,6 +112,10 @@ internal sealed class SimulatedNetwork
     /// </summary>
     public void Hold(int from, int to) => Between(from, to).ForEach(socket => socket.IsHeld = true);
 
+    /// <summary>Flips a bit on each open connection from one node to another, once it has sent so much more.</summary>
+    public void Damage(int from, int to, int after) =>
+        Between(from, to).ForEach(socket => socket.DamagedOffset = socket.BytesSent + after);
+
     /// <summary>Resets the connections between two nodes.</summary>
     public void Reset(int from, int to) => Between(from, to).ForEach(socket => socket.Reset(Latency(from, to)));
 

@@ -54,6 +54,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     /// <summary>Whether what this end sends stays in the network.</summary>
     public bool IsHeld { get; set; }
 
+    /// <summary>The offset in this end's stream of a byte in which the network flips a bit; -1 for none.</summary>
+    public long DamagedOffset { get; set; } = -1;
+
     /// <summary>What this end reports about TLS. The bytes stay plain.</summary>
     public (bool IsEncrypted, bool HasPeerCertificate) Tls { get; set; }
 
@@ -120,6 +123,13 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
         if (Process is { IsServer: true } && Peer.Process is { IsServer: true })
             CheckPromises(bytes);
+
+        if (DamagedOffset - BytesSent is >= 0 and long at && at < bytes.Length)
+        {
+            byte[] damaged = bytes.ToArray();
+            damaged[at] ^= (byte)(1 << (int)(at % 8));
+            bytes = damaged;
+        }
 
         _unread += bytes.Length;
         BytesSent += bytes.Length;

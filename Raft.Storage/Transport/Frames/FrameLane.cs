@@ -77,9 +77,9 @@ internal sealed class FrameLane : IFrameLane
             {
                 try
                 {
-                    await transport.SendAsync(frame.Head).ConfigureAwait(false);
-                    await SendAsync(transport, frame.Payload).ConfigureAwait(false);
-                    await transport.SendAsync(frame.Tail).ConfigureAwait(false);
+                    await transport.Frames.SendAsync(frame.Head).ConfigureAwait(false);
+                    await SendAsync(transport.Frames, frame.Payload).ConfigureAwait(false);
+                    await transport.Frames.SendAsync(frame.Tail).ConfigureAwait(false);
                 }
                 finally
                 {
@@ -102,12 +102,12 @@ internal sealed class FrameLane : IFrameLane
         }
     }
 
-    private static async Task SendAsync(Transport transport, ReadOnlyMemory<byte> payload)
+    private static async Task SendAsync(ISendTarget frames, ReadOnlyMemory<byte> payload)
     {
         while (!payload.IsEmpty)
         {
             int count = Math.Min(PieceBytes, payload.Length);
-            await transport.SendAsync(payload[..count]).ConfigureAwait(false);
+            await frames.SendAsync(payload[..count]).ConfigureAwait(false);
             payload = payload[count..];
             await Platform.Yield();
         }

@@ -229,7 +229,7 @@ internal sealed class PeerLink : IPeerLink, IDisposable
         if (_isReconnectRequested) // the handshake may have announced the old address
             return;
 
-        _outbound = new SendQueue(transport, _ => transport.Close());
+        _outbound = new SendQueue(transport.Frames, _ => transport.Close());
         if (receiver is not null)
         {
             await PeerReader.RunAsync(transport, NodeId, receiver, _logger).ConfigureAwait(false);

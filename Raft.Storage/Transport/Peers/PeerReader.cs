@@ -55,7 +55,7 @@ internal static class PeerReader
     private const int MaxReusedCapacity = 4 * 1024 * 1024;
 
     /// <summary>
-    /// Passes frames to the receiver until the connection ends or a frame is malformed. Then closes the connection and
+    /// Passes frames to the receiver until the connection ends or a frame is damaged. Then closes the connection and
     /// calls <see cref="IPeerReceiver.Disconnected"/>.
     /// </summary>
     public static async Task RunAsync(Transport transport, int from, IPeerReceiver receiver, ILogger logger)
@@ -63,6 +63,7 @@ internal static class PeerReader
         TransportReader input = transport.Reader;
         input.ExpectFrames(MinCapacity, MaxReusedCapacity);
         PeerFrameContext scratch = new();
+        FrameVerifier verifier = new(transport.HasFrameChecksums);
         try
         {
             int needed;
@@ -70,10 +71,10 @@ internal static class PeerReader
             {
                 await input.YieldIfBusyAsync().ConfigureAwait(false);
                 int unread = input.Length;
-                needed = DispatchFrames(input, from, receiver, scratch);
+                needed = DispatchFrames(input, verifier, from, receiver, scratch);
                 // No frame was completed, so the new bytes belong to one that is still arriving.
                 if (needed > 0 && input.Length == unread)
-                    receiver.Receiving(from, input.Unread);
+                    receiver.Receiving(from, verifier.StartIn(input.Unread));
 
                 await receiver.ReadyAsync().ConfigureAwait(false);
             }
@@ -99,18 +100,19 @@ internal static class PeerReader
     /// Dispatches all complete frames. Returns the length of the incomplete frame that follows, or 0 if its length has
     /// not arrived yet.
     /// </summary>
-    private static int DispatchFrames(TransportReader input, int from, IPeerReceiver receiver, PeerFrameContext scratch)
+    private static int DispatchFrames(
+        TransportReader input, FrameVerifier verifier, int from, IPeerReceiver receiver, PeerFrameContext scratch)
     {
         while (true)
         {
             ReadOnlyMemory<byte> unread = input.Unread;
-            int length = PeerCodec.FrameLength(unread.Span);
+            int length = verifier.Measure(unread.Span);
             if (length == 0 || length > unread.Length)
                 return length;
 
             input.Consume(length);
             scratch.MayKeepFrame = length > MaxReusedCapacity && input.TryDetachConsumed();
-            receiver.Receive(from, unread[..length], scratch);
+            receiver.Receive(from, verifier.FrameIn(unread[..length]), scratch);
         }
     }
 }

@@ -112,6 +112,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
             Task receiving = ReceiveAsync(transport, peer.NodeId, peer.Address, peer.Purpose);
             if (peer.UnverifiedLogin is { } login)
                 _ = authenticator.VerifyLoginAsync(login, transport, receiving);
+            transport.HasFrameChecksums = peer.Version >= GroupVersion.FrameChecksums;
 
             await receiving.ConfigureAwait(false);
         }

@@ -50,7 +50,7 @@ internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarge
         Transport transport = await Platform.Share(connecting).ConfigureAwait(false);
         int previousState = Interlocked.CompareExchange(ref _state, Sent, NothingSent);
         ObjectDisposedException.ThrowIf(previousState == Abandoned, this);
-        await transport.SendAsync(bytes).ConfigureAwait(false);
+        await transport.Frames.SendAsync(bytes).ConfigureAwait(false);
     }
 
     public void Shutdown() => Close();

@@ -7,6 +7,7 @@ namespace Raft.Core.Tests.Harness.Machines;
 internal sealed class SentFrames
 {
     private readonly ArrayBufferWriter<byte> _unfinished = new();
+    private readonly FrameVerifier _verifier = new(isRequired: false);
     private bool _hasSent;
     private bool _isLink;
     private bool _hasFrames;
@@ -28,7 +29,7 @@ internal sealed class SentFrames
             if (CountMissing() > 0)
                 continue;
 
-            yield return _unfinished.WrittenMemory;
+            yield return _verifier.FrameIn(_unfinished.WrittenMemory);
             _unfinished.ResetWrittenCount();
         }
     }
@@ -42,7 +43,7 @@ internal sealed class SentFrames
 
     private ReadOnlyMemory<byte> SkipHandshake(ReadOnlyMemory<byte> bytes)
     {
-        while (!_hasFrames && bytes.Span is [(byte)'*' or (byte)'+' or (byte)'-', _, _, >= (byte)'\n', ..])
+        while (!_hasFrames && bytes.Span is [(byte)'*' or (byte)'+' or (byte)'-', _, _, >= (byte)'\n' and < 0x80, ..])
         {
             // The dialling node sends no frame until its commands are answered. A reply is one line.
             if (bytes.Span[0] == '*')
@@ -56,5 +57,5 @@ internal sealed class SentFrames
     }
 
     private int CountMissing() =>
-        Math.Max(PeerCodec.FrameLength(_unfinished.WrittenSpan), PeerCodec.HeaderSize) - _unfinished.WrittenCount;
+        _verifier.Measure(_unfinished.WrittenSpan) is > 0 and int length ? length - _unfinished.WrittenCount : 1;
 }

@@ -11,7 +11,7 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
 
     public Transport Transport => transport;
 
-    public SendQueue Queue { get; } = new(transport, _ => transport.Close());
+    public SendQueue Queue { get; } = new(transport.Frames, _ => transport.Close());
 
     public static TimeSpan HandshakeTimeout(RaftNodeOptions options) => options.Raft.ElectionTimeout * 2;
 
@@ -41,14 +41,6 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
     /// <exception cref="FormatException">The peer speaks another protocol.</exception>
     public async Task<byte[]> ReadFrameAsync(CancellationToken cancellation)
     {
-        byte[] frame = await PeekFrameAsync(cancellation).ConfigureAwait(false);
-        transport.Reader.Consume(frame.Length);
-        return frame;
-    }
-
-    /// <summary>Like <see cref="ReadFrameAsync"/>, but leaves the frame for the next reader.</summary>
-    public async Task<byte[]> PeekFrameAsync(CancellationToken cancellation)
-    {
         using CancellationTokenRegistration closing = cancellation.Register(Close);
         TransportReader input = transport.Reader;
         try
@@ -60,7 +52,11 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
                     throw new FormatException($"A handshake frame of {length} bytes.");
 
                 if (length > 0 && length <= input.Length)
-                    return input.Unread[..length].ToArray();
+                {
+                    byte[] frame = input.Unread[..length].ToArray();
+                    input.Consume(length);
+                    return frame;
+                }
 
                 if (!await input.ReadAsync(length).ConfigureAwait(false))
                     throw new IOException("closed by the other side");

@@ -8,7 +8,7 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
 {
     private readonly CrossGroupRequests _crossGroup = new(node.Engine, ShardState.Of(node.Engine), address,
         () => node.Capacity.RefusesBeforeLog, node.Capacity.Replicas);
-    private readonly SendQueue _output = new(transport, _ => transport.Close());
+    private readonly SendQueue _output = new(transport.Frames, _ => transport.Close());
     private readonly Dictionary<long, RelayedClient> _clients = [];
 
     // By circuit, the credentials that the client's node has sent and that this node has not accepted yet. They are
