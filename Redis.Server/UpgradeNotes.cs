@@ -9,7 +9,7 @@ namespace Redis.Server;
 internal static class UpgradeNotes
 {
     public static IEnumerable<string> Of(ServerOptions options) =>
-        [.. OfUsers(options), .. OfFiles(options), .. OfReplicas(options)];
+        [.. OfUsers(options), .. OfFiles(options), .. OfReplicas(options), .. OfCertificate(options)];
 
     private static IEnumerable<string> OfReplicas(ServerOptions options)
     {
@@ -18,6 +18,14 @@ internal static class UpgradeNotes
             yield return $"min-replicas-to-write is enforced: writes need {minimum} other members or plain replicas. "
                 + "Remove it if a majority is enough.";
         }
+    }
+
+    private static IEnumerable<string> OfCertificate(ServerOptions options)
+    {
+        IEnumerable<string> hosts = options.PeersUseTls ? TlsSettings.Load(options).FindUncoveredHosts(options) : [];
+        return hosts.Select(host => $"The certificate of tls-cert-file is not for {host}. Unless all nodes share it, "
+            + "the others refuse this one: renew it with that name, or list one of its names in tls-peer-names. "
+            + "Subcommands and the proxy need the same certificate, or --sni.");
     }
 
     private static IEnumerable<string> OfUsers(ServerOptions options)

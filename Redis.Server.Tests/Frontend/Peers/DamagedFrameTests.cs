@@ -10,7 +10,8 @@ internal sealed class DamagedFrameTests
     private const string Complaint = "wrong checksum";
 
     [Test]
-    public void AWrite_IsStoredIntactAndOnce_WithoutAnElection([Values(100, 2_000_000)] int size, [Values(1, 2)] int from)
+    public void AWrite_IsStoredIntactAndOnce_WithoutAnElection(
+        [Values(100, 2_000_000)] int size, [Values(1, 2)] int from)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         using SimulatedClient client = cluster[2].Connect();

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
@@ -85,6 +86,18 @@ internal sealed class ServerNameTests : IDisposable
         Assert.That(FindFault("shared x.example y.example", settings.ClientTo("10.0.0.2")), Is.Null);
     }
 
+    [TestCase("new a.example b.example", ExpectedResult = "CN=new")]
+    [TestCase("new b.example", ExpectedResult = "CN=old")]
+    public string ARenewal_IsLoaded_UnlessItDropsTheNodesHost(string renewed)
+    {
+        TlsSettings settings = TlsSettings.Load(OptionsWith("old a.example", "--raft.addr", "a.example:6380"));
+
+        Write("own", renewed);
+        settings.PollFiles(NullLogger.Instance, isImmediate: true);
+
+        return settings.Server().ServerCertificateContext!.TargetCertificate.Subject;
+    }
+
     [Test]
     public void AFollowedRedis_NeedsOnlyATrustedCertificate() =>
         Assert.That(FindFault("Server-only", TlsSettings.Load(OptionsWith("a")).ClientToRedis("10.0.0.2")), Is.Null);
@@ -97,7 +110,7 @@ internal sealed class ServerNameTests : IDisposable
     {
         ServerOptions options = OptionsWith(
             own, ["--raft.addr", "a.example:6380", .. more.Split(' ', StringSplitOptions.RemoveEmptyEntries)]);
-        return string.Join(' ', TlsSettings.Load(options).FindUncoveredHosts(options));
+        return string.Concat(UpgradeNotes.Of(options).Select(note => Regex.Match(note, @"not for (\S+)\.").Groups[1]));
     }
 
     private string? FindFault(string server, SslClientAuthenticationOptions client)

@@ -58,6 +58,11 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     public List<(string Name, string Value)> Find(ClientConnection client, List<string> patterns)
     {
         List<(string Name, string Value)> found = options.Table.Get(patterns, MaySeeSecrets(client.Info));
+
+        // Several groups may share the nodes' password, and it is often set long before clients get one.
+        if (client.Info.User.Rights.NeedsNoPassword && options.Raft.ClusterPassword.Length > 0)
+            found.RemoveAll(one => options.Table.Find(one.Name)!.Name == "raft.cluster-password");
+
         if (group.IsReplayingLog && HasOptionsInLog)
             found.RemoveAll(one => options.Table.Find(one.Name)!.Has(OptionFlags.Group));
 

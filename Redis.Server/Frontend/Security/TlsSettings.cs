@@ -40,6 +40,7 @@ internal sealed class TlsSettings
     private readonly X509ChainPolicy _trust;
     private readonly TrustedAuthorities _authorities;
     private readonly string[] _seedHosts;
+    private readonly string _ownHost; // empty without raft.addr
     private volatile CertificateExpiry[] _expiries;
     private volatile ServerNames _peerNames;
 
@@ -67,6 +68,7 @@ internal sealed class TlsSettings
         _expiries = ComputeExpiries();
         _seedHosts = options.Raft.BootstrapName is { } seed ? [seed.Host]
             : [.. options.Raft.Bootstrap.Select(address => HostPort.Parse(address).Host)];
+        _ownHost = options.Raft.Address.Length > 0 ? HostPort.Parse(options.Raft.Address).Host : "";
         _peerNames = new ServerNames(tls.PeerNames, Own: []);
         RecordOwnIdentities(earlier: []);
     }
@@ -232,8 +234,14 @@ internal sealed class TlsSettings
         if (!verifies && HasLostIntermediates(pair))
             return "its file lacks the intermediate certificates";
 
+        if (_peersUseTls && NamesThisNode(_serverPair.Current) && !NamesThisNode(pair))
+            return $"it is not for {_ownHost}, so other nodes would refuse this node";
+
         return FindHandshakeFault(Server(pair, TlsClientAuthentication.No), Client(host: "", pair: null, verifies));
     }
+
+    private bool NamesThisNode(SslStreamCertificateContext pair) => _ownHost.Length > 0
+        && _peerNames.Expected.Prepend(_ownHost).Any(name => ServerNames.Covers(pair.TargetCertificate, name));
 
     private bool HasLostIntermediates(SslStreamCertificateContext renewed) =>
         TlsHandshake.IntermediatesOf(_serverPair.Current).Length > 0
