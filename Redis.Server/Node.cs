@@ -26,6 +26,7 @@ internal sealed class Node : INode
 
     // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
+    private volatile bool _skipsSave;
 
     public Node(ServerOptions options, ILoggerFactory loggers, LogSink? sink)
     {
@@ -110,17 +111,16 @@ internal sealed class Node : INode
 
     public async Task StartAsync()
     {
-        _host.Open(_options.Raft.FormsAlone);
-        _host.Membership.Prepare();
+        _host.Open();
         _frontend.LimitClients();
-        if (_options.Raft.FormsAlone)
+        if (_host.Startup.WouldFormAlone)
         {
-            // Applications connect as soon as the port opens, because a Redis with little data is ready by then. So
-            // give this node time to become ready first.
-            await Task.WhenAny(Loaded, _host.Ended, Platform.Delay(_options.Raft.ForwardingTimeout))
-                .ConfigureAwait(false);
+            await StartAloneAsync().ConfigureAwait(false);
+            return;
         }
 
+        _host.Membership.Prepare();
+        await WaitUntilLoadedAsync().ConfigureAwait(false);
         _frontend.Listener.Open();
         _host.Membership.Start();
         _frontend.Start(); // modules open their own ports
@@ -130,7 +130,7 @@ internal sealed class Node : INode
     public async Task StopAsync()
     {
         TimeSpan limit = _skipsTransfer ? TimeSpan.Zero : _options.ShutdownTimeout;
-        await _cleanStop.RunAsync(limit).ConfigureAwait(false);
+        await _cleanStop.RunAsync(limit, saves: !_skipsSave).ConfigureAwait(false);
     }
 
     public void Disconnect()
@@ -175,8 +175,53 @@ internal sealed class Node : INode
             throw new ConfigurationException("the configuration", 0, "tls-*", $"No cluster can form: {fault}");
     }
 
-    private void RequestShutdown(bool skipsTransfer)
+    /// <summary>Forms a cluster of this node alone, unless its files or a caller show that it has had one.</summary>
+    private async Task StartAloneAsync()
     {
+        FoundingWatch watch = new();
+        _host.Status.Founding = watch;
+        try
+        {
+            _frontend.Listener.Open();
+            _frontend.Start();
+            _frontend.Listener.StartAccepting();
+            string? obstacle = _host.Startup.FindFormerMember();
+            if (obstacle is null && await watch.ListenAsync().ConfigureAwait(false) is { } caller)
+            {
+                obstacle = $"The node at {caller} takes this one for a member of its cluster, so this one forms none "
+                    + "of its own. Send it RAFT.CLUSTER JOIN, or RAFT.CLUSTER INIT if that cluster is unrelated";
+            }
+
+            if (obstacle is null)
+            {
+                _host.Startup.FormAlone();
+                _host.Membership.Prepare();
+            }
+            else
+            {
+                _host.Startup.RefuseToForm(obstacle);
+            }
+
+            _host.Membership.Start();
+            await WaitUntilLoadedAsync().ConfigureAwait(false);
+        }
+        finally
+        {
+            _host.Status.Founding = null;
+            watch.End();
+        }
+    }
+
+    /// <summary>
+    /// Applications send requests as soon as they can connect, because a Redis with little data is ready by then. So a
+    /// node in its place gets time to become ready first.
+    /// </summary>
+    private Task WaitUntilLoadedAsync() => _options.Raft.FormsAlone
+        ? Task.WhenAny(Loaded, _host.Ended, Platform.Delay(_options.Raft.ForwardingTimeout)) : Task.CompletedTask;
+
+    private void RequestShutdown(bool skipsTransfer, bool skipsSave)
+    {
+        _skipsSave = skipsSave;
         _skipsTransfer = skipsTransfer;
         _cleanStop.AbandonsBusyScript = true; // the BUSY error offers SHUTDOWN NOSAVE as the way out
         _shutdownRequested.TrySetResult();

@@ -36,7 +36,17 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain cl
 
     private long LastIndex => host.Consensus.Read(static (server, _) => server.Cursors.Last, otherwise: 0L);
 
-    public async Task RunAsync(TimeSpan limit)
+    /// <param name="limit">The time for the clients and the transfer of leadership.</param>
+    /// <param name="saves">Whether a node in place of a Redis then saves its data, which may take longer.</param>
+    public async Task RunAsync(TimeSpan limit, bool saves)
+    {
+        await LeaveAsync(limit).ConfigureAwait(false);
+        listener.Dispose();
+        if (saves && !IsStuck && scripts.BusyError is null)
+            await host.RedisFiles.SaveAsync().ConfigureAwait(false);
+    }
+
+    private async Task LeaveAsync(TimeSpan limit)
     {
         long began = Platform.TickCount;
         TimeSpan Elapsed() => TimeSpan.FromMilliseconds(Platform.TickCount - began);

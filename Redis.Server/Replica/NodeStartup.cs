@@ -16,7 +16,7 @@ namespace Redis.Server.Replica;
 /// </remarks>
 internal sealed class NodeStartup(
     Consensus consensus, NodeStatus nodeStatus, NodeIdentity self, RdbLoader loader,
-    ClusterBootstrap bootstrap, ClusterMembership membership, LogEvents logEvents,
+    ClusterBootstrap bootstrap, ClusterMembership membership, LogEvents logEvents, RedisFiles redisFiles,
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
     private readonly Completion _loaded = new();
@@ -41,12 +41,17 @@ internal sealed class NodeStartup(
     public LoadingProgress Loading => loader.Progress;
 
     /// <summary>
+    /// Whether this node is to form a cluster without asking any other node. It then waits for
+    /// <see cref="FormAlone"/> or <see cref="RefuseToForm"/>.
+    /// </summary>
+    public bool WouldFormAlone { get; private set; }
+
+    /// <summary>
     /// Opens the data directory. If the directory belongs to a cluster member, recovery begins in the background:
     /// clients get LOADING meanwhile, and an error fails the node.
     /// </summary>
-    /// <param name="formsAlone">Whether a directory without a cluster gets a new one, of this node alone.</param>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
-    public void Open(bool formsAlone)
+    public void Open()
     {
         ReplicaFiles files = NodeFiles.Open(options);
         consensus.Replica.Open(files);
@@ -59,35 +64,60 @@ internal sealed class NodeStartup(
         if (!files.IsMember)
             RecordPortAndFileNames();
 
-        bool wouldForm = formsAlone && !files.IsMember && !WasRemovedFromCluster(files);
-        if (wouldForm && PeersMarker.ExistsIn(files))
-        {
-            logger.LogWarning("The node in {Path} had other members, but its log and {File} are missing, so it forms "
-                + "no cluster of its own. Send it RAFT.CLUSTER JOIN, or RAFT.CLUSTER INIT if no other member is left",
-                files.Path, MetadataFile.FileName);
-        }
-        else if (wouldForm)
-        {
-            WarnIfMemberIsLost(files);
-
-            // The recovery below completes this like an interrupted INIT, so clients never see NOCLUSTER.
-            files.SaveIdentity(ReplicaFiles.NewClusterId(), Math.Max(options.Raft.Id, 1), isFounding: true);
-            logger.LogInformation("raft.standalone is yes: forming a new cluster of this node alone");
-        }
-
         if (files.IsMember)
         {
-            nodeStatus.State = NodeState.Loading;
-            _recoveryThread = BackgroundThread.Start("restore", () => _ = RecoverAsync());
+            BeginRecovery();
+            return;
         }
-        else
+
+        bool isConfiguredAlone = options.Raft.FormsAlone
+            || (options.Raft.Bootstrap is [var only] && HostPort.AreSame(only, options.AdvertisedAddress));
+        WouldFormAlone = isConfiguredAlone && !nodeStatus.IsOffline && !WasRemovedFromCluster(files);
+        if (!WouldFormAlone)
+            WaitForCluster();
+    }
+
+    /// <summary>Why the directory must not get a new cluster, and what to do instead; null if it may.</summary>
+    public string? FindFormerMember()
+    {
+        ReplicaFiles files = Files!;
+        string missing = $"its log and {MetadataFile.FileName} are missing, so it forms no cluster of its own";
+        if (PeersMarker.ExistsIn(files))
         {
-            _loaded.TrySetResult();
-            if (options.Raft is { Bootstrap: [], BootstrapName: null })
-                logger.LogInformation("No cluster yet: waiting for RAFT.CLUSTER INIT or RAFT.CLUSTER JOIN");
-            else
-                logger.LogInformation("No cluster yet: looking for the nodes of raft.bootstrap");
+            return $"The node in {files.Path} had other members, but {missing}. "
+                + "Send it RAFT.CLUSTER JOIN, or RAFT.CLUSTER INIT if no other member is left";
         }
+
+        // A member writes this small file beside its log, so it shows that one has run here.
+        if (files.Directory.Disk.Exists(files.Directory.PathOf(DurableNote.FileName)))
+        {
+            return $"A node has run in {files.Path}, but {missing}. The writes since its last snapshot were in that "
+                + "log. Put the files back, or accept the loss with RAFT.CLUSTER INIT";
+        }
+
+        return null;
+    }
+
+    /// <summary>Forms the cluster of raft.standalone yes, or leaves that to raft.bootstrap.</summary>
+    public void FormAlone()
+    {
+        if (!options.Raft.FormsAlone)
+        {
+            WaitForCluster();
+            return;
+        }
+
+        // The recovery completes this like an interrupted INIT, so clients never see NOCLUSTER.
+        Files!.SaveIdentity(ReplicaFiles.NewClusterId(), Math.Max(options.Raft.Id, 1), isFounding: true);
+        logger.LogInformation("raft.standalone is yes: forming a new cluster of this node alone");
+        BeginRecovery();
+    }
+
+    /// <summary>Leaves the node without a cluster, until an operator decides.</summary>
+    public void RefuseToForm(string reason)
+    {
+        logger.LogWarning("{Reason}", reason);
+        _loaded.TrySetResult();
     }
 
     /// <summary>
@@ -138,7 +168,7 @@ internal sealed class NodeStartup(
 
         _hasWarnedOfMembers = true;
         logger.LogWarning("This cluster has several nodes. Give this one raft.bootstrap, or raft.standalone member: "
-            + "otherwise it forms a second, empty cluster if it loses its disk");
+            + "otherwise it forms a second, empty cluster if it loses its disk while the others are down");
     }
 
     /// <summary>Cancels a recovery in progress. The files stay open.</summary>
@@ -146,6 +176,21 @@ internal sealed class NodeStartup(
     {
         loader.Dispose();
         _recoveryThread?.Join(options.Raft.ElectionTimeout);
+    }
+
+    private void BeginRecovery()
+    {
+        nodeStatus.State = NodeState.Loading;
+        _recoveryThread = BackgroundThread.Start("restore", () => _ = RecoverAsync());
+    }
+
+    private void WaitForCluster()
+    {
+        _loaded.TrySetResult();
+        if (options.Raft is { Bootstrap: [], BootstrapName: null })
+            logger.LogInformation("No cluster yet: waiting for RAFT.CLUSTER INIT or RAFT.CLUSTER JOIN");
+        else
+            logger.LogInformation("No cluster yet: looking for the nodes of raft.bootstrap");
     }
 
     /// <summary>Recovers the log and the snapshot, checks that they fit together, and starts Raft.</summary>
@@ -161,6 +206,9 @@ internal sealed class NodeStartup(
             if (snapshot?.Id.Last.Index is { } covered && IsOlderCopy(files, log, covered))
                 WarnOfReplacedSnapshot();
 
+            if (origin == DataOrigin.Import)
+                redisFiles.KeepImport();
+
             StartRaft(snapshot);
 
             // After a change of address, this throws if a node with the same identity still runs at the old one.
@@ -172,6 +220,7 @@ internal sealed class NodeStartup(
             if (files.Identity.IsFounding || isImport)
                 await bootstrap.RunAsync(files, isImport).ConfigureAwait(false);
 
+            redisFiles.Supersede();
             nodeStatus.State = NodeState.Up;
             _loaded.TrySetResult();
             logger.LogInformation("Node {NodeId} of cluster {ClusterId} restored: log up to {Last}",
@@ -255,20 +304,6 @@ internal sealed class NodeStartup(
     }
 
     /// <summary>
-    /// Warns if a member has run in this directory, but its log and metadata are gone. This is not an error, because
-    /// operators also delete those files on purpose, to start afresh.
-    /// </summary>
-    private void WarnIfMemberIsLost(ReplicaFiles files)
-    {
-        // A member writes this small file beside its log, so it shows that one has run here.
-        if (files.Directory.Disk.Exists(files.Directory.PathOf(DurableNote.FileName)))
-        {
-            logger.LogWarning("A node has run in {Path}, but its log and {File} are missing. The writes since its "
-                + "last snapshot were in that log, so the new cluster lacks them", files.Path, MetadataFile.FileName);
-        }
-    }
-
-    /// <summary>
     /// Warns that the snapshot file was replaced. Operators try copying an old snapshot back, because that is how a
     /// Redis is restored.
     /// </summary>
@@ -343,5 +378,6 @@ internal sealed class NodeStartup(
 
         // No cluster has an empty id, so even a snapshot of this server counts as imported data.
         loader.Load(Files!.Snapshots, clusterId: "", mayImport: true);
+        redisFiles.KeepImport();
     }
 }

@@ -8,7 +8,8 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Lets a node in place of one Redis start from a shortened log, as Redis does from a shortened append-only file. Such
-/// a node has no vote to misuse, and no peer to refill it.
+/// a node has no vote to misuse, and no peer to refill it. A copy of a running node's volume has such a log, but a log
+/// that is missing altogether is a loss which the operator must accept.
 /// </summary>
 internal static class SoleMemberStart
 {
@@ -41,10 +42,22 @@ internal static class SoleMemberStart
             ClusterConfiguration? members = log?.LatestConfigurationAfter(covered.Index) ?? snapshot?.Configuration;
             bool isAlone = members?.Members is [var only] && only.Id == files.Identity.NodeId;
             bool hasGap = log?.Entries.Base.Index > covered.Index;
-            if (!isAlone || hasGap || HasMetOtherMember(files))
+            if (HasMetOtherMember(files))
+                ExceptionDispatchInfo.Throw(refusal);
+
+            bool isMissing = log is null || log.Entries.Last == EntryId.None;
+            if (isMissing && (isAlone || members is null))
+                throw ExplainMissingLog(files, refusal);
+
+            if (!isAlone || hasGap)
                 ExceptionDispatchInfo.Throw(refusal);
         }) ?? refusal.Finding!;
     }
+
+    private static FilesRefusedException ExplainMissingLog(ReplicaFiles files, LogDamagedException refusal) => new(
+        $"{refusal.Finding} The writes since the last snapshot were in that log, so the node does not start, and "
+        + "nothing was changed. Put the log back, or accept the loss with: "
+        + $"redis-raft-server recover --dir {ShellSyntax.OfThisSystem.Quote(files.Path)}");
 
     /// <summary>The lost end of the log may hold a join, of which these are the remaining traces.</summary>
     private static bool HasMetOtherMember(ReplicaFiles files)

@@ -4,7 +4,7 @@ using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.DataFiles;
 
-/// <summary>A node in place of one Redis starts from a shortened log. Every other node refuses to.</summary>
+/// <summary>A node in place of one Redis starts from a shortened log, but not without one.</summary>
 internal sealed class SoleMemberStartTests : FreshSimulation
 {
     private const string Standalone = "--raft.standalone yes";
@@ -23,7 +23,6 @@ internal sealed class SoleMemberStartTests : FreshSimulation
     [TestCase("no last segment", "2")]
     [TestCase("empty last segment", "2")]
     [TestCase("cut last segment", "2")]
-    [TestCase("no log", "0")]
     public void ALoss_IsWarnedOfOnce_AndTheNodeGoesOn(string fault, string value)
     {
         Prepare();
@@ -75,6 +74,8 @@ internal sealed class SoleMemberStartTests : FreshSimulation
     [TestCase("older log", $"{Standalone} --raft.log-filename typo", "raft.log-filename redisraft.db")]
     [TestCase("cut middle segment", Standalone, "is damaged")]
     [TestCase("empty middle segment", Standalone, "is damaged")]
+    [TestCase("no log", Standalone, "accept the loss with: redis-raft-server recover --dir")]
+    [TestCase("empty log", Standalone, "does not start")]
     [TestCase("no log or snapshot", Standalone, "is missing")]
     public void AnyOtherCase_IsRefused(string fault, string options, string text)
     {
@@ -172,7 +173,7 @@ internal sealed class SoleMemberStartTests : FreshSimulation
             Cluster[2].Crash();
             Node.Compact();
         });
-        Inflict("no log");
+        Inflict("older log");
 
         Start(Standalone);
 

@@ -71,8 +71,8 @@ internal sealed class FoundingOperationTests : FreshSimulation
         Cluster[1].Options = way == "standalone" ? Standalone : "";
         Cluster[1].Start();
         Cluster.RunFor(100);
-        if (way != "standalone")
-            Cluster[1].Call(way == "init" ? "RAFT.CLUSTER INIT" : $"RAFT.CLUSTER INIT {_clusterId}");
+        Assert.That(Cluster[1].Call(way == "init with the same id" ? $"RAFT.CLUSTER INIT {_clusterId}"
+            : "RAFT.CLUSTER INIT"), Does.StartWith("OK"), "a standalone node is called, and so has formed none");
 
         Assert.That(Cluster[1].Call("SET k other"), Is.EqualTo("OK"));
         AssertUnharmed(Cluster.Nodes.Skip(1));

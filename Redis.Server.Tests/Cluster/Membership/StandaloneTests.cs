@@ -23,7 +23,7 @@ public sealed class StandaloneTests
     }
 
     [Test]
-    public void ANodeWithoutItsLogAndMetadata_WarnsThatItServesOlderData()
+    public void ANodeWithoutItsLogAndMetadata_ServesOlderDataOnlyWhenToldTo([Values] bool hasOnlySnapshot)
     {
         using SimulatedCluster cluster = new(Unformed);
         SimulatedNode node = cluster.AddNode();
@@ -31,18 +31,75 @@ public sealed class StandaloneTests
         FirstCall(cluster, node, "SET a old");
         node.Compact();
         node.Call("SET a new");
-        node.Stop();
-        cluster.RunUntil(() => node.Process is null);
-        foreach (string path in node.Disk.Paths.ToArray())
-        {
-            if (Path.GetFileName(path) is not ("dump.rdb" or "raft.durable"))
-                node.Disk.Put(path, null);
-        }
+        node.Crash();
+        KeepOnly(node, hasOnlySnapshot ? ["dump.rdb"] : ["dump.rdb", "raft.durable"]);
 
         node.Start();
 
+        if (!hasOnlySnapshot)
+        {
+            Assert.That(FirstCall(cluster, node, "GET a"), Does.StartWith("-NOCLUSTER"));
+            Assert.That(node.Warnings, Has.One.Contains("accept the loss with RAFT.CLUSTER INIT"));
+            Assert.That(node.Call("RAFT.CLUSTER INIT"), Does.StartWith("OK"));
+        }
+
         Assert.That(FirstCall(cluster, node, "GET a"), Is.EqualTo("old"));
-        Assert.That(node.Warnings, Has.One.Contains("are missing"));
+    }
+
+    [TestCase("SHUTDOWN", "new")]
+    [TestCase("SHUTDOWN NOW", "new")]
+    [TestCase("SHUTDOWN NOSAVE", "old")]
+    public void ACleanStop_LeavesAllDataInTheSnapshot(string stop, string expected)
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        FirstCall(cluster, node, "SET a old");
+        node.Compact();
+        node.Call("SET a new");
+
+        node.Connect().Send(stop);
+        cluster.RunUntil(() => node.Process is null);
+
+        node.ReplaceDisk(node.ReadSnapshot());
+        node.Start();
+        Assert.That(FirstCall(cluster, node, "GET a"), Is.EqualTo(expected));
+    }
+
+    [Test]
+    public void AWipedFounder_FormsNoClusterWhileItIsCalled_AndCanJoinAgain(
+        [Values("", "--raft.standalone no --raft.bootstrap 10.0.0.1:6379")] string options,
+        [Values("", "--raft.cluster-password secret")] string password)
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode founder = Grow(cluster, options, password);
+
+        founder.Crash();
+        founder.ReplaceDisk();
+        cluster.RunFor(15_000);
+        founder.Start();
+
+        Assert.That(FirstCall(cluster, founder, "SET lock second NX"), Does.StartWith("-NOCLUSTER"));
+        cluster.RunFor(5000);
+        Assert.That(founder.Call("GET lock"), Does.StartWith("-NOCLUSTER"));
+        Assert.That(founder.Warnings, Has.One.Contains("takes this one for a member"));
+        Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 1"), Is.EqualTo("OK"));
+        Assert.That(founder.Call($"RAFT.CLUSTER JOIN {cluster.Leader.Address}"), Does.StartWith("OK"));
+        cluster.RunUntil(() => founder.Call("GET lock") == "first");
+    }
+
+    [Test]
+    public void ALaterCaller_StopsNoNode()
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        FirstCall(cluster, node, "SET a 1");
+
+        Assert.That(node.Call($"raft.peer 13 {new string('a', 32)} 2 1 10.0.0.2:6379"), Does.Contain("belongs to"));
+
+        cluster.RunFor(2000);
+        Assert.That(node.Call("INCR a"), Is.EqualTo("2"));
     }
 
     [Test]
@@ -131,6 +188,24 @@ public sealed class StandaloneTests
         cluster.RunFor(5000);
 
         Assert.That(nodes[0].Call("GET a"), Does.StartWith("-NOCLUSTER"));
+    }
+
+    private static SimulatedNode Grow(SimulatedCluster cluster, string founderOptions, string password)
+    {
+        SimulatedNode[] nodes = [cluster.AddNode(), cluster.AddNode(), cluster.AddNode()];
+        nodes[0].Options = $"{founderOptions} {password}";
+        nodes[1].Options = nodes[2].Options = $"{Seeds} {password}";
+        nodes[0].Start();
+        cluster.RunUntil(() => nodes[0].IsLeader);
+        cluster.Form();
+        Assert.That(nodes[0].Call("SET lock first NX"), Is.EqualTo("OK"));
+        return nodes[0];
+    }
+
+    private static void KeepOnly(SimulatedNode node, string[] names)
+    {
+        foreach (string path in node.Disk.Paths.Where(path => !names.Contains(Path.GetFileName(path))).ToArray())
+            node.Disk.Put(path, null);
     }
 
     /// <summary>Sends a command on the first connection that the node accepts.</summary>

@@ -84,10 +84,13 @@ internal sealed class FoundingAmongGroupsTests
     public void AShortenedLog_NeedsStandalone_AndThenWaitsForNoOtherGroup()
     {
         Node.Compact();
+        Dictionary<string, byte[]> older = Node.Disk.Contents();
         Assert.That(Node.Call("SET k later"), Is.EqualTo("OK"));
         Node.Crash();
+        Restart(""); // records how far the log is synced
+        Node.Crash();
         foreach (string path in Node.Disk.Paths.Where(IsSegment).ToArray())
-            Node.Disk.Put(path, null);
+            Node.Disk.Put(path, older.GetValueOrDefault(path));
 
         _shards.Cut(0, 1);
         Assert.That(Node.RestartRefused().Message, Does.Contain("is missing"));

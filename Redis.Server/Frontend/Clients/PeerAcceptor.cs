@@ -63,6 +63,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
         if (handshake.Purpose == PeerPurpose.Raft && group.IsStarted && handshake.ClusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(handshake.ClusterId, handshake.Address);
 
+        if (handshake.Purpose == PeerPurpose.Raft && HostPort.TryParse(handshake.Address, out _, out _))
+            nodeStatus.Founding?.OnCalled(handshake.Address);
+
         if (refusal is not null)
             return false;
 
@@ -109,10 +112,10 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
             if (group.WasRemoved(peer.NodeId))
                 return; // removed after its handshake
 
+            transport.HasFrameChecksums = peer.Version >= GroupVersion.FrameChecksums;
             Task receiving = ReceiveAsync(transport, peer.NodeId, peer.Address, peer.Purpose);
             if (peer.UnverifiedLogin is { } login)
                 _ = authenticator.VerifyLoginAsync(login, transport, receiving);
-            transport.HasFrameChecksums = peer.Version >= GroupVersion.FrameChecksums;
 
             await receiving.ConfigureAwait(false);
         }

@@ -90,6 +90,9 @@ internal sealed class NodeStatus
     /// </summary>
     public bool HasStarted => (NodeState)_state == NodeState.Up;
 
+    /// <summary>Set while this node finds out whether it may form a cluster alone. Thread-safe.</summary>
+    public FoundingWatch? Founding { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     public FreezeDetector Freezes { get; } = new();
 
     /// <summary>When the process started, in Unix milliseconds.</summary>

@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>Server management: https://redis.io/docs/latest/commands/?group=server</summary>
 internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeControl control, ReportedRole role,
-    ServerInfo infoText, ReplicationInfo replicationInfo, NodeClock clock, Action<bool> requestShutdown)
+    ServerInfo infoText, ReplicationInfo replicationInfo, NodeClock clock, Action<bool, bool> requestShutdown)
 {
     private const CommandFlags Always =
         CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -99,7 +99,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
 
     /// <summary>
     /// SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. Every acknowledged write is in the log, so SAVE only speeds up the
-    /// next start. NOW skips the leadership transfer.
+    /// next start. A node in place of a Redis saves unless NOSAVE is given. NOW skips the leadership transfer.
     /// </summary>
     private LocalResult Shutdown(ClientConnection client, CommandArgs args, RespWriter reply)
     {
@@ -130,7 +130,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         if (!skipsSave && scripts.Monitor.BusyError is { } busy)
             return reply.Refuse(busy);
 
-        _ = ShutdownAsync(client, saves, isNow, isForced);
+        _ = ShutdownAsync(client, saves, skipsSave, isNow, isForced);
         return LocalResult.Deferred; // on success the connection closes without a reply
     }
 
@@ -138,7 +138,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     /// Takes a snapshot if SAVE was given, and then shuts down. If the snapshot fails (TakeAsync returns a reason),
     /// replies with an error instead, unless FORCE was given.
     /// </summary>
-    private async Task ShutdownAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
+    private async Task ShutdownAsync(ClientConnection client, bool saves, bool skipsSave, bool isNow, bool isForced)
     {
         if (saves && group.IsStarted)
         {
@@ -151,7 +151,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
             }
         }
 
-        requestShutdown(isNow);
+        requestShutdown(isNow, skipsSave);
     }
 
     private void Role(ClientConnection client, CommandArgs args, RespWriter reply)

@@ -30,7 +30,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
     private LocalObservers Observers => node.ApplyLoop.Observers;
 
     /// <summary>Binds the rows to their classes, including those that the modules have added.</summary>
-    public LocalHandlers CreateHandlers(Action<bool> requestShutdown)
+    public LocalHandlers CreateHandlers(Action<bool, bool> requestShutdown)
     {
         ClientCommands clients = new(node.Group, node.Proposer, node.ApplyLoop, node.Users, node.Clients, node.Hooks,
             services.GroupClients, services.Relay, services.KeyUsage, services.Pause);
@@ -55,7 +55,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
         new WaitCommands(node.Group, node.ApplyLoop, node.Hooks),
     ];
 
-    private object[] WithInfo(Action<bool> requestShutdown)
+    private object[] WithInfo(Action<bool, bool> requestShutdown)
     {
         MemoryInfo memory = new(node.Options, Databases, Scripts, node.Group, node.Capacity, node.Clients, node.Meter);
         ReplicationInfo replication =

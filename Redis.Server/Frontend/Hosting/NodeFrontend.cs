@@ -20,7 +20,7 @@ internal sealed class NodeFrontend : IDisposable
     private readonly IModuleService[] _modules;
 
     public NodeFrontend(ModuleContext node, IEnumerable<ServerModule> modules, UserEntries userEntries,
-        Action<bool> requestShutdown)
+        Action<bool, bool> requestShutdown)
     {
         _node = node;
         _logger = node.Loggers.CreateLogger<NodeFrontend>();

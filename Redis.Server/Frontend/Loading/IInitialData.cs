@@ -17,6 +17,14 @@ internal interface IInitialData
     /// </summary>
     /// <exception cref="StorageException">The files cannot be loaded.</exception>
     bool TryLoad(InitialLoad load);
+
+    /// <summary>Sets such files aside, if there are any, and leaves one from which Redis refuses to start.</summary>
+    /// <param name="snapshot">The node's snapshot file. An unchanged export of it is not kept.</param>
+    /// <param name="keptPathOf">Gives the new path for a file or folder of this name.</param>
+    void Supersede(string snapshot, Func<string, string> keptPathOf);
+
+    /// <summary>Replaces the file that <see cref="Supersede"/> has left, if any, with a snapshot's data.</summary>
+    void Export(string snapshot);
 }
 
 /// <summary>What the host provides for loading <see cref="IInitialData"/>.</summary>

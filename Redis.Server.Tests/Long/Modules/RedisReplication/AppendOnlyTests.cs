@@ -45,6 +45,37 @@ internal sealed class AppendOnlyTests() : FreshCluster(0, TestCluster.ProductTim
     }
 
     [Test]
+    public async Task InPlaceOfRedis_TheOldFilesAreKept_AndACleanStopLeavesTodaysData()
+    {
+        WriteParts("SET key appended");
+        WriteDump(Path.Combine(Directory, "dump.rdb"), "key", "saved");
+        File.SetLastWriteTimeUtc(Path.Combine(Directory, "dump.rdb"), Earlier);
+        byte[] dump = await File.ReadAllBytesAsync(Path.Combine(Directory, "dump.rdb"));
+        string standIn = Path.Combine(Directory, "appendonly.aof"), kept = Path.Combine(Directory, "before-import");
+        TestNode node = await StartAsync();
+        node.Process.Kill();
+        await node.Process.ExitAsync();
+        node.Start("--raft.standalone", "yes");
+        for (int run = 1; run <= 2; run++)
+        {
+            await Cluster.SettledAsync();
+            Assert.That(await node.AskAsync("SET", "key", $"run-{run}"), Is.EqualTo("+OK"));
+            Assert.That(await File.ReadAllTextAsync(standIn), Does.StartWith("The data is in"));
+
+            node.Process.Terminate();
+            await node.Process.ExitAsync();
+
+            Assert.That(await File.ReadAllTextAsync(standIn), Does.StartWith("REDIS").And.Contain($"run-{run}"));
+            node.Start("--raft.standalone", "yes");
+        }
+
+        Assert.That(System.IO.Directory.GetFileSystemEntries(kept).Select(Path.GetFileName),
+            Is.EquivalentTo(new[] { "appendonlydir", "dump.rdb" }));
+        Assert.That(await File.ReadAllBytesAsync(Path.Combine(kept, "dump.rdb")), Is.EqualTo(dump));
+        Assert.That(Folder, Does.Not.Exist);
+    }
+
+    [Test]
     public async Task ATornTail_IsDropped_AndAnyOtherDamageRefused()
     {
         WriteParts("SET key 1", "MULTI", "SET half 1");

@@ -98,6 +98,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         while (true)
         {
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
+            if (node.Status.Founding is { } founding && founding.Holds(_socket.Unread.Span))
+                await Platform.Share(founding.Ended).ConfigureAwait(false);
 
             bool needsInput = SubmitBatch();
             if (needsInput && isOverLimit)

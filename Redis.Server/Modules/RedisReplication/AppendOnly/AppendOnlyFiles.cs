@@ -21,7 +21,8 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
         if (!File.Exists(manifest))
         {
             string single = Path.Combine(directory, name);
-            return File.Exists(single) ? new AppendOnlyFiles(single, [single]) : null;
+            bool hasData = File.Exists(single) && !AppendOnlyStandIn.IsNotice(single);
+            return hasData ? new AppendOnlyFiles(single, [single]) : null;
         }
 
         // A manifest line reads "file NAME seq N type T", where T is b for the base or i for an incremental file.

@@ -54,6 +54,13 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
         return true;
     }
 
+    public void Supersede(string snapshot, Func<string, string> keptPathOf) =>
+        AppendOnlyStandIn.Supersede(PathOf("appenddirname"), PathOf("appendfilename"), snapshot, keptPathOf);
+
+    public void Export(string snapshot) => AppendOnlyStandIn.Export(PathOf("appendfilename"), snapshot);
+
+    private string PathOf(string option) => Path.Combine(options.Directory, TextOf(option));
+
     private AppendOnlyFiles? Find() =>
         AppendOnlyFiles.Find(options.Directory, TextOf("appenddirname"), TextOf("appendfilename"));
 
