@@ -78,13 +78,21 @@ public sealed class RefusalTests
     }
 
     [Test]
-    public void ANumber_NeedsNoDeclaration()
+    public void AStateOfImmutableTypes_NeedsNoDeclaration()
     {
-        using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new TypedMachine<int, int, int>(
-            0, (self, amount) => (self.Current += amount) > 5 ? throw new ArgumentException("Over.") : self.Current));
-        TypedMachine<int, int, int> counter = (TypedMachine<int, int, int>)cluster[1].StateMachine;
-        Assert.That(() => cluster[1].Call(_ => counter.ProposeAsync(9)), Throws.ArgumentException);
-        Assert.That(cluster[1].Call(_ => counter.ProposeAsync(1)), Is.EqualTo(1));
+        AssertUndone(0, 1);
+        AssertUndone("before", "after");
+        AssertUndone(ImmutableList.Create(1), ImmutableList.Create(2));
+        AssertUndone(new Books(0, [], []), new Books(1, [], []));
+
+        static void AssertUndone<T>(T before, T after)
+        {
+            using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new TypedMachine<T, int, int>(
+                before, (self, _) => throw new ArgumentException($"{self.Current = after}")));
+            TypedMachine<T, int, int> machine = (TypedMachine<T, int, int>)cluster[1].StateMachine;
+            Assert.That(() => cluster[1].Call(_ => machine.ProposeAsync(0)), Throws.ArgumentException);
+            Assert.That(machine.Current, Is.EqualTo(before));
+        }
     }
 
     [Test]
@@ -226,6 +234,8 @@ public sealed class RefusalTests
     private sealed class SeatException(int seat) : FormatException($"Seat {seat} is taken.");
 
     private sealed class CodeException(int code) : Exception($"Code {code}.");
+
+    private sealed record Books(long Sum, ImmutableDictionary<string, long> Receipts, ImmutableArray<int> Days);
 
     /// <summary>The array keeps the types from showing that the state is immutable.</summary>
     private sealed record Page(ImmutableList<string> Lines, int[] Unused);

@@ -24,6 +24,7 @@ internal sealed class SavedStateProperties
         ["RaftStateMachine`3._digests"] = "a serializer",
         ["RaftStateMachine`3._reads"] = "copies the results of reads",
         ["RaftStateMachine`3._replayJudge"] = "compares the states of two builds",
+        ["RaftStateMachine`3._types"] = "describes the types",
         ["RaftStateMachine`3._node"] = "the node",
         ["RaftStateMachine`3._isTimerLoopStarted"] = "describes a task of this node",
         ["RaftStateMachine`3._fired"] = "describes the latest entry",

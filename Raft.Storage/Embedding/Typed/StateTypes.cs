@@ -27,7 +27,7 @@ internal sealed class StateTypes(IRaftSerializer serializer, Type state, Type ow
         Queue<Shape> open = new(seen);
         while (seen.Count < MaxShapes && open.TryDequeue(out Shape? shape))
         {
-            foreach (Place place in shape.Places)
+            foreach (Place place in shape.Contents)
             {
                 yield return place;
                 foreach (Shape inner in ShapesOf(place).Where(seen.Add))

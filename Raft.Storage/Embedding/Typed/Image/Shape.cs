@@ -36,7 +36,7 @@ internal abstract class Shape(Type type)
     public virtual IEnumerable<Place> Places => [];
 
     /// <summary>The places whose values decide whether this one can change.</summary>
-    protected virtual IEnumerable<Place> Contents => Places;
+    public virtual IEnumerable<Place> Contents => Places;
 
     private bool IsImmutableWithin(HashSet<Shape> enclosing)
     {
@@ -175,7 +175,7 @@ internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[
     public override IEnumerable<Place> Places => parts;
 
     // Nobody can change the array inside an ImmutableArray.
-    protected override IEnumerable<Place> Contents =>
+    public override IEnumerable<Place> Contents =>
         parts.SelectMany(part => part.Shape is ArrayShape array ? array.Places : [part]);
 
     public object?[] Split(object value) => split(value);
