@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Membership;
 

@@ -80,7 +80,7 @@ public sealed class ClusterProtocolTests
     [Test]
     public void ADirectoryThatRequiresANewerProtocol_IsRefused()
     {
-        RaftNodeOptions options = new() { Directory = "/raft", Address = "node:1", Disk = new MemoryDisk() };
+        RaftNodeOptions options = new() { Directory = "/raft", Address = "127.0.0.1:1", Disk = new MemoryDisk() };
         using (ReplicaFiles files = options.OpenFiles())
         {
             files.SaveIdentity("cluster", 1, isFounding: true);
