@@ -98,7 +98,9 @@ internal sealed class TransactionRunner(
             return; // Resolve has written the error
 
         runner.Observers.RunningCommand = command;
-        if (command.Handler is not null && IsStoppedForMemory)
+
+        // The proxy removes the reply to its token from the array, and relies on that being OK.
+        if (command.Handler is not null && IsStoppedForMemory && command != OnceCommand.Row)
             context.Reply.Error(Errors.AfterOutOfMemory);
         else if (command.Handler is not null)
             runner.RunMeasured(command, args, client, admittedBytes);

@@ -320,6 +320,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (node.Handlers.Find(command)?.Refusal?.Invoke(client) is { } refusal)
             return Encoding.ASCII.GetBytes($"-{refusal}\r\n");
 
+        // A proxy queues a transaction that has run in the mode RAFT.ASOF, and its token comes last.
+        hasIdempotencyToken |= client.AsOf is not null && client.Transaction.IsOpen;
         if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken)
             return OutOfMemoryReply.Build(node.Engine.Databases);
 

@@ -194,7 +194,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private void Enqueue(Command command, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (ExceedsQueueMemory(command, mayBeRetry: queue.HasIdempotencyToken))
+        if (ExceedsQueueMemory(command, mayBeRetry: queue.HasIdempotencyToken || client.AsOf is not null))
         {
             pipeline.Transactions.Refuse(command, OutOfMemoryReply.Build(node.Engine.Databases));
             return;
