@@ -30,22 +30,10 @@ internal sealed class CommandRowsTests
         Is.Empty);
 
     [Test]
-    public void NoLocalCommand_GetsAToken_OrLetsItsTransactionHaveOne() => Assert.That(
+    public void NoLocalCommand_GetsAToken() => Assert.That(
         from command in All
         where command is LocalCommand { Handler: null } || command.Has(CommandTraits.NodeLocalReply)
-        where RowOf(command).Kind == CallKind.Write || !RowOf(command).Has(CallTraits.LocalReply)
-        select command.FullName,
-        Is.Empty);
-
-    [Test]
-    public void ARowWithOneKey_HasNoOtherThatMatters() => Assert.That(
-        from command in OfData
-        let row = RowOf(command)
-        let keys = command.Keys.Where(key => row.Kind == CallKind.Read || !key.Flags.HasFlag(KeyFlags.ReadOnly))
-            .ToList()
-        where row.Keys == KeyScope.FirstArgument
-            ? keys is not [{ Begin: BeginSearch.Index, Position: 1, Find: FindKeys.Range, LastKey: 0 }]
-            : row.Keys is KeyScope.None or KeyScope.Code && keys.Exists(key => !key.Flags.HasFlag(KeyFlags.NotKey))
+        where RowOf(command).Kind == CallKind.Write
         select command.FullName,
         Is.Empty);
 
@@ -53,7 +41,7 @@ internal sealed class CommandRowsTests
     public void PopsAndBlockingCommands_AreKnown() => Assert.That(
         from command in OfData
         let row = RowOf(command)
-        let alwaysPops = command.PopsIf == Command.Always && row.Keys != KeyScope.ScriptKeys
+        let alwaysPops = command.PopsIf == Command.Always && !row.Has(CallTraits.Script)
         where (alwaysPops && !row.Has(CallTraits.Pops))
             || command.Has(CommandFlags.Blocking) != row.Has(CallTraits.Blocks)
         select command.FullName,

@@ -183,6 +183,98 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
+    public void WhileNameServersFail_TheKnownAddressesStay()
+    {
+        string[] addresses = [Cluster[2].Host, Cluster[3].Host];
+        Proxy = new SimulatedProxy(Cluster, null, "redis") { Names = { ["redis"] = addresses } };
+        SimulatedClient client = Connect();
+        Proxy.Names["redis"] = [];
+        Cluster.RunFor(35_000);
+        SendAndCrash(client, "INCR n");
+        Assert.That(client.Read(TimeSpan.FromSeconds(1)), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AnAddressThatItsNameHasLost_IsLeft_OnceAnotherServes()
+    {
+        Proxy = new SimulatedProxy(Cluster, null, "redis") { Names = { ["redis"] = [Cluster[2].Host] } };
+        SimulatedClient client = Connect();
+        Proxy.Names["redis"] = ["10.0.0.99"];
+        Cluster.RunFor(12_000);
+        Assert.That(client.Call("INCR n"), Is.EqualTo("1"));
+
+        Proxy.Names["redis"] = [Cluster[3].Host];
+        Cluster.RunFor(2000);
+        Assert.That(client.Call("INCR n"), Is.EqualTo("2"));
+        Assert.That(Node.Id, Is.EqualTo(3));
+        Assert.That(Proxy.LinksTo(Cluster[2]), Is.Empty);
+    }
+
+    [Test]
+    public void ANodeOfAnotherCluster_IsNeverUsed_EvenIfItIsListedFirst()
+    {
+        SimulatedNode stranger = StartOtherCluster();
+        Proxy = new SimulatedProxy(Cluster, null, stranger.Host, Cluster[2].Host, Cluster[3].Host);
+        SimulatedClient client = Connect("SET owner shop");
+        Cluster[2].Crash();
+        Cluster[3].Crash();
+        client.Send("SET owner shop");
+        Cluster.RunFor(30_000);
+        Assert.That(client.IsClosed && Proxy.Core.IsDown);
+        Assert.That(stranger.Call("GET owner"), Is.EqualTo("other"));
+        Assert.That(Proxy.Log, Has.Some.Contain("a node of another cluster"));
+    }
+
+    [Test]
+    public void AnotherCluster_AtEveryAddress_IsFollowed_AfterTheOutageTimeout([Values] bool hasOldNodeFailed)
+    {
+        SimulatedNode stranger = StartOtherCluster();
+        Proxy = new SimulatedProxy(Cluster, null, "redis") { Names = { ["redis"] = [Cluster[2].Host] } };
+        SimulatedClient client = Connect();
+        SendUnanswered(client, "INCR n");
+        Proxy.Names["redis"] = [stranger.Host];
+        if (hasOldNodeFailed)
+            Node.Crash();
+        else
+            Proxy.Heal();
+
+        Assert.That(client.Read(TimeSpan.FromSeconds(40)), Does.StartWith(Unknown));
+        AssertClosed(client);
+        Cluster.RunFor(500);
+        Assert.That(Connect().Pipeline("GET owner", "GET n"), Is.EqualTo(["other", "nil"]));
+        Assert.That(Proxy.Log, Has.Some.Contain("following cluster"));
+    }
+
+    [Test]
+    public void AGroupOfAnEarlierVersion_IsAwaited_AndTheLogSaysWhy()
+    {
+        Restart(new ClusterSettings { VersionLimit = 12 });
+        SimulatedClient client = Proxy.Connect();
+        client.Send("INCR n");
+        Cluster.RunFor(3000);
+        Assert.That(client.Available, Is.Zero);
+        Assert.That(Proxy.Log, Has.Some.Contain("needs group version 13"));
+
+        Cluster.VersionLimit = 13;
+        Assert.That(client.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void ClientsThatLeave_AtAnyStageOfADial_LeaveNothingBehind()
+    {
+        for (int i = 0; i < 200; i++)
+        {
+            SimulatedClient client = Proxy.Connect();
+            Cluster.RunFor(TimeSpan.FromMicroseconds(20 * i));
+            client.Socket!.Reset(TimeSpan.Zero);
+        }
+
+        Cluster.RunFor(1000);
+        ProxyChecker.CheckIdle(Proxy);
+        Assert.That(Connect().Call("INCR n"), Is.EqualTo("1"));
+    }
+
+    [Test]
     public void AnIdleProxy_SendsANodeAtMostOneRequestASecond([Values] bool isNodeDown)
     {
         Connect().Send("BLPOP jobs 0");
@@ -193,7 +285,7 @@ internal sealed class NodeSelectionTests : ProxySimulation
         Cluster.RunFor(15_000);
         long[] before = [.. Cluster.Nodes.Select(node => Cluster.Network.BytesSent(Proxy.Machine.Id, node.Id))];
         Cluster.RunFor(30_000);
-        int request = TestClient.Encode(new Request("RAFT.PROXY")).Length;
+        int request = TestClient.Encode(new Request("RAFT.PROXY", "2")).Length;
         foreach (SimulatedNode node in Cluster.Nodes.Where(node => node.IsUp))
         {
             long bytes = Cluster.Network.BytesSent(Proxy.Machine.Id, node.Id) - before[node.Id - 1];
@@ -215,12 +307,14 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
-    public void InALongOutage_TheProxyIsDown_ButAPopInDoubtWaits()
+    public void InALongOutage_TheProxyIsDown_ButAPopInDoubtWaits(
+        [Values("LPOP jobs", "BLPOP jobs 0", "MULTI,LPOP jobs,EXEC", "RAFT.ONCE mine LPOP jobs")] string pop)
     {
         SimulatedClient idle = Connect("RPUSH jobs a b");
         SimulatedClient writer = Connect();
-        SimulatedClient worker = Connect();
-        SendUnanswered(worker, "LPOP jobs");
+        string[] calls = pop.Split(',');
+        SimulatedClient worker = Connect(calls[..^1]);
+        SendUnanswered(worker, calls[^1]);
         writer.Send("GET other", "INCR n", "GET other");
         Cluster.RunFor(50);
         Array.ForEach([.. Cluster.Nodes], node => node.Crash());
@@ -234,7 +328,7 @@ internal sealed class NodeSelectionTests : ProxySimulation
 
         Cluster.RunFor(60_000);
         Array.ForEach([.. Cluster.Nodes], node => node.Start());
-        Assert.That(worker.Read(), Is.EqualTo("a"));
+        Assert.That(worker.Read(), Is.AnyOf("a", "[a]", "[jobs, a]"));
         Assert.That(Connect().Call("LLEN jobs"), Is.EqualTo("1"));
     }
 
@@ -283,6 +377,16 @@ internal sealed class NodeSelectionTests : ProxySimulation
         SimulatedClient refused = Proxy.Connect();
         Assert.That(refused.Call("PING"), Does.StartWith("-ERR max number of clients"));
         AssertClosed(refused);
+    }
+
+    private SimulatedNode StartOtherCluster()
+    {
+        SimulatedNode node = Cluster.AddOutsider();
+        node.Arguments = ["--raft.bootstrap", SimulatedTools.AddressOf(node)];
+        node.Start();
+        Cluster.RunUntil(() => node.IsLeader);
+        Poll("the other cluster", () => node.Call("SET owner other") == "OK");
+        return node;
     }
 
     private void Fail(string fault, SimulatedNode node)

@@ -4,14 +4,13 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Proxy;
 
 /// <summary>A simulated cluster and a proxy, which starts at its first use and prefers node 2, a follower.</summary>
-/// <param name="knowsProxy">False for nodes that lack RAFT.PROXY, as those of 0.12.0 do.</param>
-internal abstract class ProxySimulation(bool knowsProxy = true) : FreshSimulation
+internal abstract class ProxySimulation : FreshSimulation
 {
     protected const string Unknown = "-TIMEOUT outcome unknown";
+    protected const string NoEffect = "-TRYAGAIN the node did not answer, and the request has had no effect";
+    protected const string Overtaken = "-TRYAGAIN the node did not answer, and a later write";
 
     private SimulatedProxy? _proxy;
-
-    protected bool KnowsProxy => knowsProxy;
 
     protected SimulatedProxy Proxy
     {
@@ -25,12 +24,13 @@ internal abstract class ProxySimulation(bool knowsProxy = true) : FreshSimulatio
     public void StartCluster() => Restart("");
 
     /// <summary>Replaces the cluster by one with these options.</summary>
-    protected void Restart(string options)
+    protected void Restart(string options) => Restart(new ClusterSettings { Options = options });
+
+    protected void Restart(ClusterSettings settings)
     {
         Stop();
         _proxy = null;
-        options = knowsProxy ? options : $"{options} --rename-command raft.proxy other".Trim();
-        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = options });
+        Cluster = SimulatedCluster.Start(settings);
     }
 
     /// <summary>A client whose link to the node is established, and that has run these commands.</summary>

@@ -4,9 +4,7 @@ using Redis.Server.Tests.Simulation;
 namespace Redis.Server.Tests.Proxy;
 
 /// <summary>What becomes of the calls in flight when the proxy's node fails.</summary>
-[TestFixture(true)]
-[TestFixture(false)]
-internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
+internal sealed class ResendTests : ProxySimulation
 {
     private const string Counts = "EVAL \"return redis.call('INCR', KEYS[1])\" 1 n";
     private const string Reads = "EVAL \"return redis.call('GET', KEYS[1])\" 1 n";
@@ -52,63 +50,6 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
         Cluster.RunFor(10);
         Assert.That(client.Call("EXEC"), Does.StartWith("-EXECABORT"));
         Assert.That(client.Call("EXISTS k n"), Is.EqualTo("0"));
-    }
-
-    [Test]
-    public void ATransactionWhoseWatchWasLost_DoesNotRun([Values(2, 3)] int protocol)
-    {
-        SimulatedClient client = Connect($"HELLO {protocol}", "WATCH n");
-        Node.Crash();
-        Cluster.RunFor(10);
-        Assert.That(client.Pipeline("MULTI", "INCR n", "EXEC", "GET n"),
-            Is.EqualTo(new[] { "OK", "QUEUED", "nil", "nil" }));
-        Assert.That(client.Pipeline("WATCH n", "MULTI", "INCR n", "EXEC")[^1], Is.EqualTo("[1]"));
-    }
-
-    [TestCase("WATCH k", "MULTI")]
-    [TestCase("MULTI", "TIME")]
-    public void ATransactionWithoutAToken_IsNotResent(string first, string second)
-    {
-        SimulatedClient client = Connect(first, second, "INCR n");
-        SendAndCrash(client, "EXEC", "INCR m");
-        Assert.That(client.Read(), Does.StartWith(Unknown));
-        Assert.That(client.Read(), Is.EqualTo("1"));
-        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
-    }
-
-    [TestCase("LRANGE k 0 -1", "DEL other k")]
-    [TestCase("EXISTS other k", "LPOP k")]
-    [TestCase("DBSIZE", "SET other x")]
-    [TestCase("LLEN k", "FLUSHALL")]
-    [TestCase("LLEN k", "EVAL \"redis.call('DEL', 'k')\" 0")]
-    [TestCase("LLEN k", "RAFT.ONCE mine DEL k")]
-    public void AResentRead_DoesNotSeeALaterWrite(string read, string write)
-    {
-        SimulatedClient client = Connect("RPUSH k a");
-        SendAndCrash(client, read, write, "PING");
-        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN"));
-        Assert.That(client.Read(), Does.Not.StartWith("-"));
-        Assert.That(client.Read(), Is.EqualTo("PONG"));
-    }
-
-    [Test]
-    public void ATransactionOfReads_IsResent_UnlessALaterWriteChangesItsKey()
-    {
-        SimulatedClient client = Connect("MSET a 1 b 2");
-        SendAndCrash(client, "MULTI", "GET a", "PING", "EXEC", "MULTI", "GET b", "EXEC", "MULTI", "DEL b", "EXEC");
-        string[] replies = Read(client, 10);
-        Assert.That(replies[3], Is.EqualTo("[1, PONG]"));
-        Assert.That(replies[6], Does.StartWith("-TRYAGAIN"));
-        Assert.That(replies[9], Is.EqualTo("[1]"));
-    }
-
-    [Test]
-    public void AScriptThatOnlyReads_DoesNotSeeALaterWrite_ButOneThatWritesGetsItsReply()
-    {
-        SimulatedClient client = Connect("SET n 0", Reads, Reads);
-        SendAndCrash(client, Reads, Counts, Counts, Reads);
-        Assert.That(client.Read(), Does.StartWith(Unknown));
-        Assert.That(Read(client, 3), Is.EqualTo(new[] { "1", "2", "2" }));
     }
 
     [Test]
@@ -168,9 +109,9 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
     [Test]
     public void Wait_CountsNoCopy_OfAWriteWhoseOutcomeIsUnknown()
     {
-        SimulatedClient client = Connect("WATCH k", "MULTI", "INCR n");
+        SimulatedClient client = Connect();
         Node.Pause();
-        Assert.That(client.Call("EXEC"), Does.StartWith(Unknown));
+        Assert.That(client.Call("ACL SETUSER app"), Does.StartWith(Unknown));
         Assert.That(client.Pipeline("WAIT 1 0", "WAITAOF 1 1 0", "INCR m", "WAIT 1 0"),
             Is.EqualTo(new[] { "0", "[0, 0]", "1", "1" }));
     }
@@ -183,24 +124,6 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
         Assert.That(client.Read(), Does.StartWith(Unknown));
         Assert.That(client.Read(), Is.EqualTo("PONG"));
         Assert.That(client.Call("CONFIG GET slowlog-max-len"), Does.Not.Contain("7"));
-    }
-
-    [Test]
-    public void TheSettingsOfAConnection_FollowIt()
-    {
-        Cluster.Leader.Call("ACL SETUSER app on >secret ~* +@all");
-        SimulatedClient client = Connect("HELLO 3 AUTH app secret SETNAME first", "CLIENT SETINFO lib-name mine",
-            "CLIENT NO-EVICT on", "MULTI", "SELECT 5", "CLIENT SETNAME second", "EXEC");
-        Assert.That(client.Call("SELECT 99"), Does.StartWith("-"));
-        Node.Crash();
-        Assert.That(client.Call("CLIENT INFO"), Does.Contain(" name=second ").And.Contain(" db=5 ")
-            .And.Contain(" user=app ").And.Contain(" resp=3 ").And.Contain(" lib-name=mine ").And.Contain(" flags=e "));
-
-        Assert.That(client.Call("RESET"), Is.EqualTo("RESET"));
-        Cluster[2].Start();
-        Cluster.Converge();
-        Node.Crash();
-        Assert.That(client.Call("CLIENT INFO"), Does.Contain(" db=0 ").And.Contain(" user=default "));
     }
 
     [Test]
@@ -276,17 +199,64 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
     }
 
     [Test]
-    public void ASubscriber_IsClosed_AfterItsOtherCallsAreSettled()
+    public void ALargeWrite_WhoseReplyIsLost_RunsOnce_AndItsTokenIsReleased()
     {
-        SimulatedClient idle = Connect("SUBSCRIBE news");
-        SimulatedClient monitor = Connect("MONITOR");
-        monitor.Received = _ => { };
-        SimulatedClient busy = Connect("HELLO 3", "PSUBSCRIBE n*");
-        SimulatedClient former = Connect("SUBSCRIBE news", "UNSUBSCRIBE");
-        SendAndCrash(busy, "INCR n");
-        Assert.That(busy.Read(), Is.EqualTo("1"));
-        Array.ForEach([idle, monitor, busy], AssertClosed);
-        Assert.That(former.Call("GET n"), Is.EqualTo("1"));
+        string push = $"RPUSH l {new string('x', 70_000)}";
+        string empty = StoredBytes(Connect());
+        SimulatedClient client = Connect(push);
+        Cluster.RunFor(1000);
+        Assert.That(StoredBytes(client), Is.EqualTo(empty));
+        SendAndCrash(client, push);
+        Assert.That(new[] { client.Read(), client.Call("LLEN l") }, Is.All.EqualTo("2"));
+    }
+
+    [Test]
+    public void ALongReply_ArrivesWhole_AlsoIfItsLinkEndsInTheMiddle([Values(2, 3)] int protocol)
+    {
+        string value = string.Concat(Enumerable.Range(0, 40_000));
+        SimulatedClient client = Connect($"HELLO {protocol}", $"RPUSH l {value} a {value}", $"SET k {value}");
+        string[] calls = ["GET k", "LRANGE l 0 -1", "MULTI", "GETEX k", "EXEC", "PING"];
+        string[] expected = [value, $"[{value}, a, {value}]", "OK", "QUEUED", $"[{value}]", "PONG"];
+        Assert.That(client.Pipeline(calls), Is.EqualTo(expected));
+
+        long before = Cluster.Network.BytesSent(Node.Id, Proxy.Machine.Id);
+        client.Send("LRANGE l 0 -1");
+        Cluster.RunUntil(() => Cluster.Network.BytesSent(Node.Id, Proxy.Machine.Id) > before + value.Length);
+        Proxy.ResetLinks(Node);
+        Assert.That(client.Read(), Is.EqualTo(expected[1]));
+    }
+
+    [TestCase("BLPOP jobs 5")]
+    [TestCase("BLMPOP 5.0 1 jobs LEFT")]
+    [TestCase("XREAD BLOCK 5000 STREAMS s $")]
+    [TestCase("XREADGROUP GROUP block c BLOCK 5000 STREAMS s >")]
+    [TestCase("WAIT 9 5000")]
+    public void ABlockingCommand_KeepsItsDeadline(string command)
+    {
+        SimulatedClient client = Connect("XGROUP CREATE s block $ MKSTREAM");
+        TimeSpan start = Cluster.Now;
+        client.Send(command);
+        for (int i = 0; i < 3; i++)
+        {
+            Cluster.RunFor(1500);
+            Proxy.CloseLinks(Node);
+        }
+
+        Assert.That(client.Read(), Is.EqualTo(command[0] == 'W' ? "2" : "nil"));
+        Assert.That((Cluster.Now - start).TotalSeconds, Is.InRange(4.99, 5.5));
+    }
+
+    [Test]
+    public void ALinkThatIsLostAgainAndAgain_IsLoggedOnce()
+    {
+        SimulatedClient client = Connect();
+        for (int i = 1; i <= 5; i++)
+        {
+            Proxy.LinksTo(Node)[^1].Peer.CloseByKernel();
+            Assert.That(client.Call("EXISTS n"), Is.EqualTo("0"));
+        }
+
+        Assert.That(Proxy.Log, Has.Exactly(1).Contain("lost again and again"));
     }
 
     [Test]
@@ -315,9 +285,6 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
         killed.Send("BLPOP jobs 0");
         Cluster.RunFor(1000);
         Assert.That(reset.Call($"CLIENT KILL ID {id}"), Is.EqualTo("1"));
-        if (!KnowsProxy)
-            AssertClosed(killed);
-
         Assert.That(reset.Call("RPUSH jobs a"), Is.EqualTo("1"));
         AssertClosed(killed);
         Assert.That(reset.Call("LLEN jobs"), Is.EqualTo("1"));
@@ -395,7 +362,7 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
         SimulatedClient client = Connect();
         TimeSpan time = TimeOf(() => Assert.That(
             client.Call($"EVAL \"redis.call('INCR', 'n') return {{err = '{error}'}}\" 0"), Is.EqualTo($"-{error}")));
-        Assert.That(time.TotalSeconds, Is.LessThan(KnowsProxy ? 0.1 : 5));
+        Assert.That(time.TotalSeconds, Is.LessThan(0.1));
         Assert.That(client.Call("GET n"), Is.EqualTo("1"));
     }
 
@@ -419,6 +386,24 @@ internal sealed class ResendTests(bool knowsProxy) : ProxySimulation(knowsProxy)
         SimulatedClient own = Connect("AUTH app secret", "RAFT.ONCE mine INCR n");
         Cluster.RunFor(1000);
         Assert.That(own.Call("RAFT.ONCE mine INCR n"), Is.EqualTo("4"));
+    }
+
+    [Test]
+    public void ALoginThatWasRefusedOnce_ReleasesTokensLater()
+    {
+        Restart("--requirepass nodes");
+        SimulatedClient admin = Cluster.Leader.Connect();
+        Assert.That(admin.Pipeline("AUTH nodes", "ACL SETUSER app on >secret ~* +@all"), Is.All.EqualTo("OK"));
+        string empty = StoredBytes(admin);
+        SimulatedClient client = Connect("AUTH app secret");
+        admin.Call("ACL SETUSER app off");
+        client.Call("INCR n");
+        Cluster.RunFor(2000);
+        Assert.That(Proxy.Log, Has.Some.StartWith("Cannot release tokens"));
+
+        admin.Call("ACL SETUSER app on");
+        Cluster.RunFor(6000);
+        Assert.That(StoredBytes(admin), Is.EqualTo(empty));
     }
 
     private static string StoredBytes(SimulatedClient client) => client.Call("INFO memory").Split("\r\n")

@@ -17,68 +17,12 @@ internal sealed class SwitchTests : ProxySimulation
     }
 
     [Test]
-    public void AWriteWhoseOomWasLost_DoesNotRunAfterTheDeleteThatFollowedIt([Values(2, 3)] int protocol)
+    public void AScriptThatOnlyReads_GetsNoReplyThatIsStoredForAnotherRequest(
+        [Values("GETDEL n", "EVAL \"return redis.call('GETDEL', KEYS[1])\" 1 n")] string other)
     {
-        SimulatedClient client = Connect($"HELLO {protocol}", "SET k old", "CONFIG SET maxmemory 1");
-        SendUnanswered(client, "SET k new", "MULTI", "SET k queued", "EXEC", "DEL k");
-        Assert.That(Cluster.Leader.Call("CONFIG SET maxmemory 0"), Is.EqualTo("OK"));
-        Node.Crash();
-
-        Assert.That(Read(client, 5).Select(reply => reply.Split(' ')[0]),
-            Is.EqualTo(["-OOM", "OK", "QUEUED", "-OOM", "1"]));
-        Assert.That(client.Call("GET k"), Is.EqualTo("nil"));
-    }
-
-    [Test]
-    public void AllErrorsOfALongPipeline_AreRecovered()
-    {
-        const int writes = 1000;
-        SimulatedClient client = Connect("SET k old", "CONFIG SET maxmemory 1");
-        SendUnanswered(client, [.. Enumerable.Range(0, writes).Select(i => $"SET k {i}"), "DEL k"]);
-        Assert.That(Cluster.Leader.Call("CONFIG SET maxmemory 0"), Is.EqualTo("OK"));
-        Node.Crash();
-
-        Assert.That(Read(client, writes), Is.All.StartWith("-OOM"));
-        Assert.That(client.Read(), Is.EqualTo("1"));
-        Assert.That(client.Call("GET k"), Is.EqualTo("nil"));
-    }
-
-    /// <summary>A known limit: the next node cannot know an error that the lost one gave without a log entry.</summary>
-    [Test]
-    public void ATransactionThatWasRefusedOnArrival_RunsOnce_AfterTheWriteThatFollowedIt()
-    {
-        SimulatedClient client = Connect("SET n 5", "CONFIG SET maxmemory 1");
-        SendUnanswered(client, "MULTI", "INCR n", "EXEC", "DEL n");
-        Assert.That(Cluster.Leader.Call("CONFIG SET maxmemory 0"), Is.EqualTo("OK"));
-        Node.Crash();
-
-        Assert.That(Read(client, 4), Is.EqualTo(["OK", "QUEUED", "[1]", "1"]));
-        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
-    }
-
-    [Test]
-    public void AScriptWhoseNoScriptWasLost_DoesNotRunAfterItsLoad([Values] bool isAtLeader)
-    {
-        const string source = "\"return redis.call('INCR', KEYS[1])\"";
-        string digest = Cluster.Leader.Call($"SCRIPT LOAD {source}");
-        Cluster.Leader.Call("ACL SETUSER app on nopass ~* +@scripting +@string");
-        Proxy = new SimulatedProxy(Cluster, null, isAtLeader ? 1 : 2, 3);
-        SimulatedClient client = Connect("AUTH app x", "SCRIPT FLUSH");
-        SendAndCrash(client, "INCR m", $"EVALSHA {digest} 1 n", $"SCRIPT LOAD {source}", "SET n 5");
-
-        Assert.That(Read(client, 4),
-            Is.EqualTo(["1", "-NOSCRIPT No matching script. Please use EVAL.", digest, "OK"]));
-        Assert.That(client.Call("GET n"), Is.EqualTo("5"));
-    }
-
-    [Test]
-    public void AWriteWhoseErrorWasLost_Runs_IfNoWriteHasFollowedIt()
-    {
-        SimulatedClient client = Connect("CONFIG SET maxmemory 1");
-        SendUnanswered(client, "INCR n");
-        Cluster.Leader.Call("CONFIG SET maxmemory 0");
-        Node.Crash();
-        Assert.That(client.Read(), Is.EqualTo("1"));
+        Cluster.Leader.Call("SET n secret");
+        Assert.That(Cluster.Leader.Call($"RAFT.ONCE t {other}"), Is.EqualTo("secret"));
+        Assert.That(Connect(Reads, Reads).Call($"RAFT.ONCE t {Reads}"), Is.EqualTo("nil"));
     }
 
     /// <summary>A member of release 0.12.0 computes the same rules and runs the same scripts without them.</summary>

@@ -19,7 +19,7 @@ public sealed class ProxyFindingTests
 
         cluster[2].Crash();
 
-        Assert.That(client.Read(), Does.StartWith(call == "FCALL" ? "-TIMEOUT outcome unknown" : "-TRYAGAIN"));
+        Assert.That(client.Read(), Is.EqualTo("1").Or.StartWith("-TRYAGAIN"));
         Assert.That(client.Read(), Is.EqualTo("l"));
         Assert.That(client.Call($"{call} f 1 a"), Is.EqualTo("2"));
     }
@@ -42,7 +42,7 @@ public sealed class ProxyFindingTests
 
         cluster[3].Restart();
 
-        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN").And.Contain("has had no effect"));
+        Assert.That(client.Read(), Does.StartWith("-NOSCRIPT"));
     }
 
     [Test]
@@ -60,7 +60,7 @@ public sealed class ProxyFindingTests
 
         Assert.That(client.Read(), Is.EqualTo("OK"));
         Assert.That(client.Read(), Is.EqualTo("QUEUED"));
-        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN"));
+        Assert.That(client.Read(), Is.EqualTo("nil"));
         Assert.That(client.Read(), Is.EqualTo("OK"));
     }
 

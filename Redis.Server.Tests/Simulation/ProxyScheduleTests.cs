@@ -22,7 +22,8 @@ public sealed class ProxyScheduleTests
     {
         ScheduleShape shape = ScheduleShape.Of(seed) with
         {
-            Features = Features.Proxy | Features.Subscribers | (seed % 2 == 0 ? Features.None : Features.Password),
+            Features = Features.Proxy | Features.Subscribers | (seed % 4 == 3 ? Features.Groups : Features.None)
+                | (seed % 2 == 0 ? Features.LargeValues : Features.Password),
             Episodes = [Episode.LoseLeader, seed % 4 < 2 ? Episode.JobsThroughOutage : Episode.InstallSnapshot],
             Pipeline = 4,
             TrafficPercent = 20,
@@ -46,7 +47,7 @@ public sealed class ProxyScheduleTests
         "run 10000", "heal", Moment, "send g1\tGET n1"); // between two attempts to reset the old link
 
     [Test]
-    public void ATransactionWithoutToken_MayRunLate_AlsoIfItsClientNeverReadsTheError() => Check("send g1\tGET n1",
+    public void ATransactionWithTime_DoesNotRunLate() => Check("send g1\tGET n1",
         Moment, "stop-reading g1", "proxy 2 hold", "send g1\tMULTI\tEXISTS txn:1\tTIME\tINCRBY n1 1\tEXEC", Move,
         "send g1\tMULTI\tEXISTS txn:2\tINCRBY n1 2\tEXEC", "run 10000", "heal", Moment, "close g1");
 
@@ -79,15 +80,15 @@ public sealed class ProxyScheduleTests
         "send g1\tMULTI\tEXISTS txn:1\tGET n1\tGET\tEXEC\tINCRBY n1 1", Moment, "crash 2 Killed", Move);
 
     [Test]
-    public void ATransactionWhoseWatchWasLost_DoesNotRun() => Check("send g1\tWATCH w1", Moment, "send g4\tSET w1 a",
-        Moment, "crash 2 Killed", Move, "send g1\tMULTI\tEXISTS txn:1\tSET w1 b\tEXEC");
+    public void ATransactionWhoseWatchedKeyChangedBeforeTheMove_DoesNotRun() => Check("send g1\tWATCH w1", Moment,
+        "send g4\tSET w1 a", Moment, "crash 2 Killed", Move, "send g1\tMULTI\tEXISTS txn:1\tSET w1 b\tEXEC");
 
     [Test]
-    public void AFailedTransactionWhoseWatchWasLost_IsAborted() =>
+    public void AFailedTransactionWhoseWatchWasCarried_IsAborted() =>
         Check("send g1\tWATCH w1", Moment, "crash 2 Killed", Move, "send g1\tMULTI\tEXISTS txn:1\tGET\tEXEC");
 
     [Test]
-    public void SubscribersAndCaches_NoticeAMove() => Check("connect s1 2", "connect t1 2", "send t1\tGET w1", Moment,
+    public void SubscribersAndCaches_MissNothing() => Check("connect s1 2", "connect t1 2", "send t1\tGET w1", Moment,
         LoseReplies, "send g4\tPUBLISH news m1\tSET w1 a", Moment, "crash 2 Killed", Move);
 
     private static string Load(string function) => "send g4\t" + new Request(

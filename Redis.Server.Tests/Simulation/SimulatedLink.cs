@@ -94,7 +94,9 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
         if (_unflushed.WrittenCount == 0)
             return;
 
-        _flushed.Enqueue(_unflushed.WrittenSpan.ToArray());
+        byte[] bytes = _unflushed.WrittenSpan.ToArray();
+        _flushed.Enqueue(bytes);
+        proxy.OnSent(Handler, bytes);
         _unflushed.ResetWrittenCount();
         SendLater();
     }

@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text;
+using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Proxy;
 using ProxyMoment = Redis.Server.Proxy.Moment;
@@ -9,7 +11,7 @@ namespace Redis.Server.Tests.Simulation;
 /// <summary>
 /// A machine that runs the client-side proxy's own code. It is started at once, and finds a node as time passes.
 /// </summary>
-internal sealed class SimulatedProxy : IProxyNetwork, ILogger
+internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
 {
     /// <summary>An address that gives each connection to the next node that runs, even if that is frozen.</summary>
     public const string Balancer = "10.0.1.1";
@@ -24,6 +26,8 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly Dictionary<object, SimulatedSocket> _clientsOfSessions = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At, bool IsAfterError)> _moves = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
+    private readonly List<(SimulatedSocket Client, string Target, TimeSpan At)> _dials = [];
+    private readonly List<(SimulatedSocket Client, string Bytes, TimeSpan At)> _blocking = [];
     private int _balanced;
 
     /// <summary>A proxy for the nodes with these ids, the preferred one first.</summary>
@@ -92,6 +96,19 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     /// <summary>When a node has answered a call of this client with an error that it stores with no token.</summary>
     public IEnumerable<TimeSpan> RefusalsOf(SimulatedClient client) =>
         _refusals.Where(refusal => refusal.Client == client.Socket).Select(refusal => refusal.At);
+
+    /// <summary>When it has begun a link to a node for this client.</summary>
+    public IEnumerable<TimeSpan> DialsOf(SimulatedClient client, SimulatedNode node) =>
+        _dials.Where(dial => dial.Client == client.Socket && dial.Target == node.Host).Select(dial => dial.At);
+
+    /// <summary>When it has sent a blocking command of this client that has a token or a text.</summary>
+    public IEnumerable<TimeSpan> TimesOfBlocking(SimulatedClient client, string text) => _blocking
+        .Where(sent => sent.Client == client.Socket && sent.Bytes.Contains(text, StringComparison.Ordinal))
+        .Select(sent => sent.At);
+
+    /// <summary>Whether requests contain a command whose timeout a proxy may shorten.</summary>
+    public static bool MayBeRewritten(ReadOnlySpan<byte> requests) =>
+        BlockingCommand().IsMatch(Encoding.Latin1.GetString(requests));
 
     /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
     public void Stall(bool isStalled = true) => _process.IsPaused = isStalled;
@@ -177,6 +194,12 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
             _moves.Add((client, _cluster.Now, isAfterError));
     }
 
+    public void OnSent(ILinkHandler? handler, byte[] requests)
+    {
+        if (ClientOf(handler) is { } client && MayBeRewritten(requests))
+            _blocking.Add((client, Encoding.Latin1.GetString(requests), _cluster.Now));
+    }
+
     public void OnRefusal(ILinkHandler handler)
     {
         if (ClientOf(handler) is { } client)
@@ -190,6 +213,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         _links.RemoveAll(static one => one.IsClosed);
         _links.Add(link);
         Dials++;
+        if (_clientsOfSessions.GetValueOrDefault(((NodeLink)handler).Owner) is { } client)
+            _dials.Add((client, target, _cluster.Now));
+
         _ = link.ConnectAsync(cancellation => _process.ConnectAsync(target, port, ConnectTimeout, cancellation));
         return link;
     }
@@ -215,6 +241,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         Log.Add(formatter(state, exception));
         _cluster.Trace($"proxy{Machine.Id} {Log[^1]}");
     }
+
+    [GeneratedRegex(@"\n(b[lrz]m?pop\w*|blmove|block)\r", RegexOptions.IgnoreCase)]
+    private static partial Regex BlockingCommand();
 
     private SimulatedSocket? ClientOf(ILinkHandler? handler) =>
         handler is NodeLink { Status: not null } link ? _clientsOfSessions.GetValueOrDefault(link.Owner) : null;

@@ -12,9 +12,13 @@ internal static class Frames
     public static readonly byte[] Invalid = Request("RAFT.HEALTH", "abort");
 
     public static readonly byte[] Exec = Request("EXEC");
+    public static readonly byte[] Reset = Request("RESET");
+    public static readonly byte[] Unwatch = Request("UNWATCH");
+    public static readonly byte[] SelectDefault = Request("SELECT", "0");
     public static readonly byte[] ReplyOn = Request("CLIENT", "REPLY", "ON");
 
     public static readonly byte[] Ok = "+OK\r\n"u8.ToArray();
+    public static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
     public static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
     public static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
     public static readonly byte[] FlushCache = ">2\r\n$10\r\ninvalidate\r\n_\r\n"u8.ToArray();
@@ -27,6 +31,11 @@ internal static class Frames
 
     public static readonly byte[] ReadOvertaken =
         Error("TRYAGAIN the node did not answer, and a later write of this connection may have changed the result");
+
+    public static readonly byte[] NoScript = Error("NOSCRIPT No matching script. Please use EVAL.");
+
+    public static readonly byte[] SlotMoving =
+        Error("TRYAGAIN the key is moving to another shard group, and the request has had no effect");
 
     public static readonly byte[] OtherGroup =
         Error("ERR the request is for another shard group, and the node does not relay it: see raft.follower-proxy");
@@ -63,10 +72,29 @@ internal static class Frames
     public static string Text(ReadOnlySpan<byte> reply) =>
         Encoding.Latin1.GetString(reply[1..Math.Min(HeaderLength(reply) - 2, 200)]);
 
-    public static void SendArrayHeader(this ILink link, long count)
+    /// <summary>The content of a frame that is a bulk string, or begins with one; empty for any other.</summary>
+    public static ReadOnlySpan<byte> StringAt(ReadOnlySpan<byte> frame) =>
+        frame is [(byte)'$', not (byte)'-', ..] ? frame.Slice(HeaderLength(frame), (int)Count(frame)) : [];
+
+    public static void SendArrayHeader(this ILink link, long count) => SendHeader(link, (byte)'*', count);
+
+    public static void SendWord(this ILink link, ReadOnlySpan<byte> word)
+    {
+        SendHeader(link, (byte)'$', word.Length);
+        link.Send(word);
+        link.Send("\r\n"u8);
+    }
+
+    public static void SendWords(this ILink link, params IEnumerable<string> words)
+    {
+        foreach (string word in words)
+            link.SendWord(Encoding.Latin1.GetBytes(word));
+    }
+
+    private static void SendHeader(ILink link, byte type, long count)
     {
         Span<byte> line = stackalloc byte[24];
-        line[0] = (byte)'*';
+        line[0] = type;
         count.TryFormat(line[1..], out int digits, provider: System.Globalization.CultureInfo.InvariantCulture);
         "\r\n"u8.CopyTo(line[(1 + digits)..]);
         link.Send(line[..(digits + 3)]);

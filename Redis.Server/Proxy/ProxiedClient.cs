@@ -22,14 +22,16 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     // A call that this many links in a row have failed to serve is itself the cause, like a reply above a node's limit.
     private const int MaxFailedLinks = 12;
 
+    private const int LossesUntilWarning = 3;
+
     // A link that has lasted this long without owing a reply has worked.
     private const long StableTime = 1500;
 
-    // A ready node answers or ends every request within this time, unless an operator has paused its clients.
-    private const long MaxSilence = 25_000;
+    // A ready node rarely takes this long. TCP notices a dead link sooner, unless a balancer hides it.
+    private const long MaxSilence = 15_000;
 
-    // How long a node without RAFT.PROXY must serve after it has closed a link, to show that it is not stopping.
-    private const long ProofOfKill = 500;
+    // How long a node that the proxy leaves may take to answer the calls that it has.
+    private const long DrainTime = 500;
 
     // How long the requests of a client that has closed its side wait for a node to serve.
     private const long DepartedClientWait = 1000;
@@ -37,8 +39,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private readonly Conversation _conversation = new(core, client);
     private NodeLink? _link;
     private Probe? _probe; // set once the node has answered on the link
-    private int _settingsDue; // the replies that precede those to the client's calls
-    private bool _asksForErrors; // the last of these replies are for LostErrors
+    private long? _drainsUntil; // nothing more is sent on the link
     private long _linkedAt;
     private long _retryAt;
     private long _progressAt = core.Now;
@@ -47,29 +48,41 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private int _failedLinks;
     private int _failedDials;
     private int _timeouts;
+    private long _pausedAt; // since when calls have waited for a new link
+    private (Probe? Probe, int Count) _losses; // of links to one node in a row
     private bool _hadLink;
     private bool _hasInputEnded;
     private bool _hasEndedOutput;
     private bool _wasKilled;
-    private NodeLink? _witness; // the probe's link when a node without RAFT.PROXY closed this client's
 
     public bool IsClosed { get; private set; }
 
     /// <summary>Whether the client has waited for longer than a healthy node takes.</summary>
     public bool IsDelayed => IsLinked
-        ? _conversation is { AwaitsNode: true, IsBlocked: false } && !_link!.Wire.IsPaused
+        ? Calls.AwaitsNode && !_conversation.IsBlocked && !_link!.Wire.IsPaused
             && core.Now - _progressAt > Probe.UrgentInterval
         : HasRequests && (_hadLink || core.Now - _progressAt > Probe.UrgentInterval);
 
     /// <summary>Whether the client would not notice that its node has fallen silent.</summary>
-    public bool IsListening => _conversation.IsBlocked || _conversation.IsObserver
-        || _conversation.Settings.CacheMode != CacheMode.None;
+    public bool IsListening => _conversation.IsBlocked || Settings.CacheMode != CacheMode.None
+        || _conversation.Subscriptions is { IsSubscribed: true } or { IsBoundToNode: true };
 
-    public bool AwaitsScript => _conversation.AwaitsNode && _conversation.Next.IsScript;
+    public bool AwaitsScript => _conversation.Awaits(static call => call.IsScript);
 
-    private bool IsLinked => _probe is not null && _settingsDue == 0;
+    public long BufferedBytes => IsClosed ? 0 : Calls.Input.Length + client.Unsent + (_link?.Wire.Unsent ?? 0);
 
-    private bool HasRequests => _conversation.Calls.Input.Length > 0;
+    private CallQueue Calls => _conversation.Calls;
+
+    private CallSender Sender => _conversation.Sender;
+
+    private ConnectionSettings Settings => _conversation.Settings;
+
+    private bool IsLinked => _probe is not null && !Settings.IsRestoring;
+
+    private bool HasRequests => Calls.Input.Length > 0;
+
+    private bool MustLeave => _link is not null
+        && (_link.Address != core.Nodes.Current || _probe is { IsAbandoned: true } || _drainsUntil is not null);
 
     private long TroubleTime => core.Now - _troubleSince ?? 0;
 
@@ -86,8 +99,8 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             return;
         }
 
-        if (_link is not null && (_link.Address != core.Nodes.Current || _probe is { IsAbandoned: true }))
-            Unlink(default);
+        if (MustLeave)
+            Leave();
         else if (IsLinked)
             CheckLink();
         else if (_link is { AwaitsStatus: true, Address: var to } && to.TryTimeOut(_link, _timeouts, to.IsBalancer))
@@ -109,7 +122,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     /// <summary>Takes no more requests, and closes once those in flight are answered. A blocked one is ended.</summary>
     public void SettleAndClose()
     {
-        _conversation.IsEnding = true;
+        Sender.IsEnding = true;
         Advance();
     }
 
@@ -125,21 +138,22 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     void ILinkHandler.OnReceived(ReadOnlySpan<byte> bytes)
     {
-        if (_conversation.IsEnding)
+        if (Sender.IsEnding)
             return;
 
-        if (!_conversation.AwaitsNode && IsLinked)
+        if (!Calls.AwaitsNode && IsLinked)
             _progressAt = core.Now;
+        if (!HasRequests)
+            _pausedAt = core.Now;
 
-        CallQueue calls = _conversation.Calls;
-        if (calls.Input.Length + calls.Count * CallOverhead > MaxKeptBytes)
+        if (Calls.Input.Length + Calls.Count * CallOverhead > MaxKeptBytes)
         {
             core.Logger.LogWarning("Closing a client whose request or transaction exceeds 1 GB");
             SettleAndClose();
             return;
         }
 
-        _conversation.Append(bytes);
+        Sender.Append(bytes);
         Advance();
     }
 
@@ -152,7 +166,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     void ILinkHandler.OnEnded(string? failure)
     {
         _hasInputEnded = true;
-        _conversation.IsEnding |= failure is not null;
+        Sender.IsEnding |= failure is not null;
         Advance();
     }
 
@@ -165,25 +179,22 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             _link = null;
             Connect();
         }
-        else if (!core.Nodes.Judge(status).Serves)
+        else if (!core.Nodes.Accepts(status))
         {
             link.Address.Discard(link, link.Address.IsBalancer);
             _failedDials++;
             ScheduleRetry();
         }
-        else if (_hadLink && status.NeedsLogin && !_conversation.NeedsLogin && _conversation.Settings.Login is null)
+        else if (_hadLink && status.NeedsLogin && !Settings.NeedsLogin && Settings.Login is null)
         {
             FailSettings("it needs a password");
         }
         else
         {
-            _conversation.NeedsLogin = status.NeedsLogin && _conversation.Settings.Login is null;
-            _settingsDue = _conversation.Settings.Restore(link.Wire);
-            _asksForErrors = status.KnowsProxy && !_conversation.NeedsLogin
-                && LostErrors.TryAsk(_conversation.Calls, core.Tokens, link.Wire);
-            _settingsDue += _asksForErrors ? LostErrors.Replies : 0;
+            Settings.NeedsLogin = status.NeedsLogin && Settings.Login is null;
+            Settings.Restore(link.Wire);
             link.Wire.Flush();
-            if (_settingsDue == 0)
+            if (!Settings.IsRestoring)
                 OnLinked();
         }
     }
@@ -194,7 +205,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         {
             _wasKilled = true;
         }
-        else if (_settingsDue > 0)
+        else if (Settings.IsRestoring)
         {
             OnSettingReply(reply);
         }
@@ -202,9 +213,15 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         {
             _conversation.OnFrame(reply, _link!.Status!, MayRetry);
             if (_conversation.HasDiverged)
-                FailSettings(Frames.Text(reply));
+                OnDiverged(reply);
+            else if (_conversation.Setback is { } refusal)
+                OnRefused(refusal);
         }
     }
+
+    bool INodeLinkOwner.TakesPieces(byte type) => IsLinked && _conversation.TakesPieces(type);
+
+    void INodeLinkOwner.OnReply(LongReply reply) => _conversation.OnLongReply(reply, _link!.Status!);
 
     void INodeLinkOwner.OnProgress(bool hasReceived)
     {
@@ -230,8 +247,18 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         else
         {
             _failedLinks += IsLinked && _conversation.HasUndelivered ? 1 : 0;
-            Unlink(loss);
+            if (IsLinked)
+                CountLoss(loss);
+
+            Unlink();
         }
+    }
+
+    private void CountLoss(LinkLoss loss)
+    {
+        _losses = (_probe, _losses.Probe == _probe ? _losses.Count + 1 : 1);
+        if (_losses.Count >= LossesUntilWarning && _probe!.IsReady)
+            _link!.Address.OnRepeatedLoss(loss.Reason);
     }
 
     private void OnDialTimedOut()
@@ -247,24 +274,25 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             return; // an invalidation, for a cache that has just been flushed
 
         bool isError = Frames.IsError(reply);
-        bool isForLostErrors = _asksForErrors && _settingsDue <= LostErrors.Replies;
         if (isError && ResendRules.IsBusy(reply))
         {
             OnBusy();
+            return;
         }
-        else if (isError && Refusal.Parse(reply)?.Has(RefusalTraits.NotLeader) == true)
+
+        RestoreResult result = isError && Refusal.Parse(reply)?.Has(RefusalTraits.NotLeader) == true
+            ? RestoreResult.Repeat : Settings.OnRestoreReply(reply);
+        if (result == RestoreResult.Repeat)
         {
-            Unlink(default);
+            _probe = null; // no call was sent on this link
+            Unlink();
         }
-        else if (isError && !isForLostErrors)
+        else if (result == RestoreResult.Fail)
         {
             FailSettings(Frames.Text(reply));
         }
-        else if (--_settingsDue == 0)
+        else if (!Settings.IsRestoring)
         {
-            if (isForLostErrors && !isError)
-                LostErrors.Answer(_conversation.Calls, reply);
-
             OnLinked();
         }
     }
@@ -276,10 +304,20 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         GiveUp();
     }
 
+    /// <summary>The old node may have refused MULTI too, and run its commands, so no reply would be certain.</summary>
+    private void OnDiverged(ReadOnlySpan<byte> error)
+    {
+        core.Logger.LogWarning("Closing a client whose calls cannot be resent to {Node}: {Reason}",
+            _link!.Address, Frames.Text(error));
+        Close();
+    }
+
     private void OnLinked()
     {
         if (!_hadLink)
             _troubleSince = null;
+        else if (HasRequests)
+            core.Statistics.CountPause(core.Now - _pausedAt);
 
         _hadLink = true;
         _failedDials = _timeouts = 0;
@@ -289,7 +327,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     /// <summary>A node that runs a long script serves, so the client waits for as long as that takes.</summary>
     private void OnBusy()
     {
-        Unlink(default);
+        Unlink();
         _troubleSince = core.Now;
         _retryAt = core.Now + 2 * Probe.UrgentInterval;
     }
@@ -303,11 +341,11 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         if (IsClosed)
             return;
 
-        _conversation.IsEnding |= _hasInputEnded && _conversation.NeedsInput && !_conversation.HasUndelivered;
-        bool awaitsTunnel = _conversation.IsTunnel && _hasInputEnded && !core.IsStopping && IsLinked;
-        if (_conversation.IsEnding && !_conversation.HasUndelivered && !awaitsTunnel)
+        Sender.IsEnding |= _hasInputEnded && Sender.NeedsInput && !_conversation.HasUndelivered;
+        bool awaitsTunnel = Sender.IsTunnel && _hasInputEnded && !core.IsStopping && IsLinked;
+        if (Sender.IsEnding && !_conversation.HasUndelivered && !awaitsTunnel)
         {
-            if (_conversation is { LastReply: { } reply, Settings.ReplyMode: ReplyMode.On })
+            if (Sender.LastReply is { } reply && Settings.ReplyMode == ReplyMode.On)
                 client.Send(reply);
 
             Close();
@@ -323,22 +361,30 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         if (_conversation.Deliveries != _seenDeliveries)
             EndTrouble();
 
-        if (_conversation is { HeldRefusal: { } refusal, AwaitsNode: false })
+        if (Calls is { HeldRefusal: { } refusal, AwaitsNode: false })
         {
             OnRefused(refusal);
+            return;
+        }
+
+        if (_drainsUntil is { } end)
+        {
+            if (!Calls.AwaitsNode || _conversation.IsBlocked || core.Now >= end)
+                Unlink();
+
             return;
         }
 
         if (_hasEndedOutput)
             return;
 
-        _conversation.Forward(link.Wire, takesRequests: _witness is null);
-        link.IsTunnel = _conversation.IsTunnel;
+        Sender.Forward(link.Wire);
+        link.IsTunnel = Sender.IsTunnel;
         link.Wire.Flush();
 
         // At the end of its input, a node ends a blocked command, and still sends an element that it has popped.
-        bool isLeaving = _hasInputEnded || _conversation.IsEnding;
-        if (isLeaving && (_conversation.MayBlock || _conversation.IsTunnel))
+        bool isLeaving = _hasInputEnded || Sender.IsEnding;
+        if (isLeaving && (_conversation.MayBlock || Sender.IsTunnel))
         {
             _hasEndedOutput = true;
             link.Wire.EndOutput();
@@ -354,7 +400,21 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         }
 
         _failedLinks++;
-        Unlink(default);
+        Unlink();
+    }
+
+    /// <summary>A node that still works first answers what it has, so that as little as possible is in doubt.</summary>
+    private void Leave()
+    {
+        if (IsLinked && _probe!.MayFinishCalls)
+        {
+            _drainsUntil ??= core.Now + DrainTime;
+            Advance();
+        }
+        else
+        {
+            Unlink();
+        }
     }
 
     private void EndTrouble()
@@ -368,19 +428,13 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     {
         long age = core.Now - _linkedAt;
         long quiet = core.Now - _progressAt;
-        if (age > StableTime && (_conversation.IsBlocked || !_conversation.AwaitsNode))
+        if (age > StableTime && (_conversation.IsBlocked || !Calls.AwaitsNode))
         {
             EndTrouble();
-            _conversation.Calls.TrimExcess();
+            Calls.TrimExcess();
         }
 
-        if (_witness is not null && age > ProofOfKill)
-        {
-            _conversation.IsEnding |= _witness == _probe!.Link && _probe.IsReady;
-            _witness = null;
-            Advance();
-        }
-        else if (_conversation is { HeldRefusal: not null, IsBlocked: true } && quiet > StableTime)
+        if (Calls.HeldRefusal is not null && _conversation.IsBlocked && quiet > StableTime)
         {
             _conversation.DeliverHeld(_link!.Status!); // the later command is waiting, so it has begun to run
             Advance();
@@ -391,11 +445,12 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             client.Abort();
             Close();
         }
-        else if (quiet > MaxSilence && IsDelayed && _probe!.IsReady && _conversation.Next.Kind != CallKind.Unrepeatable)
+        else if (quiet > MaxSilence && IsDelayed && _probe!.IsReady
+            && !_conversation.Awaits(static call => call.Kind == CallKind.Unrepeatable))
         {
             // Something on the way may have dropped only this connection.
             EndTrouble();
-            Unlink(default);
+            Unlink();
         }
     }
 
@@ -413,26 +468,26 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
         // The reply to a pop is the only copy of its element.
         bool awaitsPop =
-            _conversation.Any(static call => call is { Pops: true, IsInDoubt: true, Kind: CallKind.Write });
+            Calls.Any(static call => call is { IsInDoubt: true, Kind: CallKind.Write } && call.Has(CallFlags.Pops));
         return !awaitsPop || core.IsStopping || waited >= ResendRules.TokenLifetime;
     }
 
     /// <summary>Drops the link. Its calls are resent once <see cref="Connect"/> has made another.</summary>
-    private void Unlink(LinkLoss loss)
+    private void Unlink()
     {
         NodeLink link = _link!;
         link.Abort();
         core.Dials.Leave(this);
         if (IsLinked)
-            OnLinkEnded(link, loss);
+            OnLinkEnded(link);
         else
             _failedDials++;
 
         ScheduleRetry();
 
         // Nothing is lost if a connection that ends anyway is closed before such calls are answered.
-        bool hasOnlyHarmless = !_conversation.Any(static call => call.Kind != CallKind.Harmless);
-        if (_conversation is { IsEnding: true, LastReply: null } && hasOnlyHarmless)
+        bool hasOnlyHarmless = !Calls.Any(static call => call.Kind != CallKind.Harmless);
+        if (Sender is { IsEnding: true, LastReply: null } && hasOnlyHarmless)
             Close();
         else
             Advance();
@@ -442,42 +497,31 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     {
         _link = null;
         _probe = null;
-        _settingsDue = 0;
+        _drainsUntil = null;
         _troubleSince ??= core.Now;
         _retryAt = core.Now + Math.Min(25 * (_failedLinks + _failedDials - 1), 2 * Probe.UrgentInterval);
     }
 
-    private void OnLinkEnded(NodeLink link, LinkLoss loss)
+    private void OnLinkEnded(NodeLink link)
     {
-        if (_conversation.HeldRefusal is { } refusal)
-        {
-            // A node closes the connection after a MOVED. After another refusal, a later write may have run.
-            if (Refusal.Parse(refusal)?.Is(Refusal.Moved) == true)
-                core.Nodes.OnRedirected();
-            else if (_conversation.AwaitsWrite())
-                _conversation.DeliverHeld(link.Status!);
-        }
-
-        if (loss.IsOrderly && !link.Status!.KnowsProxy && _conversation.HeldRefusal is null && !_hasEndedOutput)
-            _witness = _probe!.Link;
-
-        CacheMode cache = _conversation.Settings.CacheMode;
-        _conversation.IsEnding |= _wasKilled || _conversation.IsObserver || _conversation.IsTunnel
-            || cache == CacheMode.Unmovable;
+        _pausedAt = _progressAt;
+        CacheMode cache = Settings.CacheMode;
+        Sender.IsEnding |=
+            _wasKilled || _conversation.Subscriptions.IsBoundToNode || Sender.IsTunnel || cache == CacheMode.Unmovable;
         if (cache == CacheMode.Flushable)
             client.Send(Frames.FlushCache);
 
         // A resent blocking command is known to wait only once its link has lasted for a while.
         bool isProven = _conversation.IsBlocked && _troubleSince is null;
-        _conversation.Rewind(isProven ? _probe!.ServedAt : null);
+        _conversation.Rewind(link.Status!, isProven ? _probe!.ServedAt : null);
         _hasEndedOutput = false;
     }
 
     private void LimitBuffers()
     {
-        long waiting = (_conversation.NeedsInput ? 0 : _conversation.UnparsedBytes) + (_link?.Wire.Unsent ?? 0);
+        long waiting = (Sender.NeedsInput ? 0 : Sender.UnparsedBytes) + (_link?.Wire.Unsent ?? 0);
         long limit = client.Unsent > MaxUnsentReplies ? MaxWaitingInputOfPipeline : MaxWaitingInput;
-        client.IsPaused = !_conversation.IsEnding && waiting > limit;
+        client.IsPaused = !Sender.IsEnding && waiting > limit;
         if (IsLinked)
             _link!.Wire.IsPaused = client.Unsent > (client.IsPaused ? MaxUnsentRepliesOfPipeline : MaxUnsentReplies);
     }
@@ -485,7 +529,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private void Close()
     {
         IsClosed = true;
-        if (_conversation.AwaitsNode || !IsLinked)
+        if (Calls.AwaitsNode || !IsLinked)
             _link?.Abort();
         else
             _link!.Close();

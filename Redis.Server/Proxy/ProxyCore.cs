@@ -4,7 +4,8 @@ namespace Redis.Server.Proxy;
 
 /// <summary>
 /// The client-side proxy, which makes the failure of a node a mere pause for its clients. It gives each write a token
-/// (RAFT.ONCE), keeps each call until it is answered, and resends it to another node if need be.
+/// (RAFT.ONCE), and keeps each call until it is answered. After a failure, it finds out at another node which calls
+/// have run (<see cref="Fences"/>), and continues there.
 /// </summary>
 /// <remarks>
 /// It has no clock, thread or I/O. Its host makes one call at a time, into this class or the handler of a link, calls
@@ -21,7 +22,6 @@ internal sealed class ProxyCore
     private const long MaxStep = 250;
 
     private readonly List<ProxiedClient> _clients = [];
-    private int _openClients;
 
     /// <param name="nodes">The nodes or balancers, the preferred one first.</param>
     /// <param name="outageTimeout">How long clients wait while no node serves.</param>
@@ -51,6 +51,16 @@ internal sealed class ProxyCore
 
     public DialQueue Dials { get; } = new();
 
+    public ProxyStatistics Statistics { get; } = new();
+
+    public int OpenClients { get; private set; }
+
+    /// <summary>The requests and replies that wait in the proxy.</summary>
+    public long BufferedBytes => _clients.Sum(static proxied => proxied.BufferedBytes);
+
+    /// <summary>Whether it has found its cluster, and accepts clients.</summary>
+    public bool IsReady => Nodes.Current is not null && !IsDown && !IsStopping;
+
     public long OutageTimeout { get; }
 
     public Moment Moment { get; private set; }
@@ -69,7 +79,7 @@ internal sealed class ProxyCore
     public bool IsClosed { get; private set; }
 
     /// <summary>Whether a stop has nothing left to wait for.</summary>
-    public bool IsSettled => _openClients == 0 && !IsReleasing;
+    public bool IsSettled => OpenClients == 0 && !IsReleasing;
 
     /// <summary>Whether tokens are about to be released.</summary>
     public bool IsReleasing => Tokens.HasWork && Nodes.Current is { Serves: true };
@@ -85,7 +95,7 @@ internal sealed class ProxyCore
     /// <param name="rejection">An error that the client gets instead of being served.</param>
     public ILinkHandler? Accept(ILink client, byte[]? rejection = null)
     {
-        rejection ??= _openClients == MaxClients ? Frames.TooManyClients : null;
+        rejection ??= OpenClients == MaxClients ? Frames.TooManyClients : null;
         if (IsDown || IsStopping || rejection is not null)
         {
             client.Send(rejection);
@@ -95,12 +105,12 @@ internal sealed class ProxyCore
 
         ProxiedClient proxied = new(this, client);
         _clients.Add(proxied);
-        _openClients++;
+        OpenClients++;
         proxied.Tick();
         return proxied;
     }
 
-    public void OnClientClosed() => _openClients--;
+    public void OnClientClosed() => OpenClients--;
 
     public void Tick()
     {
@@ -130,11 +140,17 @@ internal sealed class ProxyCore
     public void Close()
     {
         IsStopping = IsClosed = true;
+        ForgetCluster();
+        Nodes.Close();
+    }
+
+    /// <summary>Ends all that belongs to the present cluster: the clients' connections, and their tokens.</summary>
+    public void ForgetCluster()
+    {
         foreach (ProxiedClient proxied in _clients)
             proxied.GiveUp();
 
-        Tokens.Close();
-        Nodes.Close();
+        Tokens.Forget();
     }
 
     private void DetectOutage()

@@ -45,9 +45,7 @@ internal sealed class ProxyExactlyOnceTests : ExactlyOnceTests
             "bq:bee-queue-walk:id\r", Command("BRPOPLPUSH", "bq:")) { Setting = "checkStalledJobs(1000)" },
         new("kue", Script("node", "queue.js", "kue", "defaults"),
             Command("INCR", "q:ids"), Command("BLPOP", "q:job"), Command("ZREMRANGEBYRANK", "q:jobs")),
-        new("Celery", Script("python3", "queue-celery.py", "no-remote-control"),
-            Command("LPUSH", "celery"), Command("BRPOP", "celery"))
-            { Setting = "worker_enable_remote_control = False" },
+        new("Celery", Script("python3", "queue-celery.py"), Command("LPUSH", "celery"), Command("BRPOP", "celery")),
         new("huey", Script("python3", "queue_huey.py"), Command("LPUSH", "huey"), Command("BRPOP", "huey")),
         new("RQ", Sample("python3", "callers.py", RedisPy, "4", "rq"),
             Command("RPUSH", "rq:queue:RQ"), Command("BLPOP", "rq:queue:RQ")),
@@ -94,7 +92,7 @@ internal sealed class ProxyExactlyOnceTests : ExactlyOnceTests
         {
             Callers callers = new(row.Name, row.IsQueue) { IsBroadcast = row.IsBroadcast };
             await callers.FillAsync(await cluster.LeaderAsync());
-            await AddAsync(row.Name, callers, _ => !row.IsBroadcast,
+            await AddAsync(row.Name, callers, _ => true,
                 () => row.Start(callers, new Target(row.Name, port, cluster.Root)));
         }
 
@@ -120,8 +118,7 @@ internal sealed class ProxyExactlyOnceTests : ExactlyOnceTests
             foreach ((string fault, CallCounts counts) in course.Counts)
             {
                 Assert.That((counts.Doubled, counts.Failed), Is.EqualTo((0, 0)), $"doubled and failed: {fault}");
-                if (!row.IsBroadcast)
-                    Assert.That(counts.Lost, Is.Zero, $"lost: {fault}");
+                Assert.That(counts.Lost, Is.Zero, $"lost: {fault}");
             }
 
             if (Faults.Contains(Cut))
@@ -230,7 +227,7 @@ internal sealed class ProxyExactlyOnceTests : ExactlyOnceTests
     {
         public bool IsQueue { get; init; } = true;
 
-        /// <summary>Subscribers are disconnected at a move, and miss messages.</summary>
+        /// <summary>Whether its items are messages to subscribers.</summary>
         public bool IsBroadcast { get; init; }
 
         /// <summary>What its program changes from the defaults, as the manual gives it.</summary>

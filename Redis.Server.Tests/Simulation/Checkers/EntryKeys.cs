@@ -17,14 +17,6 @@ internal static class EntryKeys
 
     public static string OfFrame(ReadOnlySpan<byte> frame) => Encoding.Latin1.GetString(frame);
 
-    /// <summary>A proxy resends an XREAD of the id $ with the id that the stream has ended with.</summary>
-    public static string BeforeResend(ReadOnlySpan<byte> frame)
-    {
-        string key = OfFrame(frame);
-        return key.Contains("\nxread\r", StringComparison.OrdinalIgnoreCase)
-            ? $"{key[..key.LastIndexOf('$')]}$1\r\n$\r\n" : key;
-    }
-
     /// <summary>The key of the transaction that begins with this request; null if it is no marker.</summary>
     public static string? OfMarker(Request request) =>
         request.Args is [_, [(byte)'t', (byte)'x', (byte)'n', (byte)':', ..] key]

@@ -19,6 +19,7 @@ internal static class Exemptions
 
     // Compaction keeps a quarter of the log's limit, which includes the headers of the entries.
     private const int KeptLogShare = 5, LeastKeptLogBytes = 10 * 1024;
+    private const int KernelBuffers = 16 << 20;
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
 
     private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
@@ -30,6 +31,9 @@ internal static class Exemptions
         "srandmember", "hrandfield", "zrandmember", "randomkey", "ttl", "pttl", "httl", "hpttl", "xinfo", "xpending",
         "object", "memory", "dump", "publish", "spublish",
     ];
+
+    private static readonly HashSet<string> ReadsMoreThanItsKeys =
+        ["keys", "scan", "dbsize", "randomkey", "object", "memory", "fcall", "fcall_ro", "script", "function"];
 
     // Errors and delays.
 
@@ -94,8 +98,9 @@ internal static class Exemptions
     /// <summary>Input that was waiting when a node woke may be followed by more from before its freeze.</summary>
     public static bool TokenBehindOutdatedInput(ClientHistory client, RunHistory history) =>
         Use(history.Features.HasFlag(Features.TokenExpiry)
-            && client.Operations.Exists(one => one.Reply is null && (one.Name == "raft.once" || one.Token is not null))
-            && client.Operations.Exists(one => one.Met(Condition.Waking)));
+            && client.Unanswered.FirstOrDefault(one => one.Name == "raft.once" || one.Token is not null) is { } token
+            && client.Operations.Exists(one => one.Met(Condition.Waking) && one.Sent.Time <= token.Sent.Time
+                && token.EndOffset - one.EndOffset < KernelBuffers));
 
     /// <summary>WAIT takes no element, and a node that cannot forward it says so.</summary>
     public static bool ErrorOfWait(Operation request) => Use(request.Name is "wait" or "waitaof");
@@ -323,7 +328,7 @@ internal static class Exemptions
     // Clients behind a proxy.
 
     /// <summary>After its outage timeout without a node that serves, a proxy is like a Redis that is down.</summary>
-    /// <remarks>Known limit: if nodes fail again and again, it gives up a connection after a dozen links.</remarks>
+    /// <remarks>As the manual says, it also gives up a connection after twelve links that have failed.</remarks>
     public static bool ProxyGaveUp(ClientHistory client, TimeSpan at)
     {
         TimeSpan began = at - TimeSpan.FromMilliseconds(client.Proxy!.Core.OutageTimeout);
@@ -333,13 +338,29 @@ internal static class Exemptions
             && client.Node.Past.Was(Condition.NoUsableNode, at - ProxyChecker.LongestPause, at));
     }
 
-    /// <summary>A command about a node, and a transaction with one or after WATCH, cannot have a token.</summary>
+    /// <summary>A proxy's client takes all groups for one server, so a read of one group's keys is refused.</summary>
+    public static bool ReadOfAllKeysBehindProxy(Operation read, RunHistory history) =>
+        Use(read.Client.Proxy is not null && history.Features.HasFlag(Features.Groups)
+            && read.Name is "dbsize" or "keys" or "scan" or "randomkey" && read.Got($"ERR '{read.Name}' would cover"));
+
+    /// <summary>A command for operators cannot have a token.</summary>
     public static bool NoTokenAtMove(Operation call, RunHistory history) => Use(MetFailure(call, history)
-        && call.Got("TIMEOUT outcome unknown")
-        && (call.Queued is not { } queued ? call.Command?.Has(CommandFlags.Admin) != false
-                || call.Command.FullName is "script|help" or "script|debug" or "function|help"
-            : call.Watches.Count > 0 || queued.Any(one => one.Command is LocalCommand { Handler: null }
-                || one.Command!.Has(CommandTraits.NodeLocalReply))));
+        && call.Got("TIMEOUT outcome unknown") && (call.Queued is null || !LogReplay.Writes(call))
+        && (call.Queued ?? [call]).Any(one => one.Command?.Has(CommandFlags.Admin) != false
+            || one.Command.FullName is "script|help" or "script|debug" or "function|help"));
+
+    /// <summary>Nodes store no reply to a command about one node, although its transaction has run.</summary>
+    public static bool LocalReplyLostAtMove(Operation exec, Reply element) =>
+        Use(exec.WasMoved && IsUnstored(element));
+
+    /// <summary>The oracle then lacks the reply that the client's node has given.</summary>
+    public static bool UnstoredLocalReply(Operation queued, Reply? expected) =>
+        Use(queued.Command?.Has(CommandTraits.NodeLocalReply) == true && IsUnstored(expected));
+
+    /// <summary>The proxy then does not know the connection's settings.</summary>
+    public static bool SettingLostAtMove(ClientHistory client) =>
+        Use(client.LastAnswered is { Queued: { } queued, Reply.Elements: var elements } exec
+            && queued.Zip(elements).Any(one => one.First.Name == "client" && LocalReplyLostAtMove(exec, one.Second)));
 
     /// <summary>A command that one node refuses to queue may have been queued, and run, at the node before.</summary>
     public static bool FailedTransactionAtMove(Operation exec, RunHistory history) =>
@@ -348,44 +369,34 @@ internal static class Exemptions
 
     /// <summary>A node has refused the resent write, which says nothing about the earlier copy.</summary>
     public static bool RefusalOfResentWrite(Operation write, RunHistory history) =>
-        Use(MetFailure(write, history)
-            && (write.Got("TIMEOUT outcome unknown")
-                || (write.Command is ScriptCommand && write.Got("TRYAGAIN the node")))
+        Use(MetFailure(write, history) && write.Got("TIMEOUT outcome unknown")
             && write.Client.Proxy!.RefusalsOf(write.Client.Connection)
                 .Any(at => at <= write.EndedAt && write.Client.WasMoved(write.Sent.Time, at)));
 
     /// <summary>As in Redis, full disks refuse writes at once.</summary>
     public static bool FullDisksBehindProxy(Operation write) =>
-        Use(write.Got("MISCONF") && write.Met(Condition.Unhealthy));
+        Use(write.Got("MISCONF") && write.Met(Condition.FullDisk));
 
     /// <summary>Before a proxy closes a connection, it answers all calls up to the last that is in doubt.</summary>
     public static bool LastWordOfProxy(Operation call) => Use(call.Client is { Proxy: not null } client
         && call.Answered.Time >= client.EndedAt
         && call.Later.Prepend(call).Any(one => one.Got("TIMEOUT outcome unknown")));
 
-    /// <summary>A read, or a script that has only read, is not resent if a later write may have run.</summary>
+    /// <summary>
+    /// A later write of its connection has run, and the new node does not know the state before that: the read covers
+    /// all keys or code, a value was large, or the journal has been emptied.
+    /// </summary>
     public static bool OvertakenReadAtMove(Operation read, RunHistory history) => Use(MetFailure(read, history)
-        && (read.Got("TRYAGAIN the node did not answer, and a later write")
-            ? !LogReplay.Writes(read) || read.Name == "xread"
-            : read.Got("TIMEOUT outcome unknown") && (read.Name is "eval" ? !LogReplay.Writes(read)
-                : read.Name is "fcall" && (read.Outcomes.Count == 0 || read.Later.Any(one => one.Name == "function"))))
-        && read.Later.Any(one => one.Command is null or LocalCommand or { MayWrite: true } or { EntersLog: true }));
+        && read.Got("TRYAGAIN the node did not answer, and a later write") && HasLaterWrite(read)
+        && ((read.Queued ?? [read]).Any(one => ReadsMoreThanItsKeys.Contains(one.Name))
+            || history.Features.HasFlag(Features.LargeValues) || MayHaveForgotten(read.Sent, read, history)));
 
-    /// <summary>Known limit: a resent read runs after the later writes of its pipeline to other keys.</summary>
-    public static bool ReadAfterLaterWrite(Operation read, long index) =>
-        Use(read.WasMoved && (!LogReplay.Writes(read) || read.Outcomes.Count == 0 || read.Name == "xread")
-            && read.Later.Any(write => write.HasWrittenBy(index)));
-
-    /// <summary>Known limit: a write whose error was lost with its node may succeed after later writes.</summary>
-    public static bool WriteAfterLostError(Operation write, long index, RunHistory history) =>
-        Use(write.WasMoved && LogReplay.Writes(write) && write.Later.Any(later => later.HasWrittenBy(index))
-            && (MetChangeOfUser(write, "acl|setuser", history) // NOPERM leaves no entry
-                || (write.Outcomes is [{ Reply: { } first }, _, ..]
-                    && Encoding.Latin1.GetString(first).Split(' ')[0] is "-OOM" or "-NOSCRIPT" or "-READONLY")));
-
-    /// <summary>The oracle does not know the id with which the proxy has replaced the $.</summary>
-    public static bool StreamReadAtMove(Operation read) =>
-        Use(read is { Name: "xread", Inner.Args: [.., [(byte)'$']], WasMoved: true });
+    /// <summary>The old node has refused the write, whose error was lost, and has then run a later one.</summary>
+    public static bool RefusalLostAtMove(Operation write, RunHistory history) => Use(MetFailure(write, history)
+        && write.Got("TRYAGAIN the node did not answer, and the request has had no effect") && HasLaterWrite(write)
+        && (write.Outcomes.Count > 0 || write.Client.Name[0] == Workload.Restricted
+            || write.Met(Condition.NoMemory | Condition.FullDisk | Condition.Busy | Condition.Overloaded)
+            || (history.Features & (Features.ReplicaOf | Features.LittleMemory)) != 0));
 
     /// <summary>If its node has refused to tell where the stream ends, a resent XREAD could skip entries.</summary>
     public static bool UnknownEndOfStream(Operation read, RunHistory history) =>
@@ -396,26 +407,19 @@ internal static class Exemptions
     /// <summary>These enter the log, but a second run changes nothing.</summary>
     public static bool HarmlessCopy(Operation call) => Use(call is { Name: "xread" or "raft.release", WasMoved: true });
 
-    /// <summary>A transaction without a token may still run at a frozen node, after its client has gone on.</summary>
-    /// <remarks>The client may have left without reading that error.</remarks>
-    public static bool LateCopyOfUnknown(Operation exec, bool hasToken) => Use(exec.Client.Proxy is not null
-        && (exec.Got("TIMEOUT outcome unknown") || (exec is { Reply: null, WasMoved: true } && !hasToken)));
+    /// <summary>The new node's journal does not reach back to the WATCH.</summary>
+    public static bool ChangesForgottenAtMove(Operation exec, RunHistory history) => Use(exec.Watches is [var first, ..]
+        && exec.Client.WasMoved(first.Sent.Time, exec.EndedAt) && MayHaveForgotten(first.Sent, exec, history));
 
-    public static bool WatchLostAtMove(Operation exec) =>
-        Use(exec.Watches.Count > 0 && exec.Client.WasMoved(exec.Watches[0].Sent.Time, exec.EndedAt));
-
-    /// <summary>A subscriber must learn that it may have missed messages.</summary>
-    public static bool SubscriberAtMove(ClientHistory client) =>
-        Use(client.Name[0] == Workload.Subscriber && client.WasMoved(TimeSpan.Zero, client.EndedAt));
+    /// <summary>The new node lacks messages, so the subscriber must learn that it has missed some.</summary>
+    public static bool MessagesForgottenAtMove(ClientHistory client, RunHistory history) =>
+        Use(client.Name[0] == Workload.Subscriber && client.WasMoved(TimeSpan.Zero, client.EndedAt)
+            && (client.Operations[0].Sent.HasSnapshotUntil(client.End!.Value)
+                || HasMovedToRestartedNode(client, TimeSpan.Zero, client.EndedAt, history)));
 
     public static bool OldPasswordAtMove(ClientHistory client, RunHistory history) =>
         Use(history.Login != Swarm.Login && client.WasMoved(TimeSpan.Zero, client.EndedAt)
             && client.Proxy!.Log.Exists(line => line.Contains("WRONGPASS", StringComparison.Ordinal)));
-
-    /// <summary>The calls after a SELECT that fails at the new node might run in another database.</summary>
-    public static bool FailedSelectAtMove(ClientHistory client) => Use(client.Operations.Exists(one =>
-        one is { Name: "select", Inner.Args: [_, var number], WasMoved: true } && one.EndedAt >= client.EndedAt
-        && Encoding.Latin1.GetString(number) is "-1" or "16" or "99" or "x"));
 
     /// <summary>The proxy releases tokens with the login of a client, which may have become invalid.</summary>
     public static bool NoLoginForRelease(Operation write) => Use(write.Client.Proxy!.Log.Exists(line =>
@@ -445,6 +449,23 @@ internal static class Exemptions
     private static bool MetFailure(Operation call, RunHistory history) => call.WasMoved
         && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot
             || MetChangeOfUser(call, "acl|deluser", history));
+
+    private static bool IsUnstored(Reply? element) =>
+        element is not null && element.Raw.AsSpan().StartsWith("-ERR it was done, but its reply was lost"u8);
+
+    private static bool HasLaterWrite(Operation call) =>
+        call.Later.Any(one => one.Outcomes.Count > 0 || one.SharesEntries || one.Got("TIMEOUT outcome unknown"));
+
+    /// <summary>Whether a node's journal may have been emptied, or begun, between a moment and a call's end.</summary>
+    private static bool MayHaveForgotten(Moment since, Operation call, RunHistory history) =>
+        since.HasSnapshotUntil(call.Answered)
+        || HasMovedToRestartedNode(call.Client, since.Time, call.EndedAt, history)
+        || history.Operations.Any(one => one.Name is "flushall" or "flushdb" or "swapdb"
+            && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
+
+    private static bool HasMovedToRestartedNode(ClientHistory client, TimeSpan from, TimeSpan to, RunHistory history) =>
+        history.Nodes.Any(node => node.Past.Was(Condition.Loading, from, to)
+            && client.Proxy!.DialsOf(client.Connection, node).Any(at => at >= from && at <= to));
 
     private static bool HasExpired(Operation request) => request.Met(Outage)
         && (request.Met(Condition.Expired) || request.EndedAt - request.Sent.Time >= 2 * Timeout);

@@ -153,9 +153,6 @@ internal sealed class HistoryChecker
                 continue;
 
             Outcome[] effects = [.. operation.Outcomes.Where(one => TookEffect(operation, one))];
-            if (effects.Length == 1 && Exemptions.LateCopyOfUnknown(operation, _proxyTokens.IsBound(operation)))
-                continue;
-
             if (effects.Length > 1 || effects.Any(one => one.Index <= previous))
             {
                 throw new SimulationException("order of transactions",
@@ -257,7 +254,7 @@ internal sealed class HistoryChecker
             bool MayAbort() => watches.Length < exec.Watches.Count || exec.IsConditional
                 || early.Any(probe => probe.ChangedAt <= end || probe.ExpiresAt <= _replay.LatestTime(exec.Answered))
                 || (watches.Length > 0 && Precedes(exec, GroupVersion.ReplicatedWatches))
-                || Exemptions.AbortAfterSnapshot(exec) || Exemptions.WatchLostAtMove(exec);
+                || Exemptions.AbortAfterSnapshot(exec) || Exemptions.ChangesForgottenAtMove(exec, _history);
             if (exec.Reply!.IsNull && !MayAbort())
                 throw new SimulationException("needless abort", $"{exec} after {string.Join("; ", exec.Watches)}");
 

@@ -24,9 +24,6 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private readonly Dictionary<Operation, long> _points = [];
 
-    // The reads that a proxy has resent, and that have run after a later write of their connection.
-    private readonly List<Operation> _overtaken = [];
-
     /// <summary>Where in the log a request was found to have run.</summary>
     public IReadOnlyDictionary<Operation, long> Points => _points;
 
@@ -64,7 +61,6 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             if (entry.Index == history.SettledIndex)
                 CheckAllAnswered();
 
-            _overtaken.RemoveAll(IsExplainedLate);
             while (cursors.TryPeek(out Cursor? cursor, out long due) && due <= entry.Index)
                 cursors.DequeueEnqueue(cursor, Advance(cursor));
         }
@@ -106,10 +102,11 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             return null;
         }
 
-        Operation operation =
-            history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
-            ?? history.ByEntryKey.GetValueOrDefault(EntryKeys.BeforeResend(request))
-                ?.FindLast(one => one.Sent.Committed < entry.Index && one.WasMoved)
+        Operation? rewritten = ProxyTokens.FindBlocking(history, request, token, envelope.Database, entry.Index);
+        bool isLate = token is null && rewritten is { Reply: not null } && rewritten.Answered.Committed < entry.Index;
+        Operation operation = (isLate ? null : rewritten)
+            ?? history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
+            ?? rewritten
             ?? ProxyTokens.FindFilteredRelease(history, request, entry.Index)
             ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
         operation = token is null ? operation : tokens.Bind(token, operation);
@@ -142,7 +139,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             Operation operation = operations[cursor.Position];
             if (!operation.NeedsOracle || operation.Session is null || Replies.IsRefusal(reply.Raw)
                 || Replies.IsUnknown(reply.Raw) || (operation.Watches.Count > 0 && reply.IsNull)
-                || IsDeniedByEarlierRights(operation) || Exemptions.StreamReadAtMove(operation))
+                || IsDeniedByEarlierRights(operation) || Exemptions.ReadOfAllKeysBehindProxy(operation, history))
             {
                 continue;
             }
@@ -153,8 +150,6 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             Outcome? outcome = FindOutcome(operation, cursor);
             if (outcome is not null || IsExplainedAsRead(operation))
                 _points[operation] = cursor.Point = index;
-            else if (index < operation.Answered.Committed && MayRunLate(operation, index + 1))
-                _overtaken.Add(operation);
             else if (index < operation.Answered.Committed)
                 return index + 1;
             else
@@ -164,27 +159,6 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         }
 
         return long.MaxValue;
-    }
-
-    private bool MayRunLate(Operation operation, long index) =>
-        Exemptions.ReadAfterLaterWrite(operation, index) || Exemptions.WriteAfterLostError(operation, index, history);
-
-    private bool IsExplainedLate(Operation read)
-    {
-        long index = engine.Last.Index;
-        bool hasEntry = read.Outcomes.Exists(
-            one => one.RepliedAt == index && one.Reply is { } expected && ReplyMatch.Matches(read, expected));
-        if (!hasEntry && !IsExplainedAsRead(read))
-        {
-            return index < read.Answered.Committed ? false
-                : throw new SimulationException("wrong reply", Describe(read, after: read.Sent.Committed));
-        }
-
-        _points[read] = index;
-        if (!Exemptions.WriteAfterLostError(read, index, history))
-            ProxyChecker.CheckOvertakenRead(read, index);
-
-        return true;
     }
 
     private Outcome? FindOutcome(Operation operation, Cursor after)

@@ -1,6 +1,3 @@
-using System.Text;
-using Redis.Server.Engine.Commands;
-
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
@@ -19,7 +16,7 @@ internal static class ProxyChecker
             || Exemptions.OvertakenReadAtMove(call, history) || Exemptions.FailedTransactionAtMove(call, history)
             || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call)
             || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)
-            || Exemptions.UnknownEndOfStream(call, history)))
+            || Exemptions.UnknownEndOfStream(call, history) || Exemptions.RefusalLostAtMove(call, history)))
         {
             throw new SimulationException("not served", $"{call} behind a proxy ({call.Conditions})");
         }
@@ -27,9 +24,9 @@ internal static class ProxyChecker
 
     public static void CheckEnd(ClientHistory client, RunHistory history)
     {
-        if (!(Exemptions.ProxyGaveUp(client, client.EndedAt) || Exemptions.SubscriberAtMove(client)
+        if (!(Exemptions.ProxyGaveUp(client, client.EndedAt) || Exemptions.MessagesForgottenAtMove(client, history)
             || Exemptions.ClosedWithUser(client, history) || Exemptions.OldPasswordAtMove(client, history)
-            || Exemptions.FailedSelectAtMove(client)))
+            || Exemptions.SettingLostAtMove(client)))
         {
             throw new SimulationException("connection closed",
                 $"the proxy closed {client.Name} at {client.EndedAt.TotalMilliseconds:0.000} ms, after "
@@ -52,14 +49,13 @@ internal static class ProxyChecker
         }
     }
 
-    /// <summary>A read that was resent after a later write of its connection had run must not be of that key.</summary>
-    public static void CheckOvertakenRead(Operation read, long point)
+    /// <summary>Once all its clients have left, a proxy holds nothing for them.</summary>
+    public static void CheckIdle(SimulatedProxy proxy)
     {
-        string[] keys = [.. FirstKeysOf(read), .. KeysOfConditions(read)];
-        if (read.Later.FirstOrDefault(write => write.HasWrittenBy(point) && FirstKeysOf(write).Intersect(keys).Any())
-            is { } seen)
+        if (proxy.Core is not { OpenClients: 0, Dials.Count: 0 })
         {
-            throw new SimulationException("wrong reply", $"{read} has run after {seen}");
+            throw new SimulationException("leak",
+                $"an idle proxy has {proxy.Core.OpenClients} clients and {proxy.Core.Dials.Count} dials");
         }
     }
 
@@ -69,15 +65,4 @@ internal static class ProxyChecker
         if (write is { Reply.Kind: not '-', WasMoved: false } && !Exemptions.NoLoginForRelease(write))
             throw new SimulationException("leak", $"the proxy has not released the token of {write}");
     }
-
-    private static IEnumerable<string> FirstKeysOf(Operation call) =>
-        from one in call.Queued ?? [call]
-        where one.Command?.Keys is [{ Begin: BeginSearch.Index, Position: 1 }, ..]
-            && (call.Queued is null || LogReplay.Writes(one) == LogReplay.Writes(call))
-        select Request.Quote(one.Inner.Args[1]);
-
-    private static IEnumerable<string> KeysOfConditions(Operation call) => !call.IsConditional ? []
-        : from pair in call.Inner.Args.Zip(call.Inner.Args.Skip(1))
-          where Encoding.Latin1.GetString(pair.First).ToUpperInvariant() is "IFEQ" or "IFNE" or "NX" or "XX"
-          select Request.Quote(pair.Second);
 }

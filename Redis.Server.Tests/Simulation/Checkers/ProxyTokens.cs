@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
@@ -69,17 +70,49 @@ internal sealed class ProxyTokens
     /// <summary>In a client's RAFT.RELEASE, a proxy blanks the tokens that it has resent.</summary>
     public static Operation? FindFilteredRelease(RunHistory history, ReadOnlySpan<byte> request, long index)
     {
-        List<byte[]> words = request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
+        List<byte[]> words = WordsOf(request);
         return history.Operations.LastOrDefault(one => one is { Name: "raft.release", Client.Proxy: not null }
             && one.Sent.Committed < index && one.Inner.Args.Length == words.Count
             && words.Zip(one.Inner.Args).All(pair => pair.First is [] || pair.First.SequenceEqual(pair.Second)));
     }
 
-    /// <summary>Whether a proxy has made the request itself: a release, or the check that follows a script.</summary>
+    /// <summary>
+    /// Finds a blocking command that a proxy has rewritten, with a shorter timeout or an id in place of $. It may then
+    /// look like another client's, so the proxies' links tell who has sent it.
+    /// </summary>
+    public static Operation? FindBlocking(
+        RunHistory history, ReadOnlySpan<byte> request, byte[]? token, int database, long index)
+    {
+        if (!history.Features.HasFlag(Features.Proxy) || !SimulatedProxy.MayBeRewritten(request))
+            return null;
+
+        List<byte[]> words = WordsOf(request);
+        string text = Encoding.Latin1.GetString(token ?? request);
+        Operation[] calls =
+        [
+            .. from client in history.Clients
+               from at in client.Proxy?.TimesOfBlocking(client.Connection, text) ?? []
+               from call in client.Operations
+               where call.Sent.Time <= at && at <= call.EndedAt && call.Sent.Committed < index && call.Token is null
+                   && (call.Session?.Database ?? database) == database && call.Inner.Args.Length == words.Count
+                   && call.Inner.Args.Zip(words).All(pair => MayBecome(call, pair.First, pair.Second))
+               orderby call.Reply is not null && call.Answered.Committed < index, call.Sent.Time
+               select call,
+        ];
+        return calls.FirstOrDefault();
+
+        static bool MayBecome(Operation call, byte[] sent, byte[] logged) => sent.SequenceEqual(logged)
+            || (call.WasMoved && (sent is [(byte)'$'] || (Number(logged) > 0 && Number(logged) < Number(sent))));
+
+        static double Number(byte[] word) =>
+            double.TryParse(word, CultureInfo.InvariantCulture, out double number) ? number : double.NaN;
+    }
+
+    /// <summary>Whether a proxy has made the request itself: a release or a fence.</summary>
     public bool TakeRelease(ReadOnlySpan<byte> request, bool hasToken)
     {
         if (!Begins(request, "RAFT.RELEASE", out List<byte[]> words))
-            return hasToken && words is [var name, ..] && Ascii.Equals(name, "RAFT.RELEASE"u8);
+            return hasToken && words is [var name, ..] && FenceCommands.Rows.Any(row => IsNamed(row, name));
 
         _released.UnionWith(words.Select(Encoding.Latin1.GetString));
         return true;
@@ -93,7 +126,10 @@ internal sealed class ProxyTokens
         return _requests[name];
     }
 
-    public bool IsBound(Operation request) => _requests.ContainsValue(request);
+    private static List<byte[]> WordsOf(ReadOnlySpan<byte> request) =>
+        request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
+
+    private static bool IsNamed(Command command, byte[] name) => Ascii.EqualsIgnoreCase(name, command.Name);
 
     private static bool HasStoredReply(LogEntry request, OracleEngine engine) =>
         Take(new Envelope(request.Payload.Span), out _) is { } token
@@ -101,7 +137,7 @@ internal sealed class ProxyTokens
 
     private static bool Begins(ReadOnlySpan<byte> request, string command, out List<byte[]> words)
     {
-        words = request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
+        words = WordsOf(request);
         return words is [var name, { Length: Length }, ..] && Ascii.EqualsIgnoreCase(name, command);
     }
 

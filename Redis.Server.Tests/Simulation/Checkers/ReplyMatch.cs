@@ -1,3 +1,5 @@
+using Redis.Server.Proxy;
+
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>Compares a client's reply with the oracle's, byte for byte.</summary>
@@ -15,15 +17,20 @@ internal static class ReplyMatch
             return IsAlike(operation, reply, Reply.TryRead(expected, out _));
         }
 
+        // The reply that is stored for a proxy's token has an element for each command, and one for the token.
+        bool hasToken = Frames.Count(expected) > queued.Count;
         int at = Array.IndexOf(expected, (byte)'\n') + 1;
         for (int i = 0; i < queued.Count; i++)
         {
             bool isRefused = Replies.IsRefusal(reply.Elements[i].Raw) && Replies.IsRefusal(expected.AsSpan(at));
-            if (!isRefused && Exemptions.LocalCommandInExec(queued[i]))
+            bool isLocal = !isRefused && Exemptions.LocalCommandInExec(queued[i]);
+            if (isLocal && !hasToken)
                 continue;
 
-            if (!IsAlike(queued[i], reply.Elements[i], Reply.TryRead(expected.AsSpan(at), out int length))
-                && !Exemptions.RevokedCommandInExec(operation, reply.Elements[i]))
+            Reply? element = Reply.TryRead(expected.AsSpan(at), out int length);
+            if (!isLocal && !IsAlike(queued[i], reply.Elements[i], element)
+                && !Exemptions.RevokedCommandInExec(operation, reply.Elements[i])
+                && !Exemptions.UnstoredLocalReply(queued[i], element))
             {
                 return false;
             }

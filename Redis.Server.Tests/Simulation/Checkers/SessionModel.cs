@@ -118,7 +118,7 @@ internal sealed class SessionModel(RunHistory history)
 
         for (int i = 0; i < queued.Count; i++)
         {
-            if (queued[i].Command is LocalCommand)
+            if (queued[i].Command is LocalCommand && !Exemptions.LocalReplyLostAtMove(exec, reply.Elements[i]))
                 TakeLocal(queued[i], reply.Elements[i]);
         }
     }

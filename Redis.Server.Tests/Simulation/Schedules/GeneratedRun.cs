@@ -171,6 +171,9 @@ internal sealed class GeneratedRun : IDisposable
         foreach (SimulatedNode node in _cluster.Members)
             CheckNothingRemains(node);
 
+        foreach (SimulatedProxy proxy in _faults.Proxies.All)
+            ProxyChecker.CheckIdle(proxy);
+
         CheckAllServe();
         CheckOptionsAndPasswords();
     }

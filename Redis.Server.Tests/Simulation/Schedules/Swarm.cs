@@ -155,9 +155,9 @@ internal static class Swarm
     /// <summary>Leaves out the features that another one rules out.</summary>
     public static Features Supported(Features features)
     {
-        // The proxy's promise is for one group of the present version, whose tokens last for minutes.
+        // The proxy's promise is for the present version, and for tokens that last for minutes.
         if (features.HasFlag(Features.Proxy))
-            return features & ~(Features.Groups | Features.Upgrade | Features.TokenExpiry);
+            features &= ~(Features.Upgrade | Features.TokenExpiry);
 
         // The simulated operators can do these only with a single group.
         return !features.HasFlag(Features.Groups) ? features : features

@@ -1,13 +1,47 @@
 namespace Redis.Server.Proxy;
 
-/// <summary>The keys that a client watches, from its first WATCH to the end of its transaction.</summary>
-internal sealed class Watch
+/// <summary>What is known about a call's effect. That decides how it is sent on the next link.</summary>
+internal enum CallState : byte
 {
-    /// <summary>Whether the client has the reply to a WATCH, which is then not sent again.</summary>
-    public bool IsConfirmed;
+    /// <summary>No copy of it can have an effect. It is sent like any request, a write with a new token.</summary>
+    New,
 
-    /// <summary>Whether a change of the keys may have gone unnoticed.</summary>
-    public bool IsLost;
+    /// <summary>The only copy that can have an effect is on the present link.</summary>
+    Sent,
+
+    /// <summary>A copy on a lost link may have run, or may yet run.</summary>
+    Lost,
+
+    /// <summary>A fence has found its token used. It is resent for the stored reply.</summary>
+    Ran,
+
+    /// <summary>It has had no effect, but a later write may have. It is resent to read the state before that.</summary>
+    Overtaken,
+
+    /// <summary>The proxy answers it, and sends only a placeholder.</summary>
+    Settled,
+
+    /// <summary>The client has the reply. Only a queued call stays after that, and is resent with its EXEC.</summary>
+    Delivered,
+}
+
+/// <summary>What a call is, beyond its command's row.</summary>
+[Flags]
+internal enum CallFlags : byte
+{
+    None = 0,
+
+    /// <summary>It is MULTI or a queued command, and is kept until the transaction ends.</summary>
+    Queued = 1,
+
+    /// <summary>It is a queued command that a node has refused, so its transaction must fail at any node.</summary>
+    Rejected = 2,
+    Blocks = 4,
+    Pops = 8,
+    OwnToken = 16,
+
+    /// <summary>It is an EXEC whose transaction changes the connection's settings or subscriptions.</summary>
+    ChangesConnection = 32,
 }
 
 /// <summary>A client's request, from its arrival until no node can need it again. It is a slot of CallQueue.</summary>
@@ -21,6 +55,8 @@ internal struct Call
     /// <summary>Differs from the row's where the command has no special meaning, as for a nested MULTI.</summary>
     public Verb Verb;
 
+    public CallFlags Flags;
+
     /// <summary>The position of the request in the client's stream.</summary>
     public long Start;
 
@@ -29,119 +65,66 @@ internal struct Call
     /// <summary>The request as an array, if the client's stream does not have it in that form.</summary>
     public byte[]? Frame;
 
-    /// <summary>Whether it is MULTI or a queued command. It is kept until the transaction ends.</summary>
-    public bool IsQueued;
-
-    public bool Blocks;
-    public bool Pops;
-    public bool HasOwnToken;
-
-    /// <summary>For EXEC.</summary>
-    public bool HasQueuedSelect;
-
-    /// <summary>For WATCH and EXEC.</summary>
-    public Watch? Watch;
-
-    /// <summary>The number of the proxy's own token; 0 if it has given the call none.</summary>
+    /// <summary>The number of the proxy's token on the copy that may run; 0 if there is none.</summary>
     public long Token;
 
-    /// <summary>How many of the copies that were sent may have run.</summary>
-    public int Copies;
+    /// <summary>The token of the first later write that may have run; 0 if there is none.</summary>
+    public long AsOf;
 
-    /// <summary>When the token's lifetime began.</summary>
+    /// <summary>When the lifetime of its token began.</summary>
     public Moment SentAt;
-
-    /// <summary>Whether a later write of the connection may have changed what the call reads.</summary>
-    public bool IsOvertaken;
-
-    /// <summary>The replies that the node still owes, with those to requests that the proxy has added.</summary>
-    public int RepliesDue;
-
-    /// <summary>What is sent in place of the request.</summary>
-    public byte[]? Substitute;
-
-    /// <summary>What the client gets in place of the node's reply.</summary>
-    public byte[]? Answer;
 
     /// <summary>The node's reply, while later replies decide whether the client gets it.</summary>
     public byte[]? HeldReply;
 
-    /// <summary>Whether the client has the reply. Only a queued call stays after that.</summary>
-    public bool IsDelivered;
+    public CallState State { get; private set; }
 
-    public readonly bool IsScript => Row.Keys == KeyScope.ScriptKeys && !IsQueued;
+    /// <summary>What the client gets for a settled call.</summary>
+    public byte[]? Answer { get; private set; }
 
-    public readonly bool HasEffect => Kind >= CallKind.Write && !IsQueued && Answer is null;
+    public readonly bool IsQueued => Has(CallFlags.Queued);
 
-    /// <summary>Whether the call may have had its effect, although no reply has said so.</summary>
-    public readonly bool IsInDoubt => HasEffect && Copies > 0;
+    public readonly bool IsScript => Row.Has(CallTraits.Script) && !IsQueued;
+
+    /// <summary>Whether its next copy can change something, or bring the reply to a change.</summary>
+    public readonly bool HasEffect => Kind >= CallKind.Write && !IsQueued && State <= CallState.Ran;
+
+    /// <summary>Whether the call may have had its effect, although the client does not know.</summary>
+    public readonly bool IsInDoubt => HasEffect && State != CallState.New;
+
+    /// <summary>Whether a copy on an earlier link may have had its effect.</summary>
+    public readonly bool MayHaveRunEarlier => State is CallState.Lost or CallState.Ran;
+
+    /// <summary>Whether it has an effect that no token of the proxy guards.</summary>
+    public readonly bool IsUnfenced => HasEffect && (Kind == CallKind.Unrepeatable || Has(CallFlags.OwnToken));
+
+    public readonly bool Has(CallFlags flags) => (Flags & flags) != 0;
+
+    public void Become(CallState next)
+    {
+        if (!MayBecome(next))
+            throw new InvalidOperationException($"A call cannot go from {State} to {next}.");
+
+        State = next;
+        if (next is CallState.New or CallState.Settled)
+            Token = 0;
+    }
 
     /// <summary>Makes the proxy answer the call. It is not sent again, and neither does its transaction run.</summary>
-    public void AnswerWith(byte[] answer)
+    public void Settle(byte[] answer)
     {
+        Become(CallState.Settled);
         Answer = answer;
-        Substitute = Verb == Verb.Exec ? Frames.Exec : Frames.Health;
-        Token = 0;
-        Blocks = false;
+        Flags &= ~CallFlags.Blocks;
     }
-}
 
-/// <summary>A client's unfinished calls, which are numbered in their order, and the bytes that they came in.</summary>
-internal sealed class CallQueue
-{
-    private const int InitialSlots = 2;
-    private const int MaxKeptSlots = 256;
-
-    private Call[] _slots = new Call[InitialSlots];
-
-    public ByteQueue Input { get; } = new();
-
-    /// <summary>The position in <see cref="Input"/> after the last call.</summary>
-    public long Parsed { get; set; }
-
-    public long First { get; private set; }
-
-    public long End { get; private set; }
-
-    public long Count => End - First;
-
-    public ref Call this[long number] => ref _slots[number & (_slots.Length - 1)];
-
-    public ReadOnlySpan<byte> FrameOf(in Call call) => call.Frame ?? Input.From(call.Start)[..call.Length];
-
-    /// <summary>The arguments without prefixes. It allocates, so ordinary calls do not use it.</summary>
-    public CommandArgs ArgsOf(in Call call)
+    private readonly bool MayBecome(CallState next) => State switch
     {
-        CommandArgs args = RequestParser.ArgsOf(FrameOf(call));
-        CommandRows.Find(ref args, out _);
-        return args;
-    }
-
-    public ref Call Add()
-    {
-        if (Count == _slots.Length)
-        {
-            Call[] larger = new Call[2 * _slots.Length];
-            for (long number = First; number < End; number++)
-                larger[number & (larger.Length - 1)] = this[number];
-
-            _slots = larger;
-        }
-
-        return ref this[End++];
-    }
-
-    public void RemoveUpTo(long number)
-    {
-        while (First < number)
-            this[First++] = default;
-
-        Input.ConsumeUpTo(Count == 0 ? Parsed : this[First].Start);
-    }
-
-    public void TrimExcess()
-    {
-        if (Count == 0 && _slots.Length > MaxKeptSlots)
-            _slots = new Call[InitialSlots];
-    }
+        CallState.New => next is CallState.Sent or CallState.Overtaken or CallState.Settled,
+        CallState.Sent => next is CallState.Delivered or CallState.New or CallState.Lost,
+        CallState.Lost => next is CallState.Delivered or CallState.New or CallState.Ran or CallState.Settled,
+        CallState.Ran or CallState.Overtaken => next is CallState.Delivered or CallState.Settled,
+        CallState.Settled => next is CallState.Delivered,
+        _ => false,
+    };
 }

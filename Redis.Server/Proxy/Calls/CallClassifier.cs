@@ -1,8 +1,8 @@
 namespace Redis.Server.Proxy;
 
 /// <summary>
-/// Decides what each request of a client is, and which get a token. It follows MULTI and WATCH as they are sent,
-/// because they change the meaning of the requests that are pipelined after them.
+/// Decides what each request of a client is. It follows MULTI as it is sent, because that changes the meaning of the
+/// requests that are pipelined after it.
 /// </summary>
 internal sealed class CallClassifier
 {
@@ -10,58 +10,45 @@ internal sealed class CallClassifier
     private const int MaxArgumentsBeforeLogin = 8;
 
     private CallKind _transactionKind;
-    private bool _hasLocalReply;
-    private bool _hasOwnToken;
-    private bool _hasPop;
-    private bool _hasSelect;
+    private CallFlags _transactionFlags;
 
     public bool IsInTransaction { get; set; }
 
-    public Watch? Watch { get; private set; }
-
-    /// <summary>Describes a request in its call, and returns whether it needs a token of the proxy.</summary>
-    public bool Classify(ref Call call, CommandRow row, CommandArgs args, bool hasOwnToken, bool needsLogin)
+    /// <summary>Describes a request in its call.</summary>
+    public void Classify(ref Call call, CommandRow row, CommandArgs args, bool hasOwnToken, bool needsLogin)
     {
         call.Row = row;
         call.Kind = row.Kind;
-        call.HasOwnToken = hasOwnToken;
         call.Verb = VerbOf(row, args, hasOwnToken);
+        call.Flags = (hasOwnToken ? CallFlags.OwnToken : 0) | (row.Has(CallTraits.Pops) ? CallFlags.Pops : 0);
         switch (call.Verb)
         {
             case Verb.Multi:
-                IsInTransaction = call.IsQueued = true;
-                _transactionKind = CallKind.Harmless;
-                _hasLocalReply = _hasOwnToken = _hasPop = _hasSelect = false;
-                return false;
+                IsInTransaction = true;
+                call.Flags = CallFlags.Queued;
+                (_transactionKind, _transactionFlags) = (CallKind.Harmless, CallFlags.None);
+                break;
             case Verb.Exec:
-                return ClassifyExec(ref call);
-            case Verb.Discard or Verb.Reset or Verb.Unwatch:
                 IsInTransaction = false;
-                Watch = null;
-                return false;
-            case Verb.Watch:
-                call.Watch = Watch ??= new Watch();
-                return false;
-            case Verb.ClientReply:
-                call.Substitute = Frames.ReplyOn; // the proxy needs every reply, and drops those that are not wanted
+                call.Flags = _transactionFlags;
+                call.Kind = _transactionKind;
                 break;
-            case Verb.Cluster or Verb.Sentinel when !IsInTransaction:
-                call.AnswerWith(call.Verb == Verb.Cluster ? Frames.NoCluster : Frames.NoSentinel);
+            case Verb.Discard or Verb.Reset:
+                IsInTransaction = false;
+                break;
+            case var _ when IsInTransaction:
+                Queue(ref call);
+                break;
+            case Verb.Cluster or Verb.Sentinel:
+                call.Settle(call.Verb == Verb.Cluster ? Frames.NoCluster : Frames.NoSentinel);
+                break;
+            default:
+                if (row.Has(CallTraits.Blocks) && BlockingCalls.MayBlock(row, args))
+                    call.Flags |= CallFlags.Blocks;
+                if (needsLogin && call.Kind == CallKind.Write && args.Count > MaxArgumentsBeforeLogin)
+                    call.Kind = CallKind.Unrepeatable;
                 break;
         }
-
-        if (IsInTransaction)
-        {
-            Queue(ref call, hasOwnToken);
-            return false;
-        }
-
-        call.Blocks = row.Has(CallTraits.Blocks) && StreamReads.MayBlock(row, args);
-        call.Pops = row.Has(CallTraits.Pops);
-        if (needsLogin && call.Kind == CallKind.Write && args.Count > MaxArgumentsBeforeLogin)
-            call.Kind = CallKind.Unrepeatable;
-
-        return call.Kind == CallKind.Write && !hasOwnToken;
     }
 
     /// <summary>A command that the node will refuse changes no state.</summary>
@@ -75,25 +62,16 @@ internal sealed class CallClassifier
         _ => row.Verb,
     };
 
-    private void Queue(ref Call call, bool hasOwnToken)
+    private void Queue(ref Call call)
     {
-        call.IsQueued = true;
-        _transactionKind = call.Kind > _transactionKind ? call.Kind : _transactionKind;
-        _hasLocalReply |= call.Row.Has(CallTraits.LocalReply) && call.Row.Verb != Verb.Multi;
-        _hasOwnToken |= hasOwnToken;
-        _hasPop |= call.Row.Has(CallTraits.Pops);
-        _hasSelect |= call.Verb == Verb.Select;
-    }
+        // The token of a transaction that writes covers all its commands.
+        if (call.Kind == CallKind.Write || (call.Kind > _transactionKind && _transactionKind != CallKind.Write))
+            _transactionKind = call.Kind;
 
-    private bool ClassifyExec(ref Call exec)
-    {
-        bool allowsToken = Watch is null && !_hasLocalReply;
-        exec.Kind = _transactionKind == CallKind.Write && !allowsToken ? CallKind.Unrepeatable : _transactionKind;
-        exec.Pops = _hasPop;
-        exec.HasQueuedSelect = _hasSelect;
-        exec.Watch = Watch;
-        IsInTransaction = false;
-        Watch = null;
-        return exec.Kind == CallKind.Write && !_hasOwnToken;
+        _transactionFlags |= call.Flags;
+        if (ConnectionSettings.IsSetBy(call.Verb) || call.Verb == Verb.Subscription)
+            _transactionFlags |= CallFlags.ChangesConnection;
+
+        call.Flags |= CallFlags.Queued;
     }
 }

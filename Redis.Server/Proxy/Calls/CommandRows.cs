@@ -6,7 +6,7 @@ internal enum CallKind : byte
     /// <summary>It concerns no data, and a second run does no harm.</summary>
     Harmless,
 
-    /// <summary>It may be resent unless a later write has changed what it reads.</summary>
+    /// <summary>It reads data, so it must not see a later write of its connection.</summary>
     Read,
 
     /// <summary>It may be resent with its token.</summary>
@@ -14,21 +14,6 @@ internal enum CallKind : byte
 
     /// <summary>It has an effect, but cannot have a token. It is never resent if it may have run.</summary>
     Unrepeatable,
-}
-
-/// <summary>What a command reads or writes. The rule may name too much, but never too little.</summary>
-internal enum KeyScope : byte
-{
-    None,
-    FirstArgument,
-    AnyArgument,
-
-    /// <summary>The arguments after a script's number of keys; all keys if that number is 0.</summary>
-    ScriptKeys,
-    AllKeys,
-
-    /// <summary>The loaded scripts and functions.</summary>
-    Code,
 }
 
 /// <summary>The commands that the proxy must recognize.</summary>
@@ -75,11 +60,11 @@ internal enum CallTraits : byte
     /// <summary>The reply may be the only copy of what the command has removed.</summary>
     Pops = 2,
 
-    /// <summary>The reply differs between nodes, so a transaction with the command cannot have a token.</summary>
-    LocalReply = 4,
+    /// <summary>It can return any error as its own result.</summary>
+    Script = 4,
 }
 
-internal sealed record CommandRow(string Name, CallKind Kind, KeyScope Keys, Verb Verb, CallTraits Traits)
+internal sealed record CommandRow(string Name, CallKind Kind, Verb Verb, CallTraits Traits)
 {
     public bool Has(CallTraits traits) => (Traits & traits) != 0;
 }
@@ -88,55 +73,42 @@ internal sealed record CommandRow(string Name, CallKind Kind, KeyScope Keys, Ver
 internal static class CommandRows
 {
     private const int MaxNameLength = 24;
-    private const CallTraits BlockingPop = CallTraits.Blocks | CallTraits.Pops;
 
     /// <summary>A command that is not listed may be an operator's, a renamed one, or one of a later release.</summary>
-    public static readonly CommandRow Unknown =
-        new("", CallKind.Unrepeatable, KeyScope.AnyArgument, Verb.Other, CallTraits.LocalReply);
+    public static readonly CommandRow Unknown = new("", CallKind.Unrepeatable, Verb.Other, CallTraits.None);
 
     private static readonly CommandRow[] All =
     [
-        .. Rows(CallKind.Read, KeyScope.FirstArgument, """
+        .. Rows(CallKind.Read, """
             get getrange substr strlen digest getbit bitcount bitpos bitfield_ro type ttl pttl expiretime pexpiretime
             dump hexists hexpiretime hget hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan hstrlen httl
             hvals lindex llen lpos lrange scard sismember smembers smismember srandmember sscan zcard zcount zlexcount
             zmscore zrandmember zrange zrangebylex zrangebyscore zrank zrevrange zrevrangebylex zrevrangebyscore
             zrevrank zscan zscore geodist geohash geopos georadius_ro georadiusbymember_ro geosearch xlen xpending
-            xrange xrevrange
+            xrange xrevrange mget lcs exists touch sdiff sinter sintercard sunion zdiff zinter zintercard zunion pfcount
+            xinfo keys scan randomkey dbsize sort_ro script|exists function|list function|dump pfselftest
+            object memory|usage
             """),
-        .. Rows(CallKind.Read, KeyScope.AnyArgument,
-            "mget lcs exists touch sdiff sinter sintercard sunion zdiff zinter zintercard zunion pfcount xinfo"),
-        .. Rows(CallKind.Read, KeyScope.AnyArgument, "object memory|usage", CallTraits.LocalReply),
-        .. Rows(CallKind.Read, KeyScope.ScriptKeys, "eval_ro evalsha_ro fcall_ro"),
-        .. Rows(CallKind.Read, KeyScope.AllKeys, "keys scan randomkey dbsize sort_ro"),
-        .. Rows(CallKind.Read, KeyScope.Code, "script|exists function|list function|dump"),
-        .. Rows(CallKind.Read, KeyScope.None, "pfselftest"),
-        new("xread", CallKind.Read, KeyScope.AnyArgument, Verb.ReadStream, CallTraits.Blocks),
-        new("watch", CallKind.Read, KeyScope.AnyArgument, Verb.Watch, CallTraits.None),
+        .. Rows(CallKind.Read, "eval_ro evalsha_ro fcall_ro", CallTraits.Script),
+        new("xread", CallKind.Read, Verb.ReadStream, CallTraits.Blocks),
+        new("watch", CallKind.Read, Verb.Watch, CallTraits.None),
 
-        .. Rows(CallKind.Write, KeyScope.FirstArgument, """
+        .. Rows(CallKind.Write, """
             append decr decrby delex delifeq getex incr incrby incrbyfloat increx psetex set setex setnx setrange
             bitfield setbit hdel hexpire hexpireat hgetex hincrby hincrbyfloat hmset hpersist hpexpire hpexpireat hset
             hsetex hsetnx linsert lpush lpushx lrem lset ltrim rpush rpushx sadd sdiffstore sinterstore srem
             sunionstore zadd zdiffstore zincrby zinterstore zrangestore zrem zremrangebylex zremrangebyrank
             zremrangebyscore zunionstore pfadd pfmerge geoadd geosearchstore xack xackdel xadd xautoclaim xcfgset xclaim
             xdel xdelex xidmprecord xnack xsetid xtrim expire expireat move persist pexpire pexpireat restore
-            restore-asking
+            restore-asking mset msetex msetnx bitop smove pfdebug georadius georadiusbymember xgroup copy del unlink
+            rename renamenx sort flushall flushdb swapdb publish spublish script|load script|flush function|load
+            function|delete function|flush function|restore
             """),
-        .. Rows(CallKind.Write, KeyScope.AnyArgument, """
-            mset msetex msetnx bitop smove pfdebug georadius georadiusbymember xgroup copy del unlink rename renamenx
-            sort
-            """),
-        .. Rows(CallKind.Write, KeyScope.FirstArgument, "getdel getset hgetdel lpop rpop spop zpopmax zpopmin",
+        .. Rows(CallKind.Write, "getdel getset hgetdel lpop rpop spop zpopmax zpopmin lmove lmpop rpoplpush zmpop",
             CallTraits.Pops),
-        .. Rows(CallKind.Write, KeyScope.AnyArgument, "lmove lmpop rpoplpush zmpop", CallTraits.Pops),
-        .. Rows(CallKind.Write, KeyScope.AnyArgument,
-            "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin xreadgroup", BlockingPop),
-        .. Rows(CallKind.Write, KeyScope.ScriptKeys, "eval evalsha fcall"),
-        .. Rows(CallKind.Write, KeyScope.AllKeys, "flushall flushdb swapdb"),
-        .. Rows(CallKind.Write, KeyScope.Code,
-            "script|load script|flush function|load function|delete function|flush function|restore"),
-        .. Rows(CallKind.Write, KeyScope.None, "publish spublish"),
+        .. Rows(CallKind.Write, "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin xreadgroup",
+            CallTraits.Blocks | CallTraits.Pops),
+        .. Rows(CallKind.Write, "eval evalsha fcall", CallTraits.Script),
 
         .. Local(Verb.Other, """
             ping echo time info role lolwut lastsave command pubsub asking raft.health config|get
@@ -144,18 +116,17 @@ internal static class CommandRows
             client|trackinginfo acl|whoami acl|cat acl|getuser acl|list acl|users acl|dryrun acl|genpass memory|stats
             memory|doctor slowlog|get slowlog|len latency|latest latency|history function|stats module|list
             """),
-        .. Rows(CallKind.Harmless, KeyScope.None, "wait waitaof", CallTraits.Blocks | CallTraits.LocalReply),
+        .. Rows(CallKind.Harmless, "wait waitaof", CallTraits.Blocks),
         .. Local(Verb.Setting, "client|setname client|setinfo client|no-evict client|no-touch readonly readwrite"),
         .. Local(Verb.Subscription, "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe"),
         .. Local(Verb.Tunnel, "sync psync replconf raft.peer"), .. Local(Verb.Http, "post host:"),
         .. Local(Verb.Auth, "auth"), .. Local(Verb.Hello, "hello"), .. Local(Verb.Reset, "reset"),
         .. Local(Verb.Tracking, "client|tracking"), .. Local(Verb.ClientReply, "client|reply"),
         .. Local(Verb.Multi, "multi"), .. Local(Verb.Exec, "exec"), .. Local(Verb.Discard, "discard"),
-        .. Local(Verb.Unwatch, "unwatch"), .. Local(Verb.Monitor, "monitor"), .. Local(Verb.Quit, "quit"),
+        .. Local(Verb.Monitor, "monitor"), .. Local(Verb.Quit, "quit"),
         .. Local(Verb.Cluster, "cluster"), .. Local(Verb.Sentinel, "sentinel"), .. Local(Verb.RaftPrefix, "raft"),
         .. Local(Verb.Release, "raft.release"),
-        new("select", CallKind.Harmless, KeyScope.None, Verb.Select, CallTraits.None),
-        new("raft.once", CallKind.Harmless, KeyScope.None, Verb.Once, CallTraits.None),
+        .. Local(Verb.Unwatch, "unwatch"), .. Local(Verb.Select, "select"), .. Local(Verb.Once, "raft.once"),
     ];
 
     private static readonly Dictionary<string, CommandRow>.AlternateLookup<ReadOnlySpan<char>> ByName =
@@ -195,11 +166,10 @@ internal static class CommandRows
         System.Text.Ascii.ToLower(word, name[..MaxNameLength], out length) == System.Buffers.OperationStatus.Done
         && !word.Contains((byte)'|');
 
-    private static IEnumerable<CommandRow> Rows(
-        CallKind kind, KeyScope keys, string names, CallTraits traits = CallTraits.None) =>
+    private static IEnumerable<CommandRow> Rows(CallKind kind, string names, CallTraits traits = CallTraits.None) =>
         names.Split([' ', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries)
-            .Select(name => new CommandRow(name, kind, keys, Verb.Other, traits));
+            .Select(name => new CommandRow(name, kind, Verb.Other, traits));
 
     private static IEnumerable<CommandRow> Local(Verb verb, string names) =>
-        Rows(CallKind.Harmless, KeyScope.None, names, CallTraits.LocalReply).Select(row => row with { Verb = verb });
+        Rows(CallKind.Harmless, names).Select(row => row with { Verb = verb });
 }

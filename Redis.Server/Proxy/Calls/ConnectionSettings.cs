@@ -20,6 +20,16 @@ internal enum CacheMode : byte
     Unmovable,
 }
 
+/// <summary>What follows from a reply to a request that restores a setting.</summary>
+internal enum RestoreResult : byte
+{
+    Continue,
+
+    /// <summary>The settings must be restored in another way, on a new link.</summary>
+    Repeat,
+    Fail,
+}
+
 /// <summary>
 /// What a client has set on its connection, as the requests that set it again at another node. A command counts once
 /// it has succeeded, so these are the settings under which the oldest unanswered call was sent.
@@ -29,12 +39,23 @@ internal sealed class ConnectionSettings
     private const string TrackingKey = "tracking";
 
     // In the order of their calls. A later call replaces the one with the same key.
-    private readonly List<(string Key, byte[] Request)> _requests = [];
+    private readonly List<Setting> _settings = [];
+
+    // For each request of Restore that has no reply yet: its setting, or null for a login.
+    private readonly Queue<Setting?> _due = [];
+
+    // The first settings, which the present user may not make. They are restored with the logins of their time.
+    private int _ofEarlierUsers;
 
     /// <summary>An AUTH request; null if the client has not logged in.</summary>
     public byte[]? Login { get; private set; }
 
     public int Protocol { get; private set; } = 2;
+
+    /// <summary>The SELECT request of the present database.</summary>
+    public byte[] Database => _settings.Find(static one => one.Key == "select")?.Request ?? Frames.SelectDefault;
+
+    public bool NeedsLogin { get; set; }
 
     public ReplyMode ReplyMode { get; set; }
 
@@ -48,16 +69,44 @@ internal sealed class ConnectionSettings
 
     public static bool IsSetBy(Verb verb) => verb is >= Verb.Auth and <= Verb.ClientReply;
 
-    /// <summary>Sends the requests that restore the settings, and returns their number.</summary>
-    public int Restore(ILink node)
+    /// <summary>Whether a reply to <see cref="Restore"/> is due.</summary>
+    public bool IsRestoring => _due.Count > 0;
+
+    /// <summary>Sends the requests that restore the settings. An earlier login is sent only if it is needed.</summary>
+    public void Restore(ILink node)
     {
-        if (Login is not null)
-            node.Send(Login);
+        _due.Clear();
+        byte[]? login = null;
+        for (int i = 0; i <= _settings.Count; i++)
+        {
+            byte[]? wanted = i < _ofEarlierUsers ? _settings[i].Login : Login;
+            if (wanted != login)
+                Send(node, wanted ?? Frames.Reset, setting: null);
 
-        foreach ((_, byte[] request) in _requests)
-            node.Send(request);
+            login = wanted;
+            if (i < _settings.Count)
+                Send(node, _settings[i].Request, _settings[i]);
+        }
+    }
 
-        return _requests.Count + (Login is null ? 0 : 1);
+    public RestoreResult OnRestoreReply(ReadOnlySpan<byte> reply)
+    {
+        Setting? setting = _due.Dequeue();
+        if (!Frames.IsError(reply))
+            return RestoreResult.Continue;
+
+        // Only the last login must still be valid.
+        if (setting is null)
+            return _due.Contains(null) ? RestoreResult.Continue : RestoreResult.Fail;
+
+        int position = _settings.IndexOf(setting);
+        if (position >= _ofEarlierUsers && setting.Login != Login)
+        {
+            _ofEarlierUsers = position + 1;
+            return RestoreResult.Repeat;
+        }
+
+        return setting.ChangesReplies ? RestoreResult.Fail : RestoreResult.Continue;
     }
 
     public void OnSucceeded(in Call call, CommandArgs args)
@@ -71,7 +120,7 @@ internal sealed class ConnectionSettings
                 OnHello(args);
                 break;
             case Verb.Select or Verb.Setting:
-                Set(KeyOf(call.Row, args), args.ToList());
+                Set(KeyOf(call.Row, args), args.ToList(), changesReplies: call.Verb == Verb.Select);
                 break;
             case Verb.Tracking:
                 OnTracking(args);
@@ -80,7 +129,7 @@ internal sealed class ConnectionSettings
                 ReplyMode = ReplyModeOf(args)!.Value;
                 break;
             case Verb.Reset:
-                _requests.RemoveAll(static one => !one.Key.StartsWith("lib-", StringComparison.Ordinal));
+                Remove(static one => !one.Key.StartsWith("lib-", StringComparison.Ordinal));
                 Login = null;
                 Protocol = 2;
                 ReplyMode = ReplyMode.On;
@@ -96,7 +145,7 @@ internal sealed class ConnectionSettings
         _ => row.Name,
     };
 
-    /// <summary>The login is kept apart, because a later one replaces it, and it must come first.</summary>
+    /// <summary>The login is kept apart, because a later one replaces it.</summary>
     private void OnHello(CommandArgs args)
     {
         List<byte[]> hello = [args[0].ToArray(), args[1].ToArray()];
@@ -112,7 +161,7 @@ internal sealed class ConnectionSettings
         if (Protocol == 2 && CacheMode == CacheMode.Flushable)
             CacheMode = CacheMode.Unmovable;
 
-        Set(hello.Count > 2 ? "hello-with-name" : "hello", hello);
+        Set(hello.Count > 2 ? "hello-with-name" : "hello", hello, changesReplies: true);
     }
 
     /// <summary>
@@ -125,17 +174,35 @@ internal sealed class ConnectionSettings
         for (int i = 3; i < args.Count; i++)
             isFlushable &= !args.Is(i, "redirect"u8) && !args.Is(i, "optin"u8) && !args.Is(i, "optout"u8);
 
-        _requests.RemoveAll(static one => one.Key == TrackingKey);
+        Remove(static one => one.Key == TrackingKey);
         CacheMode = args.Is(2, "off"u8) ? CacheMode.None
             : isFlushable ? CacheMode.Flushable
             : CacheMode.Unmovable;
         if (CacheMode == CacheMode.Flushable)
-            Set(TrackingKey, args.ToList());
+            Set(TrackingKey, args.ToList(), changesReplies: true);
     }
 
-    private void Set(string key, List<byte[]> words)
+    private void Set(string key, List<byte[]> words, bool changesReplies)
     {
-        _requests.RemoveAll(one => one.Key == key);
-        _requests.Add((key, Frames.Request(words)));
+        Remove(one => one.Key == key);
+        _settings.Add(new Setting(key, Frames.Request(words), Login, changesReplies));
     }
+
+    private void Remove(Predicate<Setting> match)
+    {
+        _settings.RemoveAll(match);
+        _ofEarlierUsers = 0;
+    }
+
+    private void Send(ILink node, byte[] request, Setting? setting)
+    {
+        node.Send(request);
+        _due.Enqueue(setting);
+    }
+
+    /// <param name="Key">What it sets.</param>
+    /// <param name="Request">Sets it again.</param>
+    /// <param name="Login">The login with which it was made.</param>
+    /// <param name="ChangesReplies">Whether the connection must end if it cannot be restored.</param>
+    private sealed record Setting(string Key, byte[] Request, byte[]? Login, bool ChangesReplies);
 }

@@ -19,16 +19,22 @@ internal class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
     // TCP_USER_TIMEOUT, tcp(7). Without it, a link that the network has dropped is retransmitted for many minutes.
     private const int UserTimeout = 18;
 
+    // A node's kernel acknowledges also during a slow command, so only a dead link is silent for this long.
+    private const int IdleSeconds = 4;
+    private const int KeepAliveProbes = 4;
+    private const int DeadTime = (IdleSeconds + KeepAliveProbes) * 1000;
+
     /// <summary>Connects a new socket, and returns a stream that owns it.</summary>
     public async Task<Stream> OpenAsync(Socket socket, string host, IPEndPoint address, CancellationToken cancellation)
     {
         // A blocked command is silent for any time, so only keep-alive notices that the network has dropped its link.
         socket.NoDelay = true;
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 15);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 3);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, IdleSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 1);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, KeepAliveProbes);
         if (OperatingSystem.IsLinux())
-            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(60_000));
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(DeadTime));
 
         Stream plain = await ConnectAsync(socket, address, cancellation).ConfigureAwait(false);
         if (tls is null)

@@ -12,6 +12,9 @@ internal sealed class DialQueue
     private readonly HashSet<ProxiedClient> _queued = [];
     private readonly LinkedList<ProxiedClient> _order = [];
 
+    /// <summary>The clients that dial, or wait to.</summary>
+    public int Count => _dialing.Count + _queued.Count;
+
     /// <summary>If this returns false, the client's Connect is called when it may dial.</summary>
     public bool TryEnter(ProxiedClient proxied, bool hasRequests)
     {

@@ -14,16 +14,21 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 {
     private const int MaxProbes = 16;
     private const int QuickDials = 8;
+    private const long LossWarningInterval = 60_000;
 
     private readonly ParkedLinks _parked = new();
     private NodeLink? _dial;
     private long _dialedAt = -Probe.IdleInterval;
     private int _dialTimeouts;
     private string? _loggedFailure;
+    private long _nextLossWarningAt;
 
     public NodeName Name => name;
 
     public string Ip => ip;
+
+    /// <summary>Whether the name had this address at its last lookup.</summary>
+    public bool IsListed { get; set; } = true;
 
     public List<Probe> Probes { get; } = [];
 
@@ -74,7 +79,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     public Probe? FindProbeOrAdopt(NodeLink link)
     {
         Probe? probe = Probes.Find(probe => probe.Status.Id == link.Status!.Id);
-        if (probe is { Link: not null, IsSilent: false })
+        if (probe is { Answers: true })
             return probe;
 
         // The node answers on a new connection but not on an old one, so the network has lost the old ones.
@@ -101,7 +106,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     {
         // A dial asks for the status too, so an idle proxy halves both rates while it does both.
         long interval = isUrgent ? Probe.UrgentInterval : Probe.IdleInterval;
-        bool hasLink = Probes.Exists(static probe => probe is { Link: not null, IsSilent: false });
+        bool hasLink = Probes.Exists(static probe => probe.Answers);
         if (seeksOtherNode && hasLink && !isUrgent)
             interval *= 2;
 
@@ -114,6 +119,9 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
                 Remove(Probes[i]);
             }
         }
+
+        if (!Serves && Probes.Find(IsUnusable) is { } unusable)
+            LogFailure(unusable.Trouble);
 
         long sinceDial = core.Now - _dialedAt;
         _parked.AbortOlderThan(core.Now - ParkedLinks.Lifetime);
@@ -132,6 +140,17 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     {
         if (_dial is null && core.Now - _dialedAt >= Probe.UrgentInterval)
             Dial();
+    }
+
+    /// <summary>Logs that one client keeps losing its link, although the node serves.</summary>
+    public void OnRepeatedLoss(string reason)
+    {
+        if (core.Now < _nextLossWarningAt)
+            return;
+
+        _nextLossWarningAt = core.Now + LossWarningInterval;
+        core.Logger.LogWarning("A client's link to {Node} is lost again and again: {Reason}. A balancer or firewall "
+            + "may be closing idle connections", this, reason);
     }
 
     public void Close()
@@ -162,6 +181,10 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     }
 
     public override string ToString() => name.Host == ip ? $"{name}" : $"{name} ({ip})";
+
+    /// <summary>Whether the node will not serve this proxy until an operator acts.</summary>
+    private bool IsUnusable(Probe probe) =>
+        probe.Answers && (core.Nodes.IsForeign(probe.Status) || probe.Status.Reason == NodeStatus.TooOld);
 
     private void LogFailure(string reason)
     {

@@ -4,23 +4,24 @@ namespace Redis.Server.Proxy;
 internal struct ReplyScanner
 {
     private long _valuesLeft;
-    private int _position;
+    private int _position; // beyond the input while a string is incomplete
+    private bool _isIncomplete;
 
     /// <summary>After an incomplete scan, the reply has at least this many bytes.</summary>
-    public long MinLength { get; private set; }
+    public readonly long MinLength => _isIncomplete ? _position : 0;
 
     /// <summary>Returns the length of the first reply, or 0. The next call must then begin at the same byte.</summary>
     /// <exception cref="FormatException">The input is not RESP.</exception>
     public int Scan(ReadOnlySpan<byte> input)
     {
-        if (_valuesLeft == 0)
+        if (!_isIncomplete)
         {
+            _isIncomplete = true;
             _valuesLeft = 1;
             _position = 0;
-            MinLength = 0;
         }
 
-        while (_valuesLeft > 0)
+        while (_valuesLeft > 0 && _position <= input.Length)
         {
             ReadOnlySpan<byte> rest = input[_position..];
             if (rest.IsEmpty)
@@ -33,17 +34,23 @@ internal struct ReplyScanner
                 return 0;
 
             (long content, long values) = Contents(rest[0], rest[1..(line - 2)]);
-            MinLength = _position + line + content;
-            if (MinLength > Array.MaxLength)
+            if (content + _position + line > Array.MaxLength)
                 throw new FormatException();
-            if (MinLength > input.Length)
-                return 0;
 
-            _position = (int)MinLength;
+            _position += line + (int)content;
             _valuesLeft += values - 1;
         }
 
-        return _position;
+        _isIncomplete = _position > input.Length;
+        return _isIncomplete ? 0 : _position;
+    }
+
+    /// <summary>After an incomplete scan of this many bytes, returns how many the next scan must leave out.</summary>
+    public int Skip(int scanned)
+    {
+        int count = Math.Min(_position, scanned);
+        _position -= count;
+        return count;
     }
 
     /// <summary>The bytes and the values that follow a header. An attribute precedes its value.</summary>

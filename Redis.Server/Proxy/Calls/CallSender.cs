@@ -1,0 +1,398 @@
+using System.Globalization;
+
+namespace Redis.Server.Proxy;
+
+/// <summary>
+/// The half of a <see cref="Conversation"/> that faces the node. It turns the client's bytes into calls, and sends each
+/// as its state demands, as soon as no earlier reply can change its meaning.
+/// </summary>
+/// <remarks>
+/// On a new link it first sends the <see cref="Fences"/>. After their replies it restores the watches and the
+/// subscriptions, and then begins at the oldest call.
+/// </remarks>
+internal sealed class CallSender(
+    ProxyCore core, CallQueue calls, ConnectionSettings settings, Watches watches, Subscriptions subscriptions)
+{
+    private const int MaxCallsInFlight = 4096;
+    private const int MaxBytesInFlight = 8 * 1024 * 1024;
+
+    // From this length on, a request is forwarded as it arrives, so that the node can apply its own limits at once.
+    private const int LongRequest = 64 * 1024;
+
+    private readonly RequestParser _parser = new();
+    private Stage _stage = Stage.Open;
+    private string _group = ""; // of the node that has got the calls in doubt
+    private long _asOf; // the token whose state the link reads; 0 for the present
+    private bool _isResuming; // the link is between the first and the last RAFT.RESUME
+    private bool _awaitsReply; // all that was sent must be answered before the next call is sent
+    private bool _mustCheckMulti;
+    private bool _isWatching;
+    private long _subscriptionsEnd; // the number after the last call that changes subscriptions
+    private long _singlesEnd; // the calls before this one are sent one at a time
+    private (long Number, long Since) _blocking = (-1, 0);
+    private long _receivedAt;
+    private int _forwardedBytes; // of the incomplete request
+    private long _forwardedToken;
+
+    private enum Stage : byte
+    {
+        /// <summary>The last link was lost, and nothing was sent on the present one.</summary>
+        Lost,
+        Fencing,
+
+        /// <summary>Only subscriptions were sent, so further ones can still get the messages of the pause.</summary>
+        Subscribing,
+        Open,
+    }
+
+    public CallClassifier Classifier { get; } = new();
+
+    /// <summary>Whether no more requests are taken.</summary>
+    public bool IsEnding { get; set; }
+
+    /// <summary>What the client gets after all replies, such as a protocol error.</summary>
+    public byte[]? LastReply { get; private set; }
+
+    /// <summary>Whether the rest of the connection is passed on as it is.</summary>
+    public bool IsTunnel { get; private set; }
+
+    /// <summary>Whether all complete requests were taken.</summary>
+    public bool NeedsInput { get; private set; } = true;
+
+    /// <summary>The number of the last call that has run on a lost link.</summary>
+    public long LastRun { get; private set; } = -1;
+
+    public long UnparsedBytes => calls.Input.End - calls.Parsed;
+
+    public void Append(ReadOnlySpan<byte> bytes)
+    {
+        calls.Input.Append(bytes, calls.Parsed - calls.Input.Start + _parser.MinRequestLength);
+        NeedsInput = false;
+        _receivedAt = core.Now;
+    }
+
+    /// <summary>Resends the calls one at a time, because only then does a node follow redirections.</summary>
+    public void OnRedirected() => _singlesEnd = Math.Max(_singlesEnd, calls.Sent);
+
+    public void OnLinkEnded(string group)
+    {
+        if (_stage > Stage.Fencing)
+            _group = group;
+
+        _stage = Stage.Lost;
+        _asOf = _subscriptionsEnd = _forwardedBytes = 0;
+        _isResuming = watches.IsLost = false;
+        _mustCheckMulti = true;
+    }
+
+    /// <summary>Sends the calls that the link does not have yet, and then new requests.</summary>
+    public void Forward(ILink node)
+    {
+        if (_stage < Stage.Subscribing && !TryRecover(node))
+            return;
+
+        while (!IsTunnel && !(_awaitsReply && calls.AwaitsNode) && calls.HeldRefusal is null)
+        {
+            bool hasCall = calls.Sent < calls.End || (!IsEnding && !IsWindowFull() && TryTakeRequest(node));
+            if (!hasCall || (calls.Sent < calls.End && !TrySend(node)))
+                break;
+        }
+
+        EndResumption(node);
+        if (IsTunnel)
+        {
+            node.Send(calls.Input.From(calls.Parsed));
+            Skip((int)UnparsedBytes);
+            NeedsInput = true;
+        }
+    }
+
+    /// <summary>Returns false while the replies to fences are due.</summary>
+    private bool TryRecover(ILink node)
+    {
+        if (_stage == Stage.Lost)
+            Fences.Send(core, calls, _group, node);
+
+        _stage = Stage.Fencing;
+        if (calls.AwaitsNode)
+            return false;
+
+        LastRun = Fences.Conclude(calls, core.Tokens);
+        _stage = Stage.Subscribing;
+        _awaitsReply = _isWatching = !watches.IsEmpty;
+        if (_isWatching)
+        {
+            watches.Restore(settings.Database, calls, node);
+            SendOwn(node, Purpose.Mode, ProxyProtocol.AsOfCommand);
+        }
+
+        _isResuming = subscriptions.IsSubscribed;
+        if (_isResuming)
+            subscriptions.Restore(node);
+
+        return true;
+    }
+
+    private void EndResumption(ILink node)
+    {
+        if (_isResuming)
+            SendOwn(node, Purpose.Resumption, ProxyProtocol.ResumeCommand);
+
+        _isResuming = false;
+        _stage = Stage.Open;
+    }
+
+    private void SendOwn(ILink node, Purpose purpose, params string[] words)
+    {
+        node.Send(Frames.Request(words));
+        calls.Expect(purpose);
+    }
+
+    private bool IsWindowFull() => calls.Sent - calls.Answered >= MaxCallsInFlight
+        || (calls.Answered < calls.Sent && calls.Parsed - calls[calls.Answered].Start >= MaxBytesInFlight);
+
+    private bool TryTakeRequest(ILink node)
+    {
+        ReadOnlySpan<byte> input = calls.Input.From(calls.Parsed);
+        _parser.IsAuthenticated = !settings.NeedsLogin;
+        ParseStatus status = _parser.Parse(input, out int length);
+        NeedsInput = status == ParseStatus.Incomplete;
+        if (status == ParseStatus.Error)
+            End(Frames.Error(_parser.Error!));
+        else if (NeedsInput && !input.IsEmpty && input[0] == '*' && _parser.MinRequestLength > LongRequest)
+            ForwardIncomplete(input, node);
+
+        if (status != ParseStatus.Complete)
+            return false;
+
+        ReadOnlySpan<byte> frame = _parser.Frame(input, length);
+        CommandArgs args = _parser.Args(frame);
+        CommandRow row = CommandRows.Find(ref args, out bool hasOwnToken);
+        if (args.Count == 0)
+        {
+            Skip(length);
+        }
+        else if (row.Verb is Verb.Quit or Verb.Http)
+        {
+            End(row.Verb == Verb.Quit ? Frames.Ok : null);
+        }
+        else if (row.Verb == Verb.Tunnel && !Classifier.IsInTransaction)
+        {
+            IsTunnel = !calls.AwaitsNode;
+            return false;
+        }
+        else
+        {
+            ref Call call = ref calls.Add();
+            call.Start = calls.Parsed;
+            call.Length = length;
+            call.Frame = _parser.WasInline ? frame.ToArray() : null;
+            if (row.Verb == Verb.Release)
+                call.Frame = core.ResentClientTokens.Filter(args) ?? call.Frame;
+
+            calls.Parsed += length;
+            Classifier.Classify(ref call, row, args, hasOwnToken, settings.NeedsLogin);
+        }
+
+        return true;
+    }
+
+    private void End(byte[]? lastReply)
+    {
+        IsEnding = true;
+        LastReply = lastReply;
+    }
+
+    private void Skip(int length)
+    {
+        calls.Parsed += length;
+        calls.RemoveUpTo(calls.First);
+    }
+
+    /// <summary>The command's name decides about its token, unless the proxy treats the command specially.</summary>
+    private void ForwardIncomplete(ReadOnlySpan<byte> input, ILink node)
+    {
+        if (_forwardedBytes == 0)
+        {
+            CommandArgs args = _parser.Args(input);
+            CommandRow row = CommandRows.Find(ref args, out bool hasOwnToken);
+            bool isUnfenced = hasOwnToken || row.Kind == CallKind.Unrepeatable;
+            if (row.Verb != Verb.Other || settings.NeedsLogin || MustWait(hasEffect: true, isUnfenced))
+                return;
+
+            bool needsToken = row.Kind == CallKind.Write && !hasOwnToken && !Classifier.IsInTransaction;
+            _forwardedToken = needsToken ? core.Tokens.Next() : 0;
+            EndResumption(node);
+            ReadAsOf(0, node);
+            SendWithToken(input, _forwardedToken, node);
+        }
+        else
+        {
+            node.Send(input[_forwardedBytes..]);
+        }
+
+        _forwardedBytes = input.Length;
+    }
+
+    /// <summary>
+    /// Fences cannot order a write without a token of the proxy among other calls, nor a subscription before a write.
+    /// </summary>
+    private bool MustWait(bool hasEffect, bool isUnfenced) =>
+        isUnfenced ? calls.AwaitsNode : hasEffect && calls.Answered < _subscriptionsEnd;
+
+    private bool TrySend(ILink node)
+    {
+        long number = calls.Sent;
+        ref Call call = ref calls[number];
+        if (MustWait(call.HasEffect, call.IsUnfenced))
+            return false;
+
+        Prepare(ref call, number);
+        if (_forwardedBytes > 0)
+        {
+            node.Send(calls.FrameOf(call)[_forwardedBytes..]);
+        }
+        else
+        {
+            SendPreceding(call, number, node);
+            SendWithToken(SubstituteFor(call) ?? calls.FrameOf(call), call.Verb == Verb.Exec ? 0 : call.Token, node);
+        }
+
+        calls.Sent++;
+        core.Statistics.ResentCalls += number < calls.ResentEnd ? 1 : 0;
+        _forwardedBytes = 0;
+        if (call.Has(CallFlags.OwnToken) && number < calls.ResentEnd)
+            core.ResentClientTokens.Add(RequestParser.ArgsOf(calls.FrameOf(call)));
+        if (call is { Verb: Verb.Subscription, IsQueued: false })
+            _subscriptionsEnd = calls.Sent;
+        if (Watches.AreEndedBy(call))
+            watches.IsLost = _isWatching = false;
+
+        _isWatching |= call.Verb == Verb.Watch;
+        _awaitsReply = number < _singlesEnd || DecidesLaterCalls(call, isResent: number < calls.ResentEnd);
+        _mustCheckMulti &= call.Verb != Verb.Multi;
+        return true;
+    }
+
+    /// <summary>Settles a call that must not be sent, and gives a new write its token.</summary>
+    private void Prepare(ref Call call, long number)
+    {
+        if (call.MayHaveRunEarlier && !ResendRules.MayResend(call, core.Moment))
+            call.Settle(Frames.OutcomeUnknown);
+        else if (call is { Verb: Verb.Exec, State: CallState.New or CallState.Overtaken } && watches.IsLost)
+            call.Settle(settings.Protocol == 3 ? Frames.Resp3Null : Frames.Resp2Null);
+        else if (call.State == CallState.New && call.Has(CallFlags.Blocks))
+            KeepDeadline(ref call, number);
+
+        if (call.State != CallState.New)
+            return;
+
+        if (call is { HasEffect: true, IsUnfenced: false })
+            call.Token = _forwardedBytes > 0 ? _forwardedToken : core.Tokens.Next();
+        if (call.HasEffect || number >= calls.ResentEnd)
+            call.SentAt = core.Moment;
+
+        call.Become(CallState.Sent);
+    }
+
+    private void KeepDeadline(ref Call call, long number)
+    {
+        // A connection that ends has no use for another wait, and a client's own token fixes its request.
+        long now = core.Moment.Monotonic;
+        if (_blocking.Number == number && IsEnding)
+            call.Settle([]);
+        else if (_blocking.Number == number && !call.Has(CallFlags.OwnToken))
+            call.Frame = BlockingCalls.WithLessTime(call.Row, calls.ArgsOf(call), now - _blocking.Since) ?? call.Frame;
+
+        _blocking = (number, now);
+    }
+
+    private static byte[]? SubstituteFor(in Call call) => call switch
+    {
+        { State: CallState.Settled } => call.Verb == Verb.Exec ? Frames.Exec : Frames.Health,
+        _ when call.Has(CallFlags.Rejected) => Frames.Invalid,
+        { Verb: Verb.ClientReply } => Frames.ReplyOn, // the proxy needs every reply, and drops the unwanted ones
+        _ => null,
+    };
+
+    /// <summary>Sends the requests that the proxy adds before a call.</summary>
+    private void SendPreceding(in Call call, long number, ILink node)
+    {
+        if (_stage == Stage.Subscribing)
+            ResumeOrEnd(call, number, node);
+
+        // A stored reply is the same in any mode.
+        if (call.State != CallState.Ran)
+            ReadAsOf(call.AsOf, node);
+
+        if (call is { Verb: Verb.ReadStream, State: CallState.Sent } && call.Has(CallFlags.Blocks))
+        {
+            BlockingCalls.RequestEnds(calls.ArgsOf(call), calls, node);
+        }
+        else if (call is { Verb: Verb.Multi, AsOf: not 0 } && _isWatching && calls.HasTransactionRun(number))
+        {
+            node.Send(Frames.Unwatch); // the transaction itself has changed the watched keys
+            calls.Expect(Purpose.Mode);
+        }
+        else if (call is { Verb: Verb.Exec, State: CallState.Settled })
+        {
+            node.Send(Frames.Invalid);
+            calls.Expect(Purpose.None);
+        }
+        else if (call is { Verb: Verb.Exec, Token: not 0 })
+        {
+            core.Tokens.SendPrefix(node, call.Token, arguments: 0);
+            calls.Expect(Purpose.None);
+        }
+    }
+
+    /// <summary>A subscription that has waited for the move gets the messages since it was made.</summary>
+    private void ResumeOrEnd(in Call call, long number, ILink node)
+    {
+        if (call is not { Row.Name: "subscribe" or "psubscribe" or "ssubscribe", IsQueued: false })
+        {
+            EndResumption(node);
+            return;
+        }
+
+        long age = number < calls.ResentEnd ? core.Moment.Monotonic - call.SentAt.Monotonic : core.Now - _receivedAt;
+        string milliseconds = age.ToString(CultureInfo.InvariantCulture);
+        SendOwn(node, Purpose.Resumption, ProxyProtocol.ResumeCommand, "AGO", milliseconds);
+        _isResuming = true;
+    }
+
+    /// <summary>A transaction keeps the mode of its MULTI.</summary>
+    private void ReadAsOf(long token, ILink node)
+    {
+        if (token == _asOf || calls.IsInTransaction(calls.Sent))
+            return;
+
+        _asOf = token;
+        string[] arguments = token == 0 ? [] : [core.Tokens.TextOf(token)];
+        SendOwn(node, Purpose.Mode, [ProxyProtocol.AsOfCommand, .. arguments]);
+    }
+
+    private void SendWithToken(ReadOnlySpan<byte> frame, long token, ILink node)
+    {
+        if (token != 0)
+        {
+            core.Tokens.SendPrefix(node, token, Frames.Count(frame));
+            frame = frame[Frames.HeaderLength(frame)..];
+        }
+
+        node.Send(frame);
+    }
+
+    /// <summary>
+    /// Whether later calls wait for the reply. A node would not run them before a login or a blocking command has ended
+    /// either, so they need not be in doubt. No copy of a call may run in another database, or outside its transaction.
+    /// </summary>
+    private bool DecidesLaterCalls(in Call call, bool isResent) => call.Verb switch
+    {
+        Verb.Multi => _mustCheckMulti && isResent,
+        _ when call.IsQueued => false,
+        Verb.Auth or Verb.Hello or Verb.Reset => true,
+        Verb.Select => isResent,
+        _ => call.IsUnfenced || call.Has(CallFlags.Blocks | CallFlags.ChangesConnection),
+    };
+}
