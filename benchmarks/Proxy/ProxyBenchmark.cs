@@ -8,7 +8,7 @@ namespace Benchmarks.Proxy;
 
 /// <summary>
 /// Compares the proxy with the manual's HAProxy, which it replaces: the rate to the same follower, and the pause when
-/// the client's own node fails. It also measures the proxy's memory.
+/// the client's own node fails. It also measures the proxy's memory, and counts the calls that a failure costs.
 /// </summary>
 internal static class ProxyBenchmark
 {
@@ -26,8 +26,42 @@ internal static class ProxyBenchmark
     public static int Run(IReadOnlyList<string> arguments)
     {
         BenchmarkPlan plan = BenchmarkPlan.ParseOnly("Proxy", arguments, "--rounds", "--quick", "--server");
-        return Scratch.Use("proxy",
-            directory => Math.Max(MeasureRates(plan, directory), MeasurePauses(plan, directory)));
+        return Scratch.Use("proxy", directory => Math.Max(CountFailedCalls(plan, directory),
+            Math.Max(MeasureRates(plan, directory), MeasurePauses(plan, directory))));
+    }
+
+    private static int CountFailedCalls(BenchmarkPlan plan, string directory)
+    {
+        int[][] counts = plan.IsQuick ? [Count("KILL")] : [Count("KILL"), Count("STOP"), Count("TERM")];
+        GoalTable table = new($"failed calls in {plan.Rounds} faults", "kill", "freeze", "SIGTERM");
+        foreach ((int load, string name) in FailedCalls.Loads.Index())
+        {
+            table.Add(counts.Sum(ofFault => ofFault[load]), goal: 0,
+                [name, .. Enumerable.Range(0, 3).Select(fault => (object?)counts.ElementAtOrDefault(fault)?[load])]);
+        }
+
+        return table.Print();
+
+        int[] Count(string signal) => Enumerable.Range(0, plan.Rounds)
+            .Select(n => CountFailedCalls(plan, Path.Combine(directory, $"{signal}-{n}"), signal, ofLeader: n % 2 == 0))
+            .Aggregate((sum, next) => [.. sum.Zip(next, static (first, second) => first + second)]);
+    }
+
+    private static int[] CountFailedCalls(BenchmarkPlan plan, string directory, string signal, bool ofLeader)
+    {
+        using MeasuredCluster cluster = MeasuredCluster.Start(plan.Server, 3, directory, plan.NodeOptions);
+        int[] nodes = PortsOf(cluster, isLeaderFirst: ofLeader);
+        using Forwarder proxy = Forwarder.StartProxy(plan.Server, nodes);
+        using Process node = Process.GetProcessById(cluster.Nodes.Single(one => one.Port == nodes[0]).ProcessId);
+        try
+        {
+            return FailedCalls.CountAsync(proxy.Port, () => LeaderLossBenchmark.Signal(node, signal))
+                .GetAwaiter().GetResult();
+        }
+        finally
+        {
+            node.Kill();
+        }
     }
 
     private static int MeasureRates(BenchmarkPlan plan, string directory)

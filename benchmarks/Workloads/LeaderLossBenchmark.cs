@@ -70,11 +70,13 @@ internal static class LeaderLossBenchmark
         }
     }
 
-    public static void Suspend(Process process)
+    public static void Suspend(Process process) => Signal(process, "STOP");
+
+    public static void Signal(Process process, string name)
     {
-        using Process shell = Process.Start("sh", ["-c", $"kill -STOP {process.Id}"]);
+        using Process shell = Process.Start("sh", ["-c", $"kill -{name} {process.Id}"]);
         if (!shell.WaitForExit(Limit) || shell.ExitCode != 0)
-            throw new IOException("the leader could not be stopped");
+            throw new IOException($"the node could not be sent SIG{name}");
     }
 
     private static void AddRow(GoalTable table, string fault, List<long> times)
