@@ -1,7 +1,9 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Memory;
+using Redis.Server.Engine.Values;
 using Redis.Server.Tests.Engine.Memory;
+using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Engine.Once;
@@ -49,21 +51,70 @@ internal sealed class TokensAtMemoryLimitsTests
         Assert.That(cluster[1].Call($"RAFT.ONCE t {command}"), Does.Not.StartWith("-"));
     }
 
-    [TestCase("DEL none")]
-    [TestCase("BLPOP none 0.001")]
-    public void RepliesAboveTheHardLimit_StayInTheirReserve_AndReleasesRestoreTheProtection(string command)
+    [TestCase(GroupVersion.RecordedTokens, "DEL none")]
+    [TestCase(GroupVersion.RecordedTokens, "BLPOP none 0.001")]
+    [TestCase(GroupVersion.RecordedTokens - 1, "DEL none")]
+    public void RepliesAboveTheHardLimit_StayInTheirReserve_UntilTheyAreReleased(int version, string command)
     {
-        using SimulatedCluster cluster = StartFull(isAtHardLimit: true, GroupVersion.Newest);
+        using SimulatedCluster cluster = StartFull(isAtHardLimit: true, version);
         using SimulatedClient client = cluster[1].Connect();
         MemoryBudget budget = cluster[1].Server.Context.Budget;
         long reserve = MemoryRules.ReplyReserve(budget.HardLimit);
         string[] tokens = [.. Enumerable.Range(0, 200).Select(LongToken)];
 
-        Assert.That(tokens.Select(token => client.Call($"RAFT.ONCE {token} {command}")), Has.None.StartWith("-"));
+        string[] replies = [.. tokens.Select(token => client.Call($"RAFT.ONCE {token} {command}"))];
+        Assert.That(replies[..50], Has.None.StartWith("-"));
+        Assert.That(replies[^1], version < GroupVersion.RecordedTokens ? Is.EqualTo("0") : Does.StartWith("-OOM"));
         Assert.That(budget.UsedBytes - budget.HardLimit, Is.InRange(reserve - 400, reserve));
 
         Assert.That(client.Call($"RAFT.RELEASE {string.Join(' ', tokens)}"), Is.EqualTo("OK"));
         Assert.That(client.Pipeline("RAFT.ONCE t DEL k", "RAFT.ONCE t DEL k"), Is.All.EqualTo("1"));
+    }
+
+    [Test]
+    public void WhenTheReserveIsSpent_OnlyTheProxysRemovalsAndLargeDeletesRun(
+        [ValueSource(nameof(Removals))] string removal, [Values] bool isProxy)
+    {
+        using SimulatedCluster cluster = StartFull(isAtHardLimit: true, GroupVersion.Newest);
+        using SimulatedClient client = cluster[1].Connect();
+        SpendReserve(client);
+        if (isProxy)
+            client.Call("RAFT.PROXY");
+
+        string token = $"RAFT.ONCE {LongToken(1000)}";
+        string[] lines = removal.Split(';') is ["MULTI", .. var rest]
+            ? ["MULTI", token, .. rest] : [$"{token} {removal}"];
+        Digest before = cluster[1].Digest;
+        string reply = client.Pipeline(lines)[^1];
+
+        Assert.That(client.Pipeline(lines)[^1], Is.EqualTo(reply));
+        Assert.That(reply.StartsWith("-OOM", StringComparison.Ordinal), Is.EqualTo(!isProxy && removal != "FLUSHALL"));
+        if (reply.StartsWith('-'))
+            Assert.That(cluster[1].Digest, Is.EqualTo(before));
+
+        client.Call("RPUSH jobs a"); // refused unless the node was flushed
+        Assert.That(client.Call($"RAFT.ONCE {LongToken(1001)} DEL jobs"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void AFullGroup_IsFreedThroughAnother([Values] bool isProxy)
+    {
+        ClusterSettings settings = new() { Nodes = 1, Memory = 8 << 20, Options = "--raft.follower-proxy yes" };
+        using SimulatedShards shards = new(settings, "0:0", "1:16383");
+        shards.LinkAll();
+        using SimulatedClient client = shards[0].Leader!.Connect(), direct = shards[1].Leader!.Connect();
+        direct.Call("EVAL \"for i = 1, 999999 do redis.call('RPUSH', KEYS[1], 'job') end\" 1 jobs");
+        SpendReserve(direct);
+        if (isProxy)
+            client.Call("RAFT.PROXY");
+
+        // Together, these replies would exceed any reserve.
+        for (int number = 0; number < 300; number++)
+        {
+            string token = LongToken(1000 + number);
+            Assert.That(client.Call(isProxy ? $"RAFT.ONCE {token} LPOP jobs" : "LPOP jobs"), Is.EqualTo("job"));
+            client.Call($"RAFT.RELEASE {token}");
+        }
     }
 
     [Test]
@@ -130,10 +181,15 @@ internal sealed class TokensAtMemoryLimitsTests
 
         Assert.That(node.Context.Databases.StoredReplies.CountedBytes,
             Is.LessThanOrEqualTo(MemoryRules.ReplyReserve(node.Budget.HardLimit)));
-        Assert.That(Pop(LongToken(-1)) + Pop(LongToken(-1)), Is.EqualTo("bc"), "without protection");
+        Assert.That(node.Run($"RAFT.ONCE {LongToken(-1)} LPOP jobs"), Does.StartWith("-OOM"));
+        Assert.That(node.Run("LLEN jobs"), Is.EqualTo(":2"));
 
         string Pop(string token) => node.Run($"RAFT.ONCE {token} LPOP jobs")[^1..];
     }
+
+    private static void SpendReserve(SimulatedClient client) => Assert.That(
+        client.Pipeline([.. Enumerable.Range(0, 300).Select(number => $"RAFT.ONCE {LongToken(number)} DEL none")])[^1],
+        Does.StartWith("-OOM"));
 
     private static string LongToken(int number) => $"{number}".PadRight(250, 't');
 

@@ -62,6 +62,12 @@ internal sealed class KeylessRequestTests
     }
 
     [Test]
+    public void ARelayedScript_KeepsItsOtherHeaders() => Assert.That(
+        Start().Pipeline("RAFT.PROXY 2", "RAFT.ONCE t INCR {b}", "RAFT.ASOF t",
+            "EVAL_RO \"return redis.call('get', KEYS[1])\" 1 {b}")[1..],
+        Is.EqualTo(["3", "OK", "2"]));
+
+    [Test]
     public void AClusterClient_GetsItsGroupsAnswer([Values] bool relays)
     {
         SimulatedClient client = Start(relays);

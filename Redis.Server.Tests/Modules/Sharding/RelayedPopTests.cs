@@ -93,6 +93,18 @@ internal sealed class RelayedPopTests
         Assert.That(worker.Call("RAFT.ONCE own LPOP jobs"), Is.EqualTo("c"));
     }
 
+    [Test]
+    public void AScriptWithAToken_KeepsItsUsersRights_AndItsTokenIsReleased()
+    {
+        SimulatedClient worker = Start();
+        worker.Pipeline("ACL SETUSER worker on >secret ~jobs +eval +lpop", "AUTH worker secret");
+
+        Assert.That(worker.Call(Script), Is.EqualTo("a"));
+        Assert.That(worker.Call(Script.Replace("lpop", "del", StringComparison.Ordinal)), Does.Contain("ACL failure"));
+        _cluster.RunFor(500);
+        Assert.That(StoredBytes, Is.Zero);
+    }
+
     [TestCase("WATCH jobs; MULTI; LPOP jobs; EXEC", "[a]")]
     [TestCase("MULTI; LPOP jobs; ECHO here; EXEC", "[a, here]")]
     [TestCase("MULTI; LPOP jobs; OBJECT REFCOUNT jobs; EXEC", "[a, 1]")]

@@ -18,6 +18,9 @@ internal static class OnceCommand
     /// <summary>The number of arguments before the inner command.</summary>
     public const int PrefixArgumentCount = 2;
 
+    /// <summary>Tokens of requests without keys belong to this slot. One slot for all keeps their order.</summary>
+    public const int KeylessSlot = 0;
+
     // If the arguments are longer than this, the legacy fingerprint covers only their beginning and end.
     private const int MaxLegacyHashedBytes = 32 * 1024;
 

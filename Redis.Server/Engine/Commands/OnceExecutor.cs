@@ -21,11 +21,16 @@ namespace Redis.Server.Engine.Commands;
 /// </para>
 /// <para>
 /// At the hard limit, only requests that add no data succeed. They must not be refused, because they free the memory.
-/// Their replies therefore get a reserve, and once that is used up, they run without the protection of their tokens.
+/// Their replies therefore get a reserve, and they are refused only once that is used up (RequestMemoryCheck).
 /// </para>
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
 {
+    /// <summary>
+    /// A request runs at the hard limit only if such a reply fits. A longer reply of a pop takes the place of its data.
+    /// </summary>
+    public const int AdmittedReplyBytes = 64;
+
     // A reply longer than this is sent once and not stored. The token is still recorded, so the request does not run
     // again.
     private const int MaxStoredReplyBytes = 512 * 1024 * 1024;
@@ -157,7 +162,7 @@ internal sealed class OnceExecutor(CommandContext context)
     /// </summary>
     public void Fence(in OnceRequest fence)
     {
-        if (!HasSpaceForAnyReply && !FitsInReserve(fence, replyLength: 0))
+        if (!HasSpaceForAnyReply && !FitsInReserve(fence, replyLength: 0, isReleasedSoon: true))
         {
             context.Reply.Error(Errors.OverHardLimit(context.Version));
             return;
@@ -366,14 +371,20 @@ internal sealed class OnceExecutor(CommandContext context)
             return;
         }
 
-        if (answer.Length <= MaxStoredReplyBytes && (hasSpace || FitsInReserve(request, answer.Length)))
+        // The space for the token and a short reply was checked before the request ran.
+        bool isAdmitted = context.Version >= GroupVersion.RecordedTokens;
+        bool isReleasedSoon = context.Request.ScriptLimits.ReleasesToken;
+        bool isShort = isAdmitted && answer.Length <= AdmittedReplyBytes;
+        bool fits = hasSpace || isShort || FitsInReserve(request, answer.Length, isReleasedSoon);
+        if (answer.Length <= MaxStoredReplyBytes && fits)
             Replies.Add(request, answer, RetainedUntil);
-        else if (hasSpace || FitsInReserve(request, replyLength: 0))
+        else if (hasSpace || isAdmitted || FitsInReserve(request, replyLength: 0, isReleasedSoon))
             Replies.Add(request, [], RetainedUntil);
     }
 
-    private bool FitsInReserve(in OnceRequest request, int replyLength) =>
-        context.Budget.HasReserveForReply(StoredReplies.CountedSizeOf(request.Token.Length, replyLength));
+    private bool FitsInReserve(in OnceRequest request, int replyLength, bool isReleasedSoon) =>
+        context.Budget.HasReserveForReply(
+            StoredReplies.CountedSizeOf(request.Token.Length, replyLength), isReleasedSoon);
 
     /// <summary>
     /// Whether the reply is a transient error of a request that had no effect. The error code alone is not enough,

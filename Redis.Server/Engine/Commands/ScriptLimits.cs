@@ -40,6 +40,9 @@ internal readonly record struct ScriptLimits(long Instructions, long Memory, boo
     /// <summary>Whether fewer than min-replicas-to-write replicas were up when the request was accepted.</summary>
     public bool LacksReplicas { get; init; }
 
+    /// <summary>Whether the node was full, and the sender will release the token, as the proxy does.</summary>
+    public bool ReleasesToken { get; init; }
+
     /// <summary>The limits to enforce in a group version, as in the table above.</summary>
     public ScriptLimits In(int version) =>
         version < GroupVersion.ScriptCosts && this == Default ? this with { Instructions = 200_000_000 } : this;

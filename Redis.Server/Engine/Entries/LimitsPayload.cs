@@ -16,7 +16,7 @@ namespace Redis.Server.Engine.Entries;
 internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
-    private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4;
+    private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4, ReleasesToken = 8;
 
     /// <summary>Wraps the payload, or returns it unchanged if the limits are the defaults.</summary>
     public static ReadOnlyMemory<byte> Wrap(in ScriptLimits limits, ReadOnlyMemory<byte> payload)
@@ -26,7 +26,7 @@ internal static class LimitsPayload
 
         byte[] wrapped = new byte[HeaderSize + payload.Length];
         int flags = (limits.IsOutOfMemory ? OutOfMemory : 0) | (limits.SpansGroups ? SpansGroups : 0)
-            | (limits.LacksReplicas ? LacksReplicas : 0);
+            | (limits.LacksReplicas ? LacksReplicas : 0) | (limits.ReleasesToken ? ReleasesToken : 0);
         new ByteWriter(wrapped).Put(EntryPayload.Limits).Put((byte)flags)
             .Put(limits.Instructions).Put(limits.Memory).Put(payload.Span);
         return wrapped;
@@ -46,6 +46,7 @@ internal static class LimitsPayload
         {
             SpansGroups = (flags & SpansGroups) != 0,
             LacksReplicas = (flags & LacksReplicas) != 0,
+            ReleasesToken = (flags & ReleasesToken) != 0,
         };
         payload = payload[HeaderSize..];
 

@@ -501,12 +501,13 @@ internal sealed class CommandRunner
     private OnceRequest OnceRequestOf(in PreparedRequest request)
     {
         const int NoSlot = -1;
+        int keyless = _context.Version >= GroupVersion.RecordedTokens ? OnceCommand.KeylessSlot : NoSlot;
         int respVersion = Math.Max(2, request.StoredReplyVersion); // RESP2 by default
         if (request.Command is { } single)
         {
             CommandArgs innerArgs = request.Args;
             int slot = single.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[single.SingleKeyPosition])
-                : _commands.FirstSlot(single, innerArgs) ?? NoSlot;
+                : _commands.FirstSlot(single, innerArgs) ?? keyless;
             RequestFingerprint fingerprint = OnceCommand.FingerprintOf(_context, single, innerArgs);
             if (request.ResumedFingerprint is { } original) // a blocked command that its node has proposed again
                 fingerprint = new RequestFingerprint(original, original);
@@ -519,7 +520,7 @@ internal sealed class CommandRunner
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
         bool needsCallerRights = _commands.Any(payload, static command => command.NeedsCallerRights);
         return new OnceRequest(request.Token.Span, SipHash.Hash(request.Token.Span),
-            OnceCommand.FingerprintOf(_context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? NoSlot,
+            OnceCommand.FingerprintOf(_context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? keyless,
             respVersion);
     }
 

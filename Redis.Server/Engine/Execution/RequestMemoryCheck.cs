@@ -2,8 +2,10 @@ using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Memory;
+using Redis.Server.Engine.Once;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Execution;
 
@@ -84,7 +86,40 @@ internal sealed class RequestMemoryCheck(CommandContext context, PayloadCommands
         if (isOrWasFull && IsRefusedWhenFull(request))
             return true;
 
-        // The stored reply needs space. In later versions, the request runs even if its reply cannot be stored.
-        return context.Version < GroupVersion.TokensAtHardLimit && !context.Budget.HasSpaceForWrite;
+        return !context.Budget.HasSpaceForWrite && !MayRunAtHardLimit(request);
     }
+
+    /// <summary>A request whose token is not recorded would run again at its retry.</summary>
+    private bool MayRunAtHardLimit(in PreparedRequest request)
+    {
+        if (context.Version < GroupVersion.RecordedTokens)
+            return context.Version >= GroupVersion.TokensAtHardLimit;
+
+        long bytes = StoredReplies.CountedSizeOf(request.Token.Length, OnceExecutor.AdmittedReplyBytes);
+        return context.Budget.HasReserveForReply(bytes, context.Request.ScriptLimits.ReleasesToken)
+            || FreesAtLeast(request, bytes);
+    }
+
+    /// <summary>However many tokens fill the reserves, deleting must be able to free the node.</summary>
+    private bool FreesAtLeast(in PreparedRequest request, long bytes)
+    {
+        if (request.Command?.Name is not ("del" or "unlink"))
+            return FlushesKeys(request.Command);
+
+        CommandArgs args = request.Args;
+        for (int i = 1; i < args.Count && bytes > 0; i++)
+        {
+            if (context.Keyspace.Peek(args[i]) is { IsNone: false } value)
+                bytes -= CountedSize.OfKey(args[i].Length, value.CountedBytes);
+        }
+
+        return bytes <= 0;
+    }
+
+    private bool FlushesKeys(Command? command) => command?.Name switch
+    {
+        "flushall" => context.Databases.Count > 0,
+        "flushdb" => context.Keyspace.Count > 0,
+        _ => false,
+    };
 }

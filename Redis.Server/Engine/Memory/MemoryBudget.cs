@@ -183,9 +183,17 @@ internal sealed class MemoryBudget(CommandContext context)
     /// Whether a reply of this size may be stored for RAFT.ONCE although the data has reached the hard limit. Only the
     /// replies above that limit use up their reserve, so a pop's reply can take the place of the data that it removed.
     /// </summary>
-    public bool HasReserveForReply(long bytes) =>
-        Math.Min(UsedBytes - HardLimit, _databases.StoredReplies.CountedBytes) + bytes
-            <= MemoryRules.ReplyReserve(HardLimit);
+    /// <param name="bytes">The counted size of the token and its reply.</param>
+    /// <param name="isReleasedSoon">
+    /// Whether it gets a second reserve, above all that other clients can fill with replies or data.
+    /// </param>
+    public bool HasReserveForReply(long bytes, bool isReleasedSoon)
+    {
+        long reserve = MemoryRules.ReplyReserve(HardLimit);
+        long limit = isReleasedSoon ? LimitsOf(GroupHeap).OverdraftLimit : HardLimit;
+        long inReserve = Math.Min(UsedBytes - limit, _databases.StoredReplies.CountedBytes);
+        return inReserve + bytes <= (isReleasedSoon ? 2 * reserve : reserve);
+    }
 
     /// <summary>
     /// Checks beforehand that a transaction's arguments and evident results fit, so that it does not fail halfway.

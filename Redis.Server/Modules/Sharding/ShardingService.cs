@@ -93,6 +93,12 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             ? KeylessRequests.RefusalOf(client, command, args, hasToken, table, _relay.IsEnabled)
             : null;
 
+    public void ReleaseElsewhere(ClientConnection client, CommandArgs args)
+    {
+        if (_relay.IsEnabled)
+            _relay.Release(client.Requests.Client.UserName, args.From(1).ToList());
+    }
+
     public Task WaitForCapacityAsync() => _relay.WaitForCapacityAsync();
 
     public bool TryRedirect(RequestQueue queue, ReadOnlySpan<byte> refusal, ReadOnlyMemory<byte> payload) =>

@@ -203,6 +203,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command.Name == RaftPrefix)
             return StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, first: 1))), token);
 
+        if (command == ReleaseCommand.Row)
+            node.Hooks.Router?.ReleaseElsewhere(client, args);
+
         Dispatch(command, args, frame, token);
         if (needsReadIndex)
             pipeline.RequestReadIndex();

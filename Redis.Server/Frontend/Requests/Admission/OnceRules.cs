@@ -125,11 +125,12 @@ internal static class OnceRules
     /// node's heap is full, or the data exceeds maxmemory in a group too old to check that when it applies an entry.
     /// The request is not refused at once, because it may be a retry. When the entry is applied, a retry gets its
     /// stored reply, and a new request gets the OOM error. The mark is a flag in the header of ScriptLimits, even if
-    /// the command is not a script. Too few replicas (min-replicas-to-write) are marked in the same way.
+    /// the command is not a script. The other flags travel in the same way. A script gets its header later.
     /// </summary>
-    public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
-        ReadOnlyMemory<byte> payload) =>
-        (command.Has(CommandFlags.DenyOom) && capacity.RefusesBeforeLog)
-        || (command.ChangesKeys && capacity.Replicas.IsMissed)
-            ? LimitsPayload.Wrap(capacity.ScriptLimits, payload) : payload;
+    public static ReadOnlyMemory<byte> WithLimits(in ScriptLimits limits, Command command, ReadOnlyMemory<byte> payload)
+    {
+        bool obeysFlag = (limits.IsOutOfMemory && command.Has(CommandFlags.DenyOom))
+            || (limits.LacksReplicas && command.ChangesKeys) || (limits.ReleasesToken && command.MayWrite);
+        return obeysFlag && command is not ScriptCommand ? LimitsPayload.Wrap(limits, payload) : payload;
+    }
 }

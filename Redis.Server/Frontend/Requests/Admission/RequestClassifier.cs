@@ -124,7 +124,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         // A retry must get its stored reply even above maxmemory. So where other writes are refused before they enter
         // the log, one with a token is marked as out of memory, and judged when it is applied.
         if (hasToken)
-            frame = OnceRules.WithLimits(node.Capacity, command, frame);
+            frame = OnceRules.WithLimits(pipeline.ScriptLimits, command, frame);
 
         StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];

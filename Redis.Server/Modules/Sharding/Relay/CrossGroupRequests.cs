@@ -38,7 +38,7 @@ internal sealed class CrossGroupRequests(
     /// flags, which scripts and requests with a token obey, to this node's state. The flags travel in the log entry, so
     /// that all nodes decide alike when they apply it.
     /// </summary>
-    public byte[]? Admit(ref ReadOnlyMemory<byte> payload)
+    public byte[]? Admit(ref ReadOnlyMemory<byte> payload, bool releasesToken = false)
     {
         bool isOutOfMemory = lacksHeap();
         bool lacksMemory = isOutOfMemory
@@ -58,7 +58,7 @@ internal sealed class CrossGroupRequests(
         ScriptLimits sent = LimitsPayload.Take(ref rest);
 
         // An existing header holds the sender's flags, and is corrected. One is added only if a command obeys a flag.
-        bool needsFlags = sent != ScriptLimits.Default || lacksMemory || lacksReplicas
+        bool needsFlags = sent != ScriptLimits.Default || lacksMemory || lacksReplicas || releasesToken
             || _commands.Any(rest, static command => command is ScriptCommand);
         bool knowsFlags = context.Version >= GroupVersion.RequestFlags;
         ScriptLimits limits = sent with
@@ -66,6 +66,7 @@ internal sealed class CrossGroupRequests(
             IsOutOfMemory = isOutOfMemory,
             SpansGroups = knowsFlags,
             LacksReplicas = knowsFlags && isShortOfReplicas,
+            ReleasesToken = knowsFlags && releasesToken,
         };
         if (!needsFlags || limits == sent)
             return null;

@@ -107,6 +107,13 @@ internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identi
             return payloads.Prepare(request, queue.ProtocolVersion);
     }
 
+    /// <summary>Frees the replies that other groups have stored for a client's tokens.</summary>
+    public void Release(string user, IReadOnlyList<byte[]> tokens)
+    {
+        foreach (RelayLink link in _links)
+            link.Release(user, tokens);
+    }
+
     /// <summary>Backpressure: completes when all links can take more requests.</summary>
     public Task WaitForCapacityAsync()
     {

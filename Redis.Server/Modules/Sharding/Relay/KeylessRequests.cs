@@ -12,8 +12,7 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal static class KeylessRequests
 {
-    /// <summary>Tokens of requests without keys belong to this slot. One slot for all keeps their order.</summary>
-    public const int TokenSlot = 0;
+    public const int TokenSlot = OnceCommand.KeylessSlot;
 
     /// <summary>Whether the client uses the keys of all groups, and another group may have some.</summary>
     public static bool SpansGroups(RequestQueue queue, ShardTable? table) => table is { Groups.Count: > 1 }

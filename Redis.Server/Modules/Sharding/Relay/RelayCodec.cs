@@ -44,6 +44,9 @@ internal enum RelayTraits : byte
 
     /// <summary>A blocking command whose sender answers <see cref="RelayFrame.Probe"/>.</summary>
     MayBlock = 16,
+
+    /// <summary>Its token, if it has one, will be released. Earlier releases ignore this bit.</summary>
+    ReleasesToken = 32,
 }
 
 /// <summary>The kinds of frame on a relay connection. The values are part of the wire format.</summary>

@@ -145,7 +145,8 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
         RequestKind kind = (request.Traits & RelayTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
 
-        if (_crossGroup.Admit(ref payload) is { } error)
+        bool releasesToken = (request.Traits & RelayTraits.ReleasesToken) != 0 && node.Capacity.IsOutOfMemory;
+        if (_crossGroup.Admit(ref payload, releasesToken) is { } error)
         {
             kind = RequestKind.Reply;
             payload = error;

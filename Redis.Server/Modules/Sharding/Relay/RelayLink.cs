@@ -11,6 +11,7 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class RelayLink : IPeerReceiver
 {
     private const int MaxUnreleasedTokens = 128;
+    private const int MaxQueuedForRelease = 1 << 20;
 
     // A random start keeps a restarted process from reusing circuit ids that a leader still has.
     private static long _lastCircuit = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
@@ -126,6 +127,22 @@ internal sealed class RelayLink : IPeerReceiver
         return isBlocked;
     }
 
+    /// <summary>Sends RAFT.RELEASE at once, so that it precedes the client's later requests.</summary>
+    public void Release(string user, IReadOnlyList<byte[]> tokens)
+    {
+        lock (_lock)
+        {
+            // A link that does not reply must not queue releases without end, nor count as having sent anything.
+            if (_lastReplyAt == long.MinValue || QueuedBytes > MaxQueuedForRelease)
+                return;
+
+            _unreleased.AddRange(tokens);
+            _releasingUser = user;
+        }
+
+        ReleaseTokens();
+    }
+
     /// <summary>Makes a later Tick close the link once it is idle, or after the grace period.</summary>
     public void Retire(TimeSpan grace)
     {
@@ -213,6 +230,8 @@ internal sealed class RelayLink : IPeerReceiver
         RelayTraits traits = candidate.Traits;
         if (candidate.MayBlock)
             traits |= RelayTraits.MayBlock;
+        if (candidate.Token is not null || circuit.Queue.Lifecycle.IsBehindProxy)
+            traits |= RelayTraits.ReleasesToken;
 
         // For a WATCH, the circuit remembers the set for the check above, and flags a transaction's first WATCH.
         if (candidate.WatchesToExtend is { } watching)

@@ -40,24 +40,21 @@ internal sealed class RelayPayloads(CommandContext context)
         bool needsToken = token is null && MayHaveToken(request);
 
         // These flags describe this group, and the other one may be too old to know them.
-        ScriptLimits limits = envelope.Limits with { SpansGroups = false, LacksReplicas = false };
+        ScriptLimits limits =
+            envelope.Limits with { SpansGroups = false, LacksReplicas = false, ReleasesToken = false };
         if (!needsToken && limits == envelope.Limits)
             return token;
 
-        ReadOnlyMemory<byte> payload;
+        ReadOnlySpan<byte> rest = Envelope.WithoutLogHeaders(request.Payload.Span);
+        AskingPayload.Take(ref rest);
+        LimitsPayload.Take(ref rest);
+        ReadOnlyMemory<byte> payload = Envelope.AsMemory(rest, request.Payload);
         if (needsToken)
         {
             token = NewToken();
-            payload = WithToken(envelope.Request, token, respVersion);
+            byte[] once = WithToken(envelope.Request, token, respVersion);
+            payload = envelope.HasCaller ? CallerPayload.Build(envelope.Caller, once) : once;
         }
-        else
-        {
-            payload = envelope.ReplyVersion == 0 ? envelope.Request.ToArray()
-                : OncePayload.Wrap(envelope.ReplyVersion, envelope.Token.ToArray(), envelope.Request);
-        }
-
-        if (envelope.HasCaller)
-            payload = CallerPayload.Build(envelope.Caller, payload.Span);
 
         payload = LimitsPayload.Wrap(limits, payload);
         request.ReplacePayload(envelope.IsAsking ? AskingPayload.Wrap(payload.Span) : payload);

@@ -37,6 +37,9 @@ internal interface IShardRouter : IReplyRouter
     /// </summary>
     byte[]? RefusalOf(ClientConnection client, Command command, CommandArgs args, bool hasToken);
 
+    /// <summary>Passes RAFT.RELEASE on to the groups to which this node relays. Network thread only.</summary>
+    void ReleaseElsewhere(ClientConnection client, CommandArgs args);
+
     /// <summary>
     /// Backpressure: completes when the connections to other groups can take more requests. Thread-safe.
     /// </summary>
