@@ -21,7 +21,7 @@ internal sealed class ScriptIsolationTests
         #!lua name=l
         local r, calls = redis, 0
         redis.register_function{function_name = 'f', flags = {'no-writes'}, callback = function(_, args)
-          calls = calls + 1
+          local before = calls calls = before + 1
           return loadstring(args[1])(r, calls)
         end}
         """;

@@ -61,5 +61,5 @@ internal static class ScriptWorkload
 
     private static Request Library(string name, string body) =>
         new("FUNCTION", "LOAD",
-            "REPLACE", $"#!lua name=lib_{name}\nlocal calls = 0\nredis.register_function('{name}', function(KEYS, ARGV) calls = calls + 1 redis.call('hincrby', 'calls', '{name}', calls) {body} end)");
+            "REPLACE", $"#!lua name=lib_{name}\nlocal calls = 0\nredis.register_function('{name}', function(KEYS, ARGV) local before = calls calls = before + 1 redis.call('hincrby', 'calls', '{name}', calls) {body} end)");
 }

@@ -40,7 +40,7 @@ internal sealed class ScriptClusterTests() : FreshCluster(0)
             (await leader.AskAsync("SCRIPT", "LOAD",
                 Impure.Replace("print", "rawget(_G, 'print')", StringComparison.Ordinal))).TrimStart('$');
         Assert.That(await leader.AskAsync("FUNCTION", "LOAD",
-            "#!lua name=lib\nlocal calls = 0\nredis.register_function('count', function(keys) calls = calls + 1 return redis.call('incrby', keys[1], calls) end)"), Does.Contain("lib"));
+            "#!lua name=lib\nlocal calls = 0\nredis.register_function('count', function(keys) local before = calls calls = before + 1 return redis.call('incrby', keys[1], calls) end)"), Does.Contain("lib"));
         await WorkAsync(leader, sha);
         await cluster.AssertAlikeAsync();
 
