@@ -146,6 +146,18 @@ internal sealed class AsOfTests
     }
 
     [Test]
+    public void ALargeValue_IsFollowedThroughManyChangesOfItsExpiry()
+    {
+        _node.Run($"SET k {Large}");
+        _node.Write("t", "EXPIRE k 100");
+        _node.Run(Enumerable.Repeat("EXPIRE k 100", 10_000));
+        Assert.That(_node.ReadAsOf("t", "STRLEN k"), Is.EqualTo("3000"));
+
+        _node.Run("APPEND k x", "EXPIRE k 100");
+        Assert.That(_node.ReadAsOf("t", "STRLEN k"), Is.EqualTo(Lost));
+    }
+
+    [Test]
     public void TheJournal_TakesMemoryOnlyFromATokenUntilTenMinutesLater()
     {
         _node.Run("SET k v");

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Redis.Server.Engine.Values;
 
@@ -156,14 +157,13 @@ internal sealed class ChangeJournal
     }
 
     /// <summary>Called after a key has changed, whether or not the journal is recording.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void OnChanged(int database, ReadOnlySpan<byte> key, JournalMarks marks)
     {
-        if (!IsRecording)
-            _hasGap = true;
-        else if (IsLast(database, key))
-            _items.Last.Marks |= marks;
+        if (IsRecording)
+            Mark(database, key, marks);
         else
-            AddName(JournalKind.Marks, marks, database, KeyTable.HashOf(key), key, expiry: -1);
+            _hasGap = true;
     }
 
     /// <summary>Called when a script enters the cache, or with an empty digest when the cache is flushed.</summary>
@@ -264,6 +264,14 @@ internal sealed class ChangeJournal
     private void CloseGap(long lastIndex) => (_completeAfter, _hasGap) = (lastIndex, false);
 
     private void KeepRecording() => (IsRecording, _recordsUntil) = (true, _time + Linger);
+
+    private void Mark(int database, ReadOnlySpan<byte> key, JournalMarks marks)
+    {
+        if (IsLast(database, key))
+            _items.Last.Marks |= marks;
+        else
+            AddName(JournalKind.Marks, marks, database, KeyTable.HashOf(key), key, expiry: -1);
+    }
 
     private bool MayBelongTo(in JournalItem item, int database, ReadOnlySpan<byte> key)
     {

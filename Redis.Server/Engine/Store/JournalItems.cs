@@ -50,7 +50,7 @@ internal sealed class JournalItems
     private const int ChunkItems = 4096;
 
     // The items, and their index.
-    private const int ChunkBytes = ChunkItems * (16 + (2 * sizeof(ushort)));
+    private const int ChunkBytes = ChunkItems * (16 + (3 * sizeof(ushort)));
 
     private readonly List<Chunk> _chunks = [];
     private JournalItem[] _newest = [];
@@ -141,9 +141,9 @@ internal sealed class JournalItems
 
     private sealed class Chunk(JournalItem[] items, long firstIndex)
     {
-        // Chains of the items with equal low bits of their hashes, the newest first. A link is an offset + 1.
-        private ushort[]? _heads;
-        private ushort[]? _links;
+        // Chains of the items with equal low bits of their hashes, in their order. A link is an offset + 1.
+        private (ushort Head, ushort Tail)[]? _chains;
+        private ushort[]? _next;
         private int _indexed;
 
         public JournalItem[] Items => items;
@@ -154,23 +154,22 @@ internal sealed class JournalItems
         /// <summary>The lowest offset of a hash from <paramref name="from"/> on, or -1.</summary>
         public int Find(uint hash, int from, int count)
         {
-            _heads ??= new ushort[ChunkItems];
-            _links ??= new ushort[ChunkItems];
+            _chains ??= new (ushort, ushort)[ChunkItems];
+            _next ??= new ushort[ChunkItems];
             for (; _indexed < count; _indexed++)
             {
-                ref ushort head = ref _heads[items[_indexed].Hash % ChunkItems];
-                _links[_indexed] = head;
-                head = (ushort)(_indexed + 1);
+                ref (ushort Head, ushort Tail) chain = ref _chains[items[_indexed].Hash % ChunkItems];
+                ref ushort last = ref chain.Tail == 0 ? ref chain.Head : ref _next[chain.Tail - 1];
+                last = chain.Tail = (ushort)(_indexed + 1);
             }
 
-            int found = -1;
-            for (int link = _heads[hash % ChunkItems]; link > from; link = _links[link - 1])
-            {
-                if (items[link - 1].Hash == hash)
-                    found = link - 1;
-            }
+            // A search that continues after a match must not walk a busy key's chain from its head again.
+            bool continues = from > 0 && items[from - 1].Hash == hash;
+            int link = continues ? _next[from - 1] : _chains[hash % ChunkItems].Head;
+            while (link != 0 && (link <= from || items[link - 1].Hash != hash))
+                link = _next[link - 1];
 
-            return found;
+            return link - 1;
         }
     }
 }

@@ -83,8 +83,12 @@ internal sealed class WatchSet(Action? onChange = null)
     }
 
     /// <summary>Whether an EXEC at an earlier place would have replied with null. Later changes do not count.</summary>
-    public bool AbortsExecAt(JournalPoint point) =>
-        HasUnconfirmedWatch || _carried < _sent || _brokenAt < point.Item || EarliestExpiry < point.Time;
+    public bool AbortsExecAt(JournalPoint point)
+    {
+        // Only a carried WATCH knows when it was broken. The set of a relayed client does not count its commands.
+        bool areAllCarried = _carried >= Math.Max(_sent, 1) && !HasUnconfirmedWatch;
+        return !areAllCarried || _brokenAt < point.Item || EarliestExpiry < point.Time;
+    }
 
     /// <summary>
     /// Encodes the keys for a transaction's log entry or a snapshot. Each has its database (4 bytes), whether it

@@ -24,8 +24,8 @@ internal sealed class ProxyHistory(CommandContext context, ServerApplyLoop apply
 
     private long _shortUntil;
 
-    /// <summary>Apply thread only.</summary>
-    public bool IsHolding => Journal.Bytes + Ring.Bytes > 4 * MinBytes;
+    /// <summary>False during a read of an earlier state, which relies on the journal. Apply thread only.</summary>
+    public bool IsHolding => context.Databases.Past is null && Journal.Bytes + Ring.Bytes > 4 * MinBytes;
 
     private ChangeJournal Journal => context.Databases.Journal;
 

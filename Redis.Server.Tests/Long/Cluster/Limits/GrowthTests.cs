@@ -1,6 +1,7 @@
 using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Tests.Simulation;
 using Footprint = Raft.Core.Tests.Harness.Footprint;
 
@@ -19,9 +20,13 @@ internal sealed class GrowthTests() : FreshSimulation(
     private const int Tolerance = 32 * 1024;
 
     // The chunks of PopReplyStore fill up to KeptBytes, which ten times the usual use does not reach. A leader keeps
-    // one chunk of the last snapshot that it has sent, and the node's reply writers keep up to 64 KB each.
+    // one chunk of the last snapshot that it has sent, and the node's reply writers keep up to 64 KB each. The
+    // journal and the ring of messages fill up to their limits too, which a test of their own reaches.
     private static readonly string[] FixedBuffers =
-        ["Generations.<Newer>k__BackingField", "SnapshotStore._chunk", "RespWriter._buffer"];
+    [
+        "Generations.<Newer>k__BackingField", "SnapshotStore._chunk", "RespWriter._buffer", "BlockRing._blocks",
+        "BlockRing._newest", "JournalItems._newest", "Chunk.<items>P",
+    ];
 
     /// <summary>Each request list runs on a connection of its own, with # replaced by a new number.</summary>
     private static readonly TestCaseData[] Visits =
@@ -162,6 +167,34 @@ internal sealed class GrowthTests() : FreshSimulation(
         Cluster[2].Restart();
         Cluster.Converge();
         Assert.That(Cluster[2].Call("RAFT.COMPARE"), Does.Not.StartWith("-"));
+    }
+
+    [Test]
+    public void WhatIsKeptForProxies_BorrowsOnlyUnusedMemory_AndEndsAfterThem()
+    {
+        const int heap = 64 << 20;
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = heap });
+        Node node = Cluster[1].Server;
+        using SimulatedClient client = Cluster[1].Connect();
+        long Kept() => node.Context.Databases.Journal.Bytes + node.Host.ApplyLoop.Observers.Channels.Ring.Bytes;
+        void Use(string token) => client.Call($"RAFT.ONCE {token} EVAL \"local v = string.rep('v', 900) for i = 1, 15000 do redis.call('SET', i % 2, v) redis.call('PUBLISH', 'c', v) end\" 0");
+
+        long capacity = HeapBudget.MaxMemoryFor(heap);
+        client.Call("RAFT.ONCE first INCR n");
+        Use("empty");
+        Assert.That(Kept(), Is.InRange(capacity / 8, capacity / 4));
+
+        client.Call($"SETRANGE filler {capacity / 4} x");
+        Assert.That(client.Pipeline("COPY filler second", "COPY filler third"), Is.All.EqualTo("1"));
+        Cluster.RunFor(200);
+        Use("fuller");
+        Assert.That(Kept(), Is.InRange(1, capacity / 16));
+
+        Cluster.RunFor(601_000);
+        client.Call("INCR n");
+        Cluster.RunFor(61_000);
+        client.Call("INCR n");
+        Assert.That(Kept(), Is.Zero);
     }
 
     [Test]

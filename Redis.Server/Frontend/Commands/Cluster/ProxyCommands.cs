@@ -72,7 +72,13 @@ internal sealed class ProxyCommands(
         string.Join(',', ids.Where(static id => id.Length > 0).Select(Uri.EscapeDataString)) is { Length: > 0 } list
             ? list : ProxyProtocol.None;
 
-    private static bool IsWellFormedAsOf(CommandArgs args) => args.Count < 3 || (args.Count == 3 && args.Is(1, "at"u8));
+    private static bool IsWellFormedAsOf(CommandArgs args) => args.Count switch
+    {
+        1 => true,
+        2 => args[1].Length <= StoredReplies.MaxTokenBytes,
+        3 => args.Is(1, "at"u8) && args[2].Length <= ProxyPosition.MaxLength,
+        _ => false,
+    };
 
     private static void SetAsOf(ClientConnection client, CommandArgs args)
     {
