@@ -18,6 +18,20 @@ internal sealed class AlertFileTests
 
         """;
 
+    private const string ProxyAlert = """
+
+              - alert: RedisRaftProxyHasNoNode
+                expr: client_proxy_ready == 0
+                for: 30s
+                labels:
+                  severity: critical
+                annotations:
+                  summary: "The proxy {{ $labels.instance }} reaches no node that serves: its application gets errors"
+                  action: "Read the proxy's log, which gives the reason for each address."
+                  runbook: "docs/proxy.md#when-no-node-serves"
+
+        """;
+
     private static readonly JsonSerializerOptions Readable =
         new() { WriteIndented = true, NewLine = "\n", Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
@@ -26,7 +40,8 @@ internal sealed class AlertFileTests
     public void TheFile_MatchesTheRuleTable()
     {
         string path = SourceTree.PathOf("docs", "deploy", "redis-raft.rules.yml");
-        string expected = (Header + string.Join('\n', Conditions.All.Select(Yaml))).ReplaceLineEndings("\n");
+        string expected =
+            (Header + string.Join('\n', Conditions.All.Select(Yaml)) + ProxyAlert).ReplaceLineEndings("\n");
         if (Environment.GetEnvironmentVariable("REWRITE_DOCS") == "1")
             File.WriteAllText(path, expected);
 

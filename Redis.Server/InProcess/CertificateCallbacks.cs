@@ -12,7 +12,8 @@ namespace Redis.Server.InProcess;
 /// The callbacks that TrustIssuer, SetUserPemCertificate, the events CertificateValidation and CertificateSelection,
 /// and the library's environment variables set. Only later releases of version 3 let others read them.
 /// </summary>
-internal static class CertificateCallbacks
+internal sealed record CertificateCallbacks(
+    RemoteCertificateValidationCallback? Validate, LocalCertificateSelectionCallback? Select)
 {
     // These members are public. They are found by name, because this assembly is compiled against version 2.8.
     private static readonly Type? View =
@@ -35,16 +36,20 @@ internal static class CertificateCallbacks
         }
     }
 
-    public static void AddTo(SslClientAuthenticationOptions tls, ConfigurationOptions options)
+    public static CertificateCallbacks Of(ConfigurationOptions options)
     {
         if (!AreReadable)
-            return;
+            return new CertificateCallbacks(Validate: null, Select: null);
 
         object view = CreateView!.Invoke([options]);
-        tls.RemoteCertificateValidationCallback = OneOf(
-            tls.RemoteCertificateValidationCallback, (RemoteCertificateValidationCallback?)Validation!.GetValue(view));
-        tls.LocalCertificateSelectionCallback = OneOf(
-            tls.LocalCertificateSelectionCallback, (LocalCertificateSelectionCallback?)Selection!.GetValue(view));
+        return new CertificateCallbacks((RemoteCertificateValidationCallback?)Validation!.GetValue(view),
+            (LocalCertificateSelectionCallback?)Selection!.GetValue(view));
+    }
+
+    public void AddTo(SslClientAuthenticationOptions tls)
+    {
+        tls.RemoteCertificateValidationCallback = OneOf(tls.RemoteCertificateValidationCallback, Validate);
+        tls.LocalCertificateSelectionCallback = OneOf(tls.LocalCertificateSelectionCallback, Select);
     }
 
     /// <summary>The library refuses such a conflict too, so neither check is silently skipped.</summary>

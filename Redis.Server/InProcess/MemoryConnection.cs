@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using Raft.Storage.LowLevel;
 
 namespace Redis.Server.InProcess;
 
@@ -9,20 +10,24 @@ internal sealed class MemoryConnection
     private const int SegmentSize = 32 * 1024;
     private const int Capacity = 256 * 1024;
 
-    // A request goes to its node on the thread that wrote it. A reply must change threads, because the proxy writes it
-    // under its lock, and the library may run the application's code.
-    private static readonly PipeOptions RequestOptions = OptionsWith(PipeScheduler.Inline);
-    private static readonly PipeOptions ReplyOptions = OptionsWith(LocalScheduler.Instance);
-
-    private readonly Pipe _requests = new(RequestOptions);
-    private readonly Pipe _replies = new(ReplyOptions);
+    private readonly LibraryScheduler _reads = new();
+    private readonly LibraryScheduler _writes = new();
+    private readonly Pipe _requests;
+    private readonly Pipe _replies;
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    // The proxy continues on the library's thread, so a request goes to its node on the thread that wrote it.
+    public MemoryConnection()
+    {
+        _requests = CreatePipe(reader: PipeScheduler.Inline, writer: _writes);
+        _replies = CreatePipe(reader: _reads, writer: PipeScheduler.Inline);
+    }
 
     public Task Closed => _closed.Task;
 
-    public Stream OpenLibraryEnd() => new End(this, _replies.Reader.AsStream(leaveOpen: true), _requests.Writer);
+    public Stream OpenLibraryEnd() => new End(this, _replies.Reader, _requests.Writer, _reads, _writes);
 
-    public Stream OpenProxyEnd() => new End(this, _requests.Reader.AsStream(leaveOpen: true), _replies.Writer);
+    public Stream OpenProxyEnd() => new End(this, _requests.Reader, _replies.Writer, reads: null, writes: null);
 
     /// <summary>Returns the library's first byte without taking it; null if the connection is closed before.</summary>
     public async Task<byte?> PeekAsync()
@@ -47,50 +52,85 @@ internal sealed class MemoryConnection
         _requests.Writer.Complete();
     }
 
-    private static PipeOptions OptionsWith(PipeScheduler readerScheduler) => new(
-        readerScheduler: readerScheduler, writerScheduler: LocalScheduler.Instance, pauseWriterThreshold: Capacity,
-        resumeWriterThreshold: Capacity / 2, minimumSegmentSize: SegmentSize, useSynchronizationContext: false);
+    private static Pipe CreatePipe(PipeScheduler reader, PipeScheduler writer) => new(new PipeOptions(
+        readerScheduler: reader, writerScheduler: writer, pauseWriterThreshold: Capacity,
+        resumeWriterThreshold: Capacity / 2, minimumSegmentSize: SegmentSize, useSynchronizationContext: false));
 
-    /// <summary>Runs work next on the current thread of the pool, instead of after the application's backlog.</summary>
-    private sealed class LocalScheduler : PipeScheduler
+    /// <summary>Ends the library's wait for a read or a write.</summary>
+    private sealed class LibraryScheduler : PipeScheduler
     {
-        public static readonly LocalScheduler Instance = new();
+        /// <summary>Whether a thread is blocked in the wait, as with the library's flag DedicatedThreads.</summary>
+        public bool IsBlocking { get; set; }
 
-        public override void Schedule(Action<object?> action, object? state) =>
-            System.Threading.ThreadPool.UnsafeQueueUserWorkItem(action, state, preferLocal: true);
+        /// <summary>
+        /// A blocked thread is only woken. Any other continuation must change threads, because the proxy holds its
+        /// lock, and the library may run the application's code.
+        /// </summary>
+        public override void Schedule(Action<object?> action, object? state)
+        {
+            if (IsBlocking)
+                action(state);
+            else
+                System.Threading.ThreadPool.UnsafeQueueUserWorkItem(action, state, preferLocal: true);
+        }
     }
 
-    private sealed class End(MemoryConnection connection, Stream input, PipeWriter output) : Stream
+    private sealed class End(MemoryConnection connection, PipeReader reader, PipeWriter output,
+        LibraryScheduler? reads, LibraryScheduler? writes) : StreamBase
     {
-        public override bool CanRead => true;
+        private readonly Stream _input = reader.AsStream(leaveOpen: true);
 
         public override bool CanWrite => true;
 
-        public override bool CanSeek => false;
-
-        public override long Length => throw new NotSupportedException();
-
-        public override long Position { get => throw new NotSupportedException(); set => Seek(value, default); }
-
-        public override int Read(byte[] buffer, int offset, int count) => input.Read(buffer, offset, count);
-
-        public override int Read(Span<byte> buffer) => input.Read(buffer);
+        public override int Read(Span<byte> buffer)
+        {
+            reads?.IsBlocking = true;
+            return _input.Read(buffer);
+        }
 
         public override Task<int> ReadAsync(
             byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
-            input.ReadAsync(buffer, offset, count, cancellationToken);
+            ReadAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
-        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-            input.ReadAsync(buffer, cancellationToken);
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            reads?.IsBlocking = false;
+            return _input.ReadAsync(buffer, cancellationToken);
+        }
 
-        public override void Write(byte[] buffer, int offset, int count) =>
-            WriteAsync(buffer, offset, count, CancellationToken.None).GetAwaiter().GetResult();
+        public override void Write(ReadOnlySpan<byte> buffer)
+        {
+            byte[] copy = ArrayPool<byte>.Shared.Rent(buffer.Length);
+            buffer.CopyTo(copy);
+            Write(copy, 0, buffer.Length);
+            ArrayPool<byte>.Shared.Return(copy);
+        }
+
+        public override void Write(byte[] buffer, int offset, int count)
+        {
+            writes?.IsBlocking = true;
+            SendAsync(buffer.AsMemory(offset, count), CancellationToken.None).AsTask().GetAwaiter().GetResult();
+        }
 
         public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
             WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
-        public override async ValueTask WriteAsync(
-            ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+        public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            writes?.IsBlocking = false;
+            return SendAsync(buffer, cancellationToken);
+        }
+
+        public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        protected override void Dispose(bool disposing)
+        {
+            connection.Close();
+            _input.Dispose();
+            base.Dispose(disposing);
+        }
+
+        private async ValueTask SendAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken)
         {
             try
             {
@@ -100,22 +140,6 @@ internal sealed class MemoryConnection
             {
                 // The next read reports the close. An error here would make the library drop its unread replies.
             }
-        }
-
-        public override void Flush()
-        {
-        }
-
-        public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-        public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-        public override void SetLength(long value) => throw new NotSupportedException();
-
-        protected override void Dispose(bool disposing)
-        {
-            connection.Close();
-            base.Dispose(disposing);
         }
     }
 }

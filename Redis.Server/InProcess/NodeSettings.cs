@@ -69,9 +69,9 @@ internal sealed class NodeSettings(ConfigurationOptions options)
     public ILogger CreateLogger() =>
         (_loggerFactory ?? options.LoggerFactory)?.CreateLogger("RedisOnRaft") ?? NullLogger.Instance;
 
-    /// <summary>Returns the nodes that one of the library's endpoints stands for, and how to reach them.</summary>
+    /// <summary>Returns the nodes that one of the library's endpoints stands for.</summary>
     /// <exception cref="NotSupportedException">A setting cannot be honoured.</exception>
-    public (NodeName[] Nodes, bool UsesTls) RouteTo(EndPoint endpoint)
+    public NodeName[] RouteTo(EndPoint endpoint)
     {
         bool usesTls = _usesTls;
         if (usesTls)
@@ -81,10 +81,10 @@ internal sealed class NodeSettings(ConfigurationOptions options)
         EndPoint[] listed = [.. options.EndPoints];
         IEnumerable<EndPoint> nodes = Array.Exists(listed, one => IsSame(one, endpoint)) ? listed.SelectMany(NodesOf)
             : (endpoint as ClusterEndPoint)?.Nodes ?? throw CloneDiffers($"the endpoint {endpoint}");
-        return ([.. nodes.Select(node => NameOf(node, usesTls ? DefaultTlsPort : DefaultPort))], usesTls);
+        return [.. nodes.Select(node => NameOf(node, usesTls ? DefaultTlsPort : DefaultPort))];
     }
 
-    public NodeDialer CreateDialer(bool usesTls) => new Dialer(this, usesTls ? new NodeTls(options) : null);
+    public DialSettings ReadDialSettings() => new(_usesTls ? NodeTls.Of(options) : null, _beforeConnect);
 
     public static NotSupportedException CloneDiffers(string setting) => new(
         $"These options are a clone, and have got {setting} after the call of UseRedisOnRaft. Call it on the clone, "
@@ -112,15 +112,5 @@ internal sealed class NodeSettings(ConfigurationOptions options)
             _ => throw new NotSupportedException($"UseRedisOnRaft needs a host and a port, but got {endpoint}."),
         };
         return name.Port == 0 ? name with { Port = defaultPort } : name;
-    }
-
-    private sealed class Dialer(NodeSettings settings, NodeTls? tls) : NodeDialer(tls is null ? null : tls.OptionsFor)
-    {
-        protected override ValueTask<Stream> ConnectAsync(
-            Socket socket, IPEndPoint address, CancellationToken cancellation)
-        {
-            settings._beforeConnect?.Invoke(address, ConnectionType.Interactive, socket);
-            return base.ConnectAsync(socket, address, cancellation);
-        }
     }
 }

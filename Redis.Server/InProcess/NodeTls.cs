@@ -5,29 +5,38 @@ using StackExchange.Redis;
 
 namespace Redis.Server.InProcess;
 
-/// <summary>Makes the TLS options with which the library itself would connect to a node.</summary>
-internal sealed class NodeTls(ConfigurationOptions options)
+/// <summary>The TLS settings of the application's options, at one moment.</summary>
+internal sealed record NodeTls(
+    string? SslHost, SslProtocols Protocols, bool ChecksRevocation,
+    Func<string, SslClientAuthenticationOptions>? GivenOptions, CertificateCallbacks Callbacks)
 {
-    public SslClientAuthenticationOptions OptionsFor(string host)
+    public static NodeTls Of(ConfigurationOptions options)
     {
         // Version 2 derives a default SslHost from the endpoints.
-        if (options.SslHost is { } sslHost and not ClusterEndPoint.Name && !string.IsNullOrWhiteSpace(sslHost))
-            host = sslHost;
+        bool hasHost = options.SslHost != ClusterEndPoint.Name && !string.IsNullOrWhiteSpace(options.SslHost);
+        return new NodeTls(hasHost ? options.SslHost : null, options.SslProtocols ?? SslProtocols.None,
+            options.CheckCertificateRevocation, options.SslClientAuthenticationOptions,
+            CertificateCallbacks.Of(options));
+    }
 
-        SslClientAuthenticationOptions tls = options.SslClientAuthenticationOptions?.Invoke(host) is { } given
+    /// <summary>Makes the options with which the library itself would connect to a node.</summary>
+    public SslClientAuthenticationOptions OptionsFor(string host)
+    {
+        host = SslHost ?? host;
+        SslClientAuthenticationOptions tls = GivenOptions?.Invoke(host) is { } given
             ? Copy(given)
             : new SslClientAuthenticationOptions
             {
-                EnabledSslProtocols = options.SslProtocols ?? SslProtocols.None,
+                EnabledSslProtocols = Protocols,
                 CertificateRevocationCheckMode =
-                    options.CheckCertificateRevocation ? X509RevocationMode.Online : X509RevocationMode.NoCheck,
+                    ChecksRevocation ? X509RevocationMode.Online : X509RevocationMode.NoCheck,
             };
 
         // Without a name, any certificate of a trusted issuer would pass.
         if (string.IsNullOrEmpty(tls.TargetHost))
             tls.TargetHost = host;
 
-        CertificateCallbacks.AddTo(tls, options);
+        Callbacks.AddTo(tls);
         return tls;
     }
 

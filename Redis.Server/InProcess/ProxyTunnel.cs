@@ -15,7 +15,8 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    private readonly SharedHosts _hosts = new(settings);
+    // Words in the failures that waiting does not cure.
+    private static readonly string[] Mistakes = ["TLS", "not a node", "group version"];
 
     public NodeSettings Settings => settings;
 
@@ -62,7 +63,7 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
             }
             else if (host.Read(static core => core.Nodes.DescribeFailures()) is { } failures)
             {
-                if (failures.Contains("TLS", StringComparison.Ordinal))
+                if (Array.Exists(Mistakes, mistake => failures.Contains(mistake, StringComparison.Ordinal)))
                     await RefuseAsync(connection, failures).ConfigureAwait(false);
 
                 return;
@@ -76,7 +77,7 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
 
     private async Task ServeAsync(EndPoint endpoint, MemoryConnection connection)
     {
-        ProxyHost? host = null;
+        SharedHost? shared = null;
         try
         {
             // A tunnel cannot see a clone of its options. Only the first byte shows whether that clone wants TLS, so no
@@ -88,9 +89,8 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
             }
             else if (first is not null)
             {
-                (NodeName[] nodes, bool usesTls) = settings.RouteTo(endpoint);
-                host = _hosts.Acquire(nodes, usesTls);
-                await AcceptAsync(host, connection).ConfigureAwait(false);
+                shared = SharedHost.Acquire(settings.RouteTo(endpoint), settings);
+                await AcceptAsync(shared.Host, connection).ConfigureAwait(false);
             }
         }
         catch (Exception exception)
@@ -101,8 +101,8 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
         finally
         {
             connection.Close();
-            if (host is not null)
-                await _hosts.ReleaseAsync(host).ConfigureAwait(false);
+            if (shared is not null)
+                await shared.ReleaseAsync(settings).ConfigureAwait(false);
         }
     }
 }

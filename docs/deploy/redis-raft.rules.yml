@@ -363,3 +363,13 @@ groups:
           summary: "{{ $labels.instance }} has had {{ $value }} internal errors: a command may have run in part"
           action: "Its log names the command. Check that command's keys, and report the bug. CONFIG RESETSTAT ends this warning."
           runbook: "docs/troubleshooting.md#an-internal-error"
+
+      - alert: RedisRaftProxyHasNoNode
+        expr: client_proxy_ready == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The proxy {{ $labels.instance }} reaches no node that serves: its application gets errors"
+          action: "Read the proxy's log, which gives the reason for each address."
+          runbook: "docs/proxy.md#when-no-node-serves"

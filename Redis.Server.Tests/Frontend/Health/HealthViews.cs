@@ -3,6 +3,7 @@ using Redis.Server.Frontend.Hosting;
 using Redis.Server.Modules.Monitoring;
 using Redis.Server.Tests.Modules.Monitoring.Alerts;
 using Redis.Server.Tests.Simulation;
+using Redis.Server.Tools.Metrics;
 
 namespace Redis.Server.Tests.Frontend.Health;
 

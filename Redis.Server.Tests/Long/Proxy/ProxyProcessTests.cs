@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.RegularExpressions;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Proxy;
@@ -95,6 +96,71 @@ internal sealed class ProxyProcessTests
         proxy.Terminate();
         Assert.That(await proxy.ExitAsync(), Is.Zero);
         Assert.That(File.Exists(path), Is.False);
+    }
+
+    [Test]
+    [Platform("Linux")]
+    public async Task NearItsLimitOfFiles_ItTurnsClientsAway_SurvivesAHangUp_AndStillMoves()
+    {
+        using TestCluster cluster = await TestCluster.FormAsync(3);
+        TestNode[] nodes = [cluster.Nodes[1], cluster.Nodes[2], cluster.Nodes[0]];
+        using ServerProcess proxy = ServerProcess.Start(new Dictionary<string, string>(),
+            ["proxy", .. nodes.Select(node => node.Address), "--port", $"{_port}"], 512, null);
+        await proxy.PrintedAsync("Using");
+        List<TestClient> crowd = [];
+        List<string> replies = [];
+        for (int i = 0; i < 300; i++)
+        {
+            crowd.Add(await TestClient.ConnectAsync(_port));
+            bool isServed = replies is [] or [.., "+PONG"];
+            replies.Add(isServed ? await crowd[i].AskAsync("PING") : ReplyText.Of((await crowd[i].ReadAsync(1))[0]));
+        }
+
+        Assert.That(replies.Distinct(), Is.EqualTo(new[] { "+PONG", "-ERR max number of clients reached" }));
+        ExternalProcess.Run("sh", "-c", $"kill -HUP {proxy.Id}");
+        nodes[0].Process.Kill();
+        int served = replies.Count(reply => reply == "+PONG");
+        for (int i = 0; i < served; i++)
+            Assert.That(await crowd[i].AskAsync("INCR", "n"), Is.EqualTo($":{i + 1}"));
+
+        crowd.ForEach(client => client.Dispose());
+    }
+
+    [Test]
+    public async Task TheMetricsPort_ShowsReadiness_AndWhatAMoveHasCost()
+    {
+        using TestCluster cluster = await TestCluster.FormAsync(3);
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
+        int port = LoopbackPorts.Next();
+        using (ServerProcess lost = await StartAsync($"127.0.0.1:{LoopbackPorts.Next()}", "--metrics-port", $"{port}"))
+        {
+            using HttpResponseMessage unready = await http.GetAsync($"http://127.0.0.1:{port}/ready");
+            Assert.That(unready.StatusCode, Is.EqualTo(HttpStatusCode.ServiceUnavailable));
+        }
+
+        TestNode[] nodes = [cluster.Nodes[1], cluster.Nodes[2], cluster.Nodes[0]];
+        using ServerProcess proxy =
+            await StartAsync([.. nodes.Select(node => node.Address), "--metrics-port", $"{port}"]);
+        using TestClient client = await TestClient.ConnectAsync(_port);
+        string used = await client.AskAsync("CONFIG", "GET", "port");
+        TestNode victim = nodes.Single(node => used.Contains($"{node.Port}", StringComparison.Ordinal));
+        victim.Process.Stop();
+        Assert.That(await client.AskAsync("INCR", "n"), Is.EqualTo(":1"));
+
+        Assert.That(await http.GetStringAsync($"http://127.0.0.1:{port}/ready"), Is.EqualTo("ready\n"));
+        string metrics = await http.GetStringAsync($"http://127.0.0.1:{port}/metrics");
+        Assert.That(metrics, Does.Match(@"_moves_total\{.*""silent""\} 1\n").And.Match(@"_resent_calls_total\S* 1\n")
+            .And.Match(@"_failed_calls_total\S* 0\n").And.Match(@"_clients\S* 1\n").And.Match(@"_seconds_count 1\n")
+            .And.Match("_node\\{.*,node=").And.Not.Contain($"node=\"{victim.Address}"));
+
+        // The manual, the dashboard and the alert use the same names.
+        string[] files = ["metrics.md", "grafana-dashboard.json", "deploy/redis-raft.rules.yml"];
+        Assert.That(NamesIn(File.ReadAllText(SourceTree.PathOf("docs", files[0]))), Is.EquivalentTo(NamesIn(metrics)));
+        foreach (string file in files[1..])
+            Assert.That(NamesIn(File.ReadAllText(SourceTree.PathOf("docs", file))), Is.SubsetOf(NamesIn(metrics)));
+
+        static IEnumerable<string> NamesIn(string text) => Regex
+            .Matches(text, @"(client_proxy_\w+?)(_bucket|_sum|_count)?\b").Select(name => name.Groups[1].Value).Distinct();
     }
 
     [TestCase("node1", "expected host:port")]

@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Raft.Core;
 using Redis.Server.Modules.Monitoring;
+using Redis.Server.Tools.Metrics;
 
 namespace Redis.Server.Tests.Modules.Monitoring;
 

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
+using Redis.Server.Tools.Metrics;
 
 namespace Redis.Server.Modules.Monitoring;
 

@@ -60,11 +60,11 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         {
             if (value)
             {
-                _resumed ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+                _resumed ??= new TaskCompletionSource();
             }
-            else
+            else if (_resumed is not null)
             {
-                _resumed?.SetResult();
+                host.Thread.Post(_resumed.SetResult);
                 _resumed = null;
             }
         }
@@ -73,7 +73,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
     public async Task ConnectAsync(NodeDialer dialer, string name, IPEndPoint address)
     {
         // The handler must not be called before the link is returned, and a handshake must not hold the lock.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        await host.Thread;
         Socket? connecting = null;
         try
         {
@@ -201,7 +201,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
                 if (resumed is not null)
                     await resumed.ConfigureAwait(false);
                 else if (readsInARow % MaxReadsInARow == MaxReadsInARow - 1)
-                    await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+                    await host.Thread;
             }
         }
         catch (Exception exception)
@@ -210,7 +210,9 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         }
 
         await input.CompleteAsync().ConfigureAwait(false);
-        await Task.CompletedTask.ConfigureAwait(host.IsInCore ? ConfigureAwaitOptions.ForceYielding : default);
+        if (host.IsInCore)
+            await host.Thread;
+
         OnInputEnded(failure ?? _connectFailure);
     }
 
@@ -266,7 +268,9 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
             _connectFailure = _sent == 0 ? exception : null;
         }
 
-        await Task.CompletedTask.ConfigureAwait(host.IsInCore ? ConfigureAwaitOptions.ForceYielding : default);
+        if (host.IsInCore)
+            await host.Thread;
+
         host.CountSendingLink(-1);
         using (host.Enter())
         {

@@ -13,7 +13,6 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
     private readonly Lock _lock = new();
     private readonly ProxyOptions _options;
     private readonly ProxyCore _core;
-    private readonly Timer _timer;
     private int _sendingLinks;
 
     public ProxyHost(ProxyOptions options, ILogger logger)
@@ -21,10 +20,15 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
         _options = options;
         Logger = logger;
         _core = new ProxyCore(options.Nodes, options.OutageTimeout, RandomSeed(), this, logger);
-        _timer = new Timer(_ => Run(Tick), null, TimeSpan.Zero, ProxyCore.TickInterval);
+        Thread = new HostThread(ProxyCore.TickInterval, () => Run(Tick));
+        Thread.Start();
     }
 
     public ILogger Logger { get; }
+
+    public HostThread Thread { get; }
+
+    public IReadOnlyList<NodeName> Nodes => _options.Nodes;
 
     /// <inheritdoc cref="ProxyCore.IsDown"/>
     public bool IsDown => _core.IsDown;
@@ -64,8 +68,8 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
     /// <summary>Closes all connections at once.</summary>
     public void Dispose()
     {
-        _timer.Dispose();
         Run(_core.Close);
+        Thread.Stop();
     }
 
     /// <summary>Begins a call into the core. Disposing the result ends it.</summary>
@@ -87,10 +91,11 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
     }
 
     void IProxyNetwork.Resolve(string host, Action<IReadOnlyList<string>, string> onResolved) =>
-        _ = Task.Run(() => ResolveAsync(host, onResolved));
+        _ = ResolveAsync(host, onResolved);
 
     private async Task ResolveAsync(string host, Action<IReadOnlyList<string>, string> onResolved)
     {
+        await Thread;
         string[] ips = [];
         string failure = "it has no address";
         try

@@ -9,12 +9,12 @@ internal sealed record ProxyOptions(IReadOnlyList<NodeName> Nodes)
 {
     public TimeSpan OutageTimeout { get; init; } = ProxyCore.DefaultOutageTimeout;
 
-    public NodeDialer Dialer { get; init; } = new(tls: null);
+    public required NodeDialer Dialer { get; init; }
 }
 
 /// <summary>Opens the connections to nodes.</summary>
 /// <param name="tls">Gives the TLS options for each connection to a host; null for plain TCP.</param>
-internal class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
+internal abstract class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
 {
     // TCP_USER_TIMEOUT, tcp(7). Without it, a link that the network has dropped is retransmitted for many minutes.
     private const int UserTimeout = 18;
@@ -36,27 +36,27 @@ internal class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
         if (OperatingSystem.IsLinux())
             socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(DeadTime));
 
-        Stream plain = await ConnectAsync(socket, address, cancellation).ConfigureAwait(false);
-        if (tls is null)
-            return plain;
-
-        SslStream secure = new(plain);
+        Stream stream = await ConnectAsync(socket, address, cancellation).ConfigureAwait(false);
         try
         {
-            await secure.AuthenticateAsClientAsync(tls(host), cancellation).ConfigureAwait(false);
+            if (TlsOptionsFor(host) is not { } options)
+                return stream;
+
+            SslStream secure = new(stream);
+            stream = secure;
+            await secure.AuthenticateAsClientAsync(options, cancellation).ConfigureAwait(false);
             return secure;
         }
         catch
         {
-            await secure.DisposeAsync().ConfigureAwait(false);
+            await stream.DisposeAsync().ConfigureAwait(false);
             throw;
         }
     }
 
-    protected virtual async ValueTask<Stream> ConnectAsync(
-        Socket socket, IPEndPoint address, CancellationToken cancellation)
-    {
-        await socket.ConnectAsync(address, cancellation).ConfigureAwait(false);
-        return new NetworkStream(socket, ownsSocket: true);
-    }
+    /// <summary>Null for plain TCP.</summary>
+    protected virtual SslClientAuthenticationOptions? TlsOptionsFor(string host) => tls?.Invoke(host);
+
+    protected abstract ValueTask<Stream> ConnectAsync(
+        Socket socket, IPEndPoint address, CancellationToken cancellation);
 }

@@ -1,5 +1,6 @@
 using System.Net.Security;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Proxy;
 using Redis.Server.Tools.Subcommands;
@@ -31,6 +32,10 @@ internal static class ProxyCommand
         Lazy<long?> outageTimeout = syntax.Number("--outage-timeout", "seconds",
             $"How long clients wait while no node serves. Default: {ProxyCore.DefaultOutageTimeout.TotalSeconds}.",
             min: 1, max: ResendRules.TokenLifetime / 1000);
+        Lazy<long?> metricsPort = syntax.Number("--metrics-port", "port",
+            "A port for /metrics and /ready over HTTP. Default: none.", min: 0, max: ushort.MaxValue);
+        Lazy<IReadOnlyList<string>> metricsBind = syntax.Values("--metrics-bind", "address",
+            "An address for that port, which has no password. It can be repeated. Default: localhost.", text => text);
         Lazy<TlsArguments> tls = syntax.Tls();
         syntax.Handle(context =>
         {
@@ -54,16 +59,25 @@ internal static class ProxyCommand
                     ? TimeSpan.FromSeconds(seconds) : ProxyCore.DefaultOutageTimeout,
                 Dialer = new LoopDialer(tlsOptions),
             };
-            return context.RunUntilSignal(stop => RunAsync(options, listening, logger, stop).GetAwaiter().GetResult());
+            (int Port, string[] Addresses) metrics = ((int)(metricsPort.Value ?? 0), AddressesOf(metricsBind.Value));
+
+            // SIGHUP is ignored, as by a node and by Redis.
+            using PosixSignalRegistration hangUp =
+                PosixSignalRegistration.Create(PosixSignal.SIGHUP, signal => signal.Cancel = true);
+            return context.RunUntilSignal(
+                stop => RunAsync(options, listening, metrics, logger, stop).GetAwaiter().GetResult());
         });
     }
 
-    private static async Task<int> RunAsync(
-        ProxyOptions options, ProxyListener.Settings listening, ILogger logger, CancellationToken stop)
+    private static async Task<int> RunAsync(ProxyOptions options, ProxyListener.Settings listening,
+        (int Port, string[] Addresses) metrics, ILogger logger, CancellationToken stop)
     {
         using ProxyHost host = new(options, logger);
+        using Timer memoryRelease = MemoryRelease.Start(host);
+        using ProxyMetricsPort? metricsPort = metrics.Port == 0 ? null : new(host, logger);
         try
         {
+            metricsPort?.Start(metrics.Addresses, metrics.Port);
             await new ProxyListener(listening, host, logger).RunAsync(stop).ConfigureAwait(false);
         }
         catch (SocketException exception)

@@ -10,10 +10,19 @@ internal sealed class ProxyListener(ProxyListener.Settings settings, ProxyHost h
 {
     private const int Backlog = 4096;
 
+    // For the probes, the metrics port, the files that the runtime has yet to load, and the links that a move opens
+    // before the old ones are closed.
+    private const int SpareDescriptors = 192;
+
     private static readonly byte[] Denied = Frames.Error("DENIED The proxy serves only clients of its own machine, "
         + "because nodes take its clients for the proxy itself. To serve others, start it with --protected-mode no");
 
     private readonly List<Socket> _listeners = [];
+    private readonly int _maxClients = ClientsThatFit(OpenFiles.RaiseLimit() - OpenFiles.Count);
+
+    /// <summary>A client takes two descriptors.</summary>
+    public static int ClientsThatFit(long freeDescriptors) =>
+        (int)Math.Clamp((freeDescriptors - SpareDescriptors) / 2, 1, ProxyCore.MaxClients);
 
     /// <summary>Accepts clients until it is stopped.</summary>
     /// <exception cref="SocketException">An address cannot be bound at the start.</exception>
@@ -21,6 +30,9 @@ internal sealed class ProxyListener(ProxyListener.Settings settings, ProxyHost h
     {
         try
         {
+            if (_maxClients < ProxyCore.MaxClients)
+                logger.LogWarning("The limit of open files allows only {Count} clients: raise ulimit -n", _maxClients);
+
             Listen();
             ServiceNotification.Ready();
             for (bool hasWarned = false; !stop.IsCancellationRequested;)
@@ -82,6 +94,15 @@ internal sealed class ProxyListener(ProxyListener.Settings settings, ProxyHost h
 
     private void OnAccepted(Socket socket)
     {
+        if (host.Read(static core => core.OpenClients) >= _maxClients)
+        {
+            // The socket does not linger, or a burst of such clients would take the spare descriptors.
+            using (socket)
+                socket.Send(Frames.TooManyClients, SocketFlags.None, out _);
+
+            return;
+        }
+
         EndPoint? remote = socket.RemoteEndPoint;
         if (remote is IPEndPoint)
         {

@@ -160,6 +160,19 @@ public static class PlainCases
         }
     }
 
+    public static void AServerThatIsNoNode_IsNamedInTheException()
+    {
+        using TcpListener redis = new(IPAddress.Loopback, 0);
+        redis.Start();
+        _ = Task.Run(async () =>
+        {
+            while (true)
+                await (await redis.AcceptSocketAsync()).SendAsync("-ERR unknown command 'RAFT.PROXY'\r\n"u8.ToArray());
+        });
+
+        AssertRefused(Parse($"{redis.LocalEndpoint}"), "not a node of Redis on Raft");
+    }
+
     public static async Task WithNoNodeUp_ConnectFails_AndTheLogSaysWhy()
     {
         using Relay relay = new();
@@ -260,6 +273,27 @@ public static class PlainCases
         Assert.That((int)redis.GetDatabase().StringGet(key), Is.EqualTo(Callers * Calls));
         Assert.That(log.Lines, Has.None.StartsWith("Moving"));
     }
+
+#if VERSION_3
+    public static void WithDedicatedThreads_Calls_NeedNoThreadPool()
+    {
+        ConnectionMultiplexer.SetFeatureFlag("DedicatedThreads", true);
+        using ConnectionMultiplexer redis = Connect(Nodes);
+        string key = NewKey();
+        redis.GetDatabase().StringIncrement(key);
+        ThreadPool.SetMinThreads(2, 2);
+        Assert.That(ThreadPool.SetMaxThreads(2, 2));
+        for (int i = 0; i < 100; i++)
+            ThreadPool.QueueUserWorkItem(_ => Thread.Sleep(Timeout.Infinite));
+
+        for (int i = 2; i <= 20; i++)
+            Assert.That(redis.GetDatabase().StringIncrement(key), Is.EqualTo(i));
+
+        redis.GetDatabase().StringSet(key, new byte[4 << 20]);
+        Assert.That(redis.GetDatabase().StringGetDelete(key).Length(), Is.EqualTo(4 << 20));
+        Environment.Exit(0); // closing the multiplexer may need the pool
+    }
+#endif
 
     private static ConfigurationOptions Parse(string text) => ConfigurationOptions.Parse(text).UseRedisOnRaft();
 

@@ -1,3 +1,5 @@
+using Redis.Server.Tools.Metrics;
+
 namespace Redis.Server.Modules.Monitoring;
 
 /// <summary>Serves the cluster page: its embedded files, and the JSON report that it polls.</summary>

@@ -3,7 +3,7 @@ using System.Diagnostics.Metrics;
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Modules.Monitoring;
+namespace Redis.Server.Tools.Metrics;
 
 /// <summary>Exports the instruments of a meter in Prometheus's text format 0.0.4.</summary>
 internal sealed class PrometheusText : IDisposable
@@ -40,6 +40,9 @@ internal sealed class PrometheusText : IDisposable
     }
 
     public void Dispose() => _listener.Dispose();
+
+    public HttpResource ToResource() =>
+        new("text/plain; version=0.0.4; charset=utf-8", Encoding.UTF8.GetBytes(Scrape()));
 
     /// <summary>Reads all instruments and formats their current values.</summary>
     public string Scrape()

@@ -2,7 +2,7 @@ using System.Diagnostics.Metrics;
 using System.Globalization;
 using System.Text;
 
-namespace Redis.Server.Modules.Monitoring;
+namespace Redis.Server.Tools.Metrics;
 
 /// <summary>Accumulates a histogram instrument in Prometheus's cumulative buckets. Thread-safe.</summary>
 internal sealed class PrometheusHistogram(Histogram<double> instrument)

@@ -1,0 +1,122 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.Metrics;
+using System.Net.Security;
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Redis.Server.Frontend.Configuration;
+using StackExchange.Redis;
+
+namespace Redis.Server.Tests.ClientPackage;
+
+/// <summary>The package for StackExchange.Redis, with a node that runs in this process.</summary>
+[Category("Threads")]
+internal sealed class InProcessTests : IDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+    private readonly TestAuthority _authority = new("ours");
+    private readonly int _port = LoopbackPorts.Next();
+    private readonly int _tlsPort = LoopbackPorts.Next();
+    private Node _node = null!;
+
+    [OneTimeSetUp]
+    public async Task StartAsync()
+    {
+        string[] arguments =
+        [
+            "--port", $"{_port}", "--tls-port", $"{_tlsPort}", "--bind", "127.0.0.1", "--dir", _directory.Path,
+            "--raft.standalone", "yes", .. _authority.ServerOptions("node"), "--tls-auth-clients", "no",
+        ];
+        _node = new Node(
+            CommandLine.Parse(ModuleList.All, arguments, TextReader.Null), NullLoggerFactory.Instance, sink: null);
+        await _node.StartAsync();
+        await _node.Loaded.WaitAsync(Eventually.Limit);
+    }
+
+    [OneTimeTearDown]
+    public async Task StopAsync() => await _node.DisposeAsync();
+
+    [Test]
+    public async Task CallsLargeValuesAndMessages_Pass()
+    {
+        await using ConnectionMultiplexer redis = await ConnectAsync(Options($"127.0.0.1:{_port}"));
+        IDatabase database = redis.GetDatabase();
+        byte[] large = new byte[3 << 20];
+        new Random(1).NextBytes(large);
+        ChannelMessageQueue news = await redis.GetSubscriber().SubscribeAsync(RedisChannel.Literal("news"));
+
+        await database.StringSetAsync("large", large);
+        await redis.GetSubscriber().PublishAsync(news.Channel, "hello");
+
+        byte[]? read = await database.StringGetAsync("large");
+        ChannelMessage message = await news.ReadAsync().AsTask().WaitAsync(Eventually.Limit);
+        Assert.That(large.SequenceEqual(read));
+        Assert.That((string?)message.Message, Is.EqualTo("hello"));
+    }
+
+    [Test]
+    public async Task MultiplexersOfTheSameNodes_ShareOneProxy_WhoseMetricsArePublished()
+    {
+        string nodes = $"127.0.0.1:{_port},localhost:{_port}";
+        await using ConnectionMultiplexer first = await ConnectAsync(Options(nodes));
+        await using ConnectionMultiplexer second = await ConnectAsync(Options($"localhost:{_port},127.0.0.1:{_port}"));
+
+        ILookup<string, long> samples = Scrape(nodes);
+
+        long connections = first.GetCounters().Interactive.SocketCount + first.GetCounters().Subscription.SocketCount;
+        Assert.That(samples["client_proxy.clients"], Is.EqualTo(new[] { 2 * connections }));
+        Assert.That(samples["client_proxy.node"], Is.EqualTo(new[] { 1 }));
+    }
+
+    /// <summary>The second multiplexer must not ride on the first one's connections.</summary>
+    [Test]
+    public async Task TheApplicationsCheckOfACertificate_Decides_EvenBesideAMultiplexerThatAcceptsIt()
+    {
+        await using ConnectionMultiplexer trusting = await ConnectAsync(TlsOptions(accepts: true));
+        Assert.That(await trusting.GetDatabase().StringIncrementAsync("secure"), Is.EqualTo(1));
+
+        await Assert.ThatAsync(() => ConnectAsync(TlsOptions(accepts: false)),
+            Throws.InstanceOf<RedisConnectionException>());
+    }
+
+    public void Dispose()
+    {
+        _authority.Dispose();
+        _directory.Dispose();
+    }
+
+    private static ConfigurationOptions Options(string nodes) =>
+        ConfigurationOptions.Parse($"{nodes},connectTimeout=30000,connectRetry=1,protocol=resp2");
+
+    private static Task<ConnectionMultiplexer> ConnectAsync(ConfigurationOptions options) =>
+        ConnectionMultiplexer.ConnectAsync(options.UseRedisOnRaft());
+
+    private static ILookup<string, long> Scrape(string nodes)
+    {
+        ConcurrentQueue<(string Name, long Value)> samples = new();
+        using MeterListener listener = new();
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Meter.Name == "RedisOnRaft.ClientProxy")
+                listener.EnableMeasurementEvents(instrument);
+        };
+        listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) =>
+        {
+            if (nodes.Equals(tags[0].Value))
+                samples.Enqueue((instrument.Name, value));
+        });
+        listener.Start();
+        listener.RecordObservableInstruments();
+        return samples.ToLookup(sample => sample.Name, sample => sample.Value);
+    }
+
+    private ConfigurationOptions TlsOptions(bool accepts)
+    {
+        ConfigurationOptions options = Options($"127.0.0.1:{_tlsPort},ssl=true");
+        options.ConnectTimeout = accepts ? options.ConnectTimeout : 500; // the library can miss a quick failure
+        options.SslClientAuthenticationOptions = _ => new SslClientAuthenticationOptions
+        {
+            RemoteCertificateValidationCallback = (_, _, _, _) => accepts,
+        };
+        return options;
+    }
+}

@@ -1,0 +1,29 @@
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using Redis.Server.Proxy;
+using StackExchange.Redis;
+
+namespace Redis.Server.InProcess;
+
+/// <summary>How the application wants a node to be reached. Equal settings can share their connections.</summary>
+/// <param name="Tls">Null for plain TCP.</param>
+/// <param name="BeforeConnect">The application's BeforeSocketConnect.</param>
+internal sealed record DialSettings(NodeTls? Tls, Action<EndPoint, ConnectionType, Socket>? BeforeConnect)
+{
+    /// <summary>Returns a dialer that reads the settings for each connection.</summary>
+    public static NodeDialer CreateDialer(Func<DialSettings> current) => new Dialer(current);
+
+    private sealed class Dialer(Func<DialSettings> current) : NodeDialer(tls: null)
+    {
+        protected override SslClientAuthenticationOptions? TlsOptionsFor(string host) =>
+            current().Tls?.OptionsFor(host);
+
+        protected override ValueTask<Stream> ConnectAsync(
+            Socket socket, IPEndPoint address, CancellationToken cancellation)
+        {
+            current().BeforeConnect?.Invoke(address, ConnectionType.Interactive, socket);
+            return NodeStream.ConnectAsync(socket, address, cancellation);
+        }
+    }
+}
