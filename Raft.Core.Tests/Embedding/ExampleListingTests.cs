@@ -8,8 +8,9 @@ public sealed class ExampleListingTests
 {
     private static readonly string Docs = Path.Combine(SourceTree.Root, "docs");
 
-    private static IEnumerable<string> Names => Directory
-        .GetFiles(Path.Combine(Docs, "examples"), "*.csproj", SearchOption.AllDirectories)
+    // The server's tests run those below the folder "clients".
+    private static IEnumerable<string> Names => Directory.GetDirectories(Path.Combine(Docs, "examples"))
+        .SelectMany(folder => Directory.GetFiles(folder, "*.csproj"))
         .Select(project => Path.GetFileNameWithoutExtension(project));
 
     [TestCaseSource(nameof(Names))]

@@ -71,6 +71,7 @@ CMD ["redis-server"]
 
 # The last stage is the default target.
 FROM common AS node
-USER redis-raft
+# The user redis-raft. Kubernetes can check runAsNonRoot only with a number.
+USER 999
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5s CMD ["health-check.sh"]
 CMD ["--bind", "*", "-::*"]
