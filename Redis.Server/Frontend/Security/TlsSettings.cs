@@ -148,18 +148,20 @@ internal sealed class TlsSettings
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
             AllowTlsResume = false,
             RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
-            {
-                if (trustsAnyone)
-                    return true;
-
-                // SslStream would only report that a callback has rejected the certificate.
-                if (FindTrustFault(certificate, chain, errors) is { } fault)
-                    throw new AuthenticationException($"{fault}; check --cacert");
-                if (names.FindMismatch((X509Certificate2)certificate!, host) is { } mismatch)
-                    throw new AuthenticationException($"{mismatch}; if that is the right server, name it with --sni");
-                return true;
-            },
+                trustsAnyone || ThrowIfAny(FindFault(certificate, chain, errors, host)),
         };
+
+        // SslStream would only report that a callback has rejected the certificate.
+        static bool ThrowIfAny(string? fault) => fault is null ? true : throw new AuthenticationException(fault);
+
+        string? FindFault(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors, string host)
+        {
+            if (FindTrustFault(certificate, chain, errors) is { } fault)
+                return $"{fault}; check --cacert";
+            if (names.FindMismatch((X509Certificate2)certificate!, host) is { } mismatch)
+                return $"{mismatch}; if that is the right server, name it with --sni";
+            return null;
+        }
     }
 
     /// <summary>The options for an inbound connection.</summary>

@@ -253,7 +253,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             return false;
 
         // MayJudgeOnArrival is false if an unapplied write of this client, such as DEL, may still free memory.
-        if (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests))
+        if (command.Has(CommandFlags.DenyOom) && !mayBeRetry && NodeCapacity.MayJudgeOnArrival(client.Requests))
             return node.Clients.QueuedBytes > node.Capacity.SpaceForQueues(limit);
         return node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit);
     }

@@ -124,9 +124,9 @@ internal sealed class NodeCapacity
 
     /// <summary>
     /// Whether a client's next write may be refused because of the memory in use now. An earlier write, such as DEL,
-    /// may still free some, so the decision is then left to the final check, if there is one. Network thread only.
+    /// may still free some, so the decision is then left to the final check. Network thread only.
     /// </summary>
-    public bool MayJudgeOnArrival(RequestQueue client) => !HasUnansweredWrite(client);
+    public static bool MayJudgeOnArrival(RequestQueue client) => !HasUnansweredWrite(client);
 
     /// <summary>
     /// Whether this many imported bytes fit beside the present data, and beside the dataset that is being loaded
