@@ -28,7 +28,7 @@ internal static class PrivateFile
     public static bool IsReadableByOthers(string path) =>
         !OperatingSystem.IsWindows() && File.Exists(path) && File.GetUnixFileMode(path).HasFlag(UnixFileMode.OtherRead);
 
-    /// <summary>Takes the other users' permissions from an existing file, if this process may.</summary>
+    /// <summary>Takes the other users' permissions from an existing file or directory, if this process may.</summary>
     public static void Restrict(string path)
     {
         try

@@ -1,4 +1,5 @@
 using System.Formats.Tar;
+using Raft.Storage.Disk;
 
 namespace Raft.Storage.Node;
 
@@ -6,9 +7,13 @@ namespace Raft.Storage.Node;
 internal sealed class StagingDirectory : IDisposable
 {
     /// <param name="parent">The directory in which it is created; null for the system's temporary directory.</param>
-    public StagingDirectory(string? parent) => Path = parent is null
-        ? Directory.CreateTempSubdirectory("raft-").FullName
-        : Directory.CreateDirectory(System.IO.Path.Combine(parent, System.IO.Path.GetRandomFileName())).FullName;
+    public StagingDirectory(string? parent)
+    {
+        Path = parent is null
+            ? Directory.CreateTempSubdirectory("raft-").FullName
+            : Directory.CreateDirectory(System.IO.Path.Combine(parent, System.IO.Path.GetRandomFileName())).FullName;
+        PrivateFile.Restrict(Path); // the state machine chooses the modes of the files in it
+    }
 
     public string Path { get; }
 
