@@ -23,6 +23,9 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
     // The tick count at which the longest pause so far is over, or would have been.
     private long _repeatsUntil;
 
+    // An apply loop that is stalled must not collect one action for each tick.
+    private bool _isPosted;
+
     /// <summary>Runs a client's command. In a transaction, the reply cannot wait for the other members.</summary>
     public LocalResult Run(
         ClientConnection client, PauseKind kind, long milliseconds, RespWriter reply, ClientCall call)
@@ -58,7 +61,7 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
     /// <summary>Thread-safe.</summary>
     public void OnTick()
     {
-        if (Platform.TickCount < Volatile.Read(ref _repeatsUntil))
+        if (Platform.TickCount < Volatile.Read(ref _repeatsUntil) && !Interlocked.Exchange(ref _isPosted, true))
             applyLoop.Post(InformReturnedMembers);
     }
 
@@ -85,6 +88,7 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
 
     private void InformReturnedMembers()
     {
+        Volatile.Write(ref _isPosted, false);
         Member[] connected = [.. groupClients.Peers];
         _informed.IntersectWith(connected.Select(static member => member.Id));
         PauseSpan state = pause.Requested;
