@@ -156,7 +156,7 @@ internal sealed class HeldNodeTests
             foreach (string line in (string[])
             [
                 "AUTH ops pw", "HELLO 2 AUTH ops pw", "PING", "INFO", "INFO keyspace", "RAFT.HELD SHOW", "CLIENT LIST",
-                "CONFIG GET maxmemory", "CONFIG SET maxmemory 100mb", "ACL USERS", "ROLE",
+                "CONFIG GET maxmemory", "ACL USERS", "ROLE",
             ])
             {
                 Assert.That(CallAtOnce(line), Does.Not.StartWith("-"), line);
@@ -167,6 +167,9 @@ internal sealed class HeldNodeTests
             {
                 Assert.That(CallAtOnce(line), Does.StartWith("-HELD "), line);
             }
+
+            Assert.That(CallAtOnce("CONFIG SET maxclients 99"), Does.Contain("cannot confirm your login"));
+            Assert.That(node.Connect().Pipeline("AUTH secret", "CONFIG SET maxclients 99"), Is.All.EqualTo("OK"));
         }
 
         client.Send("SHUTDOWN");
@@ -187,7 +190,7 @@ internal sealed class HeldNodeTests
         Start();
         long index = HoldAll("SET fatal:throw x");
         _cluster.RunUntil(() => Nodes.All(node => node.AppliedIndex == index - 1));
-        Assert.That(_cluster.Followers[0].Call("CONFIG SET maxmemory 100000000"), Is.EqualTo("OK"));
+        Assert.That(_cluster.Followers[0].Call("CONFIG SET maxmemory 100000000"), Does.Contain("is set at this node"));
 
         Skip(index);
         AssertAllServe(without: "fatal:throw");
