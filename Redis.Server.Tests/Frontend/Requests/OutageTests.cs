@@ -12,7 +12,6 @@ internal sealed class OutageTests
     private const string ShortTimeout = "--raft.proxy-response-timeout 1500";
     private const int Outage = 6000;
     private const string LongTimeout = "--raft.proxy-response-timeout 6000";
-    private const string Lock = "SET lock 1 PX 500 NX";
     private const string Script = "EVAL \"return redis.call('incr', KEYS[1])\" 1 n";
 
     private static readonly string[] Waiting =
@@ -121,9 +120,6 @@ internal sealed class OutageTests
     {
         Start(LongTimeout);
         string[] requests = arrival == 0 ? Waiting : [.. Waiting, "LPOP l", "BRPOP l 0.01", "MULTI; SPOP l; EXEC"];
-        if (arrival == 0 && isLong) // a leader may have received a script, which then waits like a pop
-            requests = [.. requests.Where(request => !request.Contains("EVAL", StringComparison.Ordinal))];
-
         _cluster.Network.Partition(node);
         _cluster.RunFor(arrival);
         SimulatedClient[] clients = SendEach(node, requests), plain = SendEach(node, "GET n", "SET k v");
@@ -147,13 +143,13 @@ internal sealed class OutageTests
     }
 
     [Test]
-    public void AnExpiredLockBehindAPop_ClosesOnlyAfterAllEarlierReplies()
+    public void AnExpiredScriptBehindAPop_ClosesOnlyAfterAllEarlierReplies()
     {
         Start();
         SimulatedClient client = _cluster[1].Connect();
         client.Call("RPUSH jobs a");
         _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.FromMilliseconds(Outage + 500);
-        client.Send("LPOP jobs", "ECHO between", Lock);
+        client.Send("LPOP jobs", "ECHO between", Script);
         _cluster.RunFor(Outage);
         _cluster[2].SyncDelay = _cluster[3].SyncDelay = TimeSpan.Zero;
         _cluster.RunFor(5000);
@@ -288,7 +284,7 @@ internal sealed class OutageTests
         _cluster[2].Crash();
         _cluster[3].Crash();
         _cluster.RunFor(arrival);
-        SimulatedClient[] clients = [.. blocked, .. SendEach(5, arrival == 0 ? Lock : Script, "MULTI; INCR n; EXEC")];
+        SimulatedClient[] clients = [.. blocked, .. SendEach(5, Script, "MULTI; INCR n; EXEC")];
         _cluster.RunFor(2500);
         Assert.That(clients[1..].Select(one => one.IsClosed), Has.All.False);
 
@@ -312,7 +308,7 @@ internal sealed class OutageTests
             _cluster[1].Pause();
 
         CutOffOldLeader();
-        SimulatedClient client = SendEach(5, "MULTI; INCR n; EXEC")[0];
+        SimulatedClient client = SendEach(5, Script)[0];
         _cluster.RunFor(100);
         if (fault != "frozen")
             _cluster.Network.Reset(5, 1);

@@ -1,6 +1,7 @@
 using System.Text;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Scripting;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -68,7 +69,10 @@ internal sealed class Operation(ClientHistory client, Request request, Command? 
     /// <summary>Whether its reply is the only copy of what it removes. Scripts do not count.</summary>
     public bool MayPop { get; init; }
 
-    public bool MayPopInScript => Token is null && command is ScriptCommand && !command.Has(CommandFlags.ReadOnly);
+    public bool MayPopInScript => Token is null && command is ScriptCommand && !command.Has(CommandFlags.ReadOnly)
+        && (Name != "eval" || (Inner.Args is [_, var source, ..] && ScriptPops.MayPop(Table.Value, source)));
+
+    private static Lazy<CommandTable> Table { get; } = new(() => new CommandTable(Redis.Server.Node.Commands));
 
     public bool Subscribes => Name is "subscribe" or "psubscribe" or "ssubscribe";
 

@@ -129,7 +129,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = hasToken;
-        staged.Classify(OutageRules.PolicyOf(command, args));
+        staged.Classify(OutageRules.PolicyOf(command, args, node.Engine));
     }
 
     /// <summary>Stages a request as node-local, blocking, read or write.</summary>
@@ -216,7 +216,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private void UpdateTransaction(Command command, CommandArgs args)
     {
         TransactionQueue queue = client.Transaction;
-        queue.Policy = OutageRules.Max(queue.Policy, OutageRules.PolicyOf(command, args));
+        queue.Policy = OutageRules.Max(queue.Policy, OutageRules.PolicyOf(command, args, node.Engine));
         queue.NeedsDrain |= !pipeline.Rules.AllowsPipeliningInTransaction(command, args);
 
         // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that

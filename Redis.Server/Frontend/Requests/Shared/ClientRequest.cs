@@ -146,7 +146,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     /// Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>). With a token, the reply is
     /// also stored for a retry.
     /// </summary>
-    public bool ReplyHoldsRemovedData => Policy == OutagePolicy.Pop && !HasToken;
+    public bool ReplyHoldsRemovedData => Policy >= OutagePolicy.Script && !HasToken;
 
     /// <summary>
     /// What the client gets if the request fails in an outage. It is Wait until GiveUp decides otherwise, and the

@@ -16,7 +16,10 @@ internal enum OutagePolicy : byte
     /// </summary>
     CloseInsteadOfError,
 
-    /// <summary>A pop command, a script that writes and so may pop, or a transaction with either.</summary>
+    /// <summary>A script that writes, or a transaction with one.</summary>
+    Script,
+
+    /// <summary>A pop command, a script that may pop (<see cref="ScriptPops"/>), or a transaction with one.</summary>
     Pop,
 }
 
@@ -73,18 +76,19 @@ internal static class OutageRules
     /// The table itself. A case with * is Wait instead if mayCommit is set, which says that the request's entry may be
     /// in a leader's log.
     /// <code>
-    ///            Plain  CloseInsteadOfError  Pop
-    /// Timeout    Error  Wait                 Wait
-    /// Expiry     Error  Close                Close*
-    /// Snapshot   Error  Close                Close*
-    /// Dismissal  Close  Close                Close*
+    ///            Plain  CloseInsteadOfError  Script  Pop
+    /// Timeout    Error  Wait                 Wait    Wait
+    /// Expiry     Error  Close                Close   Close*
+    /// Snapshot   Error  Close                Close*  Close*
+    /// Dismissal  Close  Close                Close*  Close*
     /// </code>
     /// </summary>
     public static OutageAction Decide(OutageEvent what, OutagePolicy policy, bool mayCommit) =>
         (what, policy, mayCommit) switch
         {
             (OutageEvent.Timeout, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Wait,
-            (_, OutagePolicy.Pop, true) => OutageAction.Wait,
+            (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
+            (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
             (OutageEvent.Expiry or OutageEvent.Snapshot, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Close,
             (OutageEvent.Dismissal, _, _) => OutageAction.Close,
             _ => OutageAction.Error,
@@ -170,11 +174,18 @@ internal static class OutageRules
     /// <summary>The policy of one command, which <see cref="ClientRequest.Classify"/> gives to its request.</summary>
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) => command switch
     {
-        _ when command.Pops(args) => OutagePolicy.Pop,
+        _ when command.Pops(args) => command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop,
         { ChangesSubscriptions: true } => OutagePolicy.CloseInsteadOfError,
         _ when command.MayWait(args) || IsLock(command, args) => OutagePolicy.CloseInsteadOfError,
         _ => OutagePolicy.Plain,
     };
+
+    /// <summary>The same, but a script that may pop counts as a pop.</summary>
+    public static OutagePolicy PolicyOf(Command command, in CommandArgs args, CommandContext engine)
+    {
+        OutagePolicy policy = PolicyOf(command, args);
+        return policy == OutagePolicy.Script && ScriptPops.MayPop(engine, command, args) ? OutagePolicy.Pop : policy;
+    }
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 

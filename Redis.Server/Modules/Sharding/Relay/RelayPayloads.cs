@@ -75,7 +75,8 @@ internal sealed class RelayPayloads(CommandContext context)
     /// sent again.
     /// </summary>
     private bool MayHaveToken(ClientRequest request) => context.Version >= GroupVersion.RelayedTokens
-        && request is { ReplyHoldsRemovedData: true, Kind: RequestKind.Write, Watches: null, OriginalCommands: null }
+        && request is { Policy: OutagePolicy.Pop, HasToken: false, Kind: RequestKind.Write }
+        && request is { Watches: null, OriginalCommands: null }
         && !_commands.Any(request.Payload.Span, static command => command.Has(CommandTraits.NodeLocalReply));
 
     private byte[] NewToken()
