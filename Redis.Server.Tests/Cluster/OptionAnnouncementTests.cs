@@ -10,7 +10,7 @@ namespace Redis.Server.Tests.Cluster;
 /// <summary>Values are written as words: "t1" is a timeout of 1, and "d8" is 8 databases. Null is no record.</summary>
 internal sealed class OptionAnnouncementTests
 {
-    private const int Legacy = GroupVersion.OptionChanges - 1, Edits = GroupVersion.OptionChanges;
+    private const int Edits = GroupVersion.OptionChanges;
     private const int Stable = GroupVersion.StableOptions;
 
     // The origin, the start, the version; started and saved; the recorded initial and own configuration; the result.
@@ -26,7 +26,6 @@ internal sealed class OptionAnnouncementTests
     [TestCase(Restarted, Pending, Stable, "t1", "t1", "t2", "t1", "[t1] restart")]
     [TestCase(Restarted, Pending, Stable, "t3", "t3", "t2", "t1", "[t3] restart due")]
     [TestCase(Restarted, Pending, Stable, "", "", "t2", "t1", "[] restart due")]
-    [TestCase(Restarted, Pending, Legacy, "t1", "t1", "t2", "t1", "[t1] restart initial due-as-leader")]
     [TestCase(Restarted, Pending, Stable, "t1", "t3", "t1", "t1", "[t1] restart due")]
     [TestCase(Restarted, Committed, Stable, "t1", "t3", "t1", "t1", "[t3] due")]
     [TestCase(Restarted, Pending, Edits, "d8 t1", "d8 t1", "t1", "t1", "[t1] restart")]

@@ -350,9 +350,12 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             Each([1, 2, 3], node => Replace(node, ""));
         }, () => Cluster.VersionLimit++),
         "NodeDown" => new("no answer", () => Cluster[3].Crash(), StartAll),
-        "SeveralLeaders" or "ForeignClusters" => new("another cluster",
-            () => Replace(Cluster[3], $"--raft.bootstrap {Cluster[3].Address}"),
-            () => Replace(Cluster[3], "--raft.id 0")),
+        "SeveralLeaders" or "ForeignClusters" => new("another cluster", () =>
+        {
+            // While its former members call it, only an operator's command makes it form a cluster.
+            Replace(Cluster[3], $"--raft.bootstrap {Cluster[3].Address}");
+            Assert.That(Cluster[3].Call("RAFT.CLUSTER INIT"), Does.StartWith("OK"));
+        }, () => Replace(Cluster[3], "--raft.id 0")),
         "DiskFull" => new("The disk of node 2 has", () => Cluster[2].FillDisk(1_000_000), () => Cluster[2].FreeDisk()),
         "FileDamaged" => new("node 2 has damaged files", () => DamageSnapshot(canReplace: false),
             () => Send(2, "CONFIG SET raft.snapshot-fail no")),
