@@ -232,7 +232,7 @@ internal sealed class NodeSelectionTests : ProxySimulation
         Proxy = new SimulatedProxy(Cluster, null, "redis") { Names = { ["redis"] = [Cluster[2].Host] } };
         SimulatedClient client = Connect();
         SendUnanswered(client, "INCR n");
-        Proxy.Names["redis"] = [stranger.Host];
+        Proxy.Names["redis"] = ["::1", stranger.Host];
         if (hasOldNodeFailed)
             Node.Crash();
         else
@@ -243,6 +243,24 @@ internal sealed class NodeSelectionTests : ProxySimulation
         Cluster.RunFor(500);
         Assert.That(Connect().Pipeline("GET owner", "GET n"), Is.EqualTo(["other", "nil"]));
         Assert.That(Proxy.Log, Has.Some.Contain("following cluster"));
+    }
+
+    [Test]
+    public void ARecoveredCluster_IsFollowed_AfterTheOutageTimeout_AndGetsNoOldCall()
+    {
+        SimulatedClient client = Connect("SET owner shop");
+        Cluster.Converge();
+        Cluster.ComparesStatesAtEnd = false;
+        Node.Pause();
+        client.Send("INCR n");
+        Cluster.RunFor(50);
+        Array.ForEach([.. Cluster.Nodes], node => node.Crash());
+        Assert.That(Cluster[3].Recover().ExitCode, Is.Zero);
+        Cluster[3].Start();
+
+        Assert.That(TimeOf(() => Assert.That(client.Read(), Does.StartWith(Unknown))).TotalSeconds, Is.InRange(15, 21));
+        Cluster.RunFor(1500);
+        Assert.That(Connect().Pipeline("GET owner", "GET n"), Is.EqualTo(["shop", "nil"]));
     }
 
     [Test]

@@ -363,7 +363,8 @@ internal sealed class ResendTests : ProxySimulation
         TimeSpan time = TimeOf(() => Assert.That(
             client.Call($"EVAL \"redis.call('INCR', 'n') return {{err = '{error}'}}\" 0"), Is.EqualTo($"-{error}")));
         Assert.That(time.TotalSeconds, Is.LessThan(0.1));
-        Assert.That(client.Call("GET n"), Is.EqualTo("1"));
+        Assert.That(client.Pipeline($"EVAL \"redis.call('INCR', 'n') return {{err = '{error}'}}\" 0", "GET n"),
+            Is.EqualTo([$"-{error}", "2"]));
     }
 
     [Test]

@@ -25,9 +25,13 @@ internal static class ProxyBenchmark
     /// <summary>Returns the exit code: 2 if a goal was missed.</summary>
     public static int Run(IReadOnlyList<string> arguments)
     {
-        BenchmarkPlan plan = BenchmarkPlan.ParseOnly("Proxy", arguments, "--rounds", "--quick", "--server");
-        return Scratch.Use("proxy", directory => Math.Max(CountFailedCalls(plan, directory),
-            Math.Max(MeasureRates(plan, directory), MeasurePauses(plan, directory))));
+        BenchmarkPlan plan =
+            BenchmarkPlan.ParseOnly("Proxy", arguments, "--rounds", "--quick", "--server", "--only");
+        (string Name, Func<BenchmarkPlan, string, int> Run)[] parts =
+            [("failures", CountFailedCalls), ("rates", MeasureRates), ("pauses", MeasurePauses)];
+        return Scratch.Use("proxy", directory => parts
+            .Where(part => part.Name.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))
+            .Select(part => part.Run(plan, directory)).DefaultIfEmpty().Max());
     }
 
     private static int CountFailedCalls(BenchmarkPlan plan, string directory)

@@ -338,10 +338,11 @@ internal static class Exemptions
             && client.Node.Past.Was(Condition.NoUsableNode, at - ProxyChecker.LongestPause, at));
     }
 
-    /// <summary>A proxy's client takes all groups for one server, so a read of one group's keys is refused.</summary>
-    public static bool ReadOfAllKeysBehindProxy(Operation read, RunHistory history) =>
-        Use(read.Client.Proxy is not null && history.Features.HasFlag(Features.Groups)
-            && read.Name is "dbsize" or "keys" or "scan" or "randomkey" && read.Got($"ERR '{read.Name}' would cover"));
+    /// <summary>A proxy's client takes all groups for one server, so a command for only one is refused.</summary>
+    public static bool OneGroupBehindProxy(Operation call, RunHistory history) =>
+        Use(call.Client.Proxy is not null && history.Features.HasFlag(Features.Groups)
+            && call.Command?.Has(CommandTraits.CoversOneGroup) == true
+            && call.Got($"ERR '{call.Command.FullName}' would cover only one"));
 
     /// <summary>A command for operators cannot have a token.</summary>
     public static bool NoTokenAtMove(Operation call, RunHistory history) => Use(MetFailure(call, history)
@@ -456,9 +457,9 @@ internal static class Exemptions
     private static bool HasLaterWrite(Operation call) =>
         call.Later.Any(one => one.Outcomes.Count > 0 || one.SharesEntries || one.Got("TIMEOUT outcome unknown"));
 
-    /// <summary>Whether a node's journal may have been emptied, or begun, between a moment and a call's end.</summary>
+    /// <summary>Whether a journal may have been emptied since a moment, or a later write could not be fenced.</summary>
     private static bool MayHaveForgotten(Moment since, Operation call, RunHistory history) =>
-        since.HasSnapshotUntil(call.Answered)
+        since.HasSnapshotUntil(call.Answered) || call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
         || HasMovedToRestartedNode(call.Client, since.Time, call.EndedAt, history)
         || history.Operations.Any(one => one.Name is "flushall" or "flushdb" or "swapdb"
             && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);

@@ -139,7 +139,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             Operation operation = operations[cursor.Position];
             if (!operation.NeedsOracle || operation.Session is null || Replies.IsRefusal(reply.Raw)
                 || Replies.IsUnknown(reply.Raw) || (operation.Watches.Count > 0 && reply.IsNull)
-                || IsDeniedByEarlierRights(operation) || Exemptions.ReadOfAllKeysBehindProxy(operation, history))
+                || IsDeniedByEarlierRights(operation) || Exemptions.OneGroupBehindProxy(operation, history))
             {
                 continue;
             }

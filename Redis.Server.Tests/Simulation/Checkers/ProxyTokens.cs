@@ -96,10 +96,15 @@ internal sealed class ProxyTokens
                where call.Sent.Time <= at && at <= call.EndedAt && call.Sent.Committed < index && call.Token is null
                    && (call.Session?.Database ?? database) == database && call.Inner.Args.Length == words.Count
                    && call.Inner.Args.Zip(words).All(pair => MayBecome(call, pair.First, pair.Second))
-               orderby call.Reply is not null && call.Answered.Committed < index, call.Sent.Time
+               orderby BeganAt(call, at) descending, call.Reply is not null && call.Answered.Committed < index
                select call,
         ];
         return calls.FirstOrDefault();
+
+        // A proxy sends one blocking command at a time, and at first as it is.
+        static TimeSpan BeganAt(Operation call, TimeSpan until) => call.Client.Proxy!
+            .TimesOfBlocking(call.Client.Connection, Encoding.Latin1.GetString(call.Frame).Split('\n', 2)[1])
+            .LastOrDefault(at => at <= until);
 
         static bool MayBecome(Operation call, byte[] sent, byte[] logged) => sent.SequenceEqual(logged)
             || (call.WasMoved && (sent is [(byte)'$'] || (Number(logged) > 0 && Number(logged) < Number(sent))));

@@ -46,6 +46,8 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
     public bool IsSuspect => Probes.Count == 0 || Probes.Exists(static probe => probe.IsSuspect);
 
+    public bool LeadsTo(string cluster) => Probes.Exists(probe => probe.Answers && probe.Status.Cluster == cluster);
+
     /// <summary>
     /// Ends the wait for a connection that has taken too long, and returns whether it has. A balancer may have chosen a
     /// frozen node, so it gets less time at first, and least while such a node is known.
