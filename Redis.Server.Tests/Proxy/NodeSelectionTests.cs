@@ -155,6 +155,20 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
+    public void APauseOfWrites_FailsNoCall_AlsoIfTcpEndsTheLinksThatItsNodeDoesNotRead()
+    {
+        SimulatedClient client = Connect("CLIENT PAUSE 45000 WRITE");
+        client.Send("INCR n");
+        for (int i = 0; i < 5; i++)
+        {
+            Cluster.RunFor(8000);
+            Proxy.LinksTo(Node)[^1].Peer.Reset(TimeSpan.Zero);
+        }
+
+        Assert.That(client.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
     public void TheProxy_DoesNotMoveBack()
     {
         SimulatedClient client = Connect();

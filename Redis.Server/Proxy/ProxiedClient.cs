@@ -30,6 +30,9 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     // A ready node rarely takes this long. TCP notices a dead link sooner, unless a balancer hides it.
     private const long MaxSilence = 15_000;
 
+    // TCP gives a link up only after more than this time without progress.
+    private const long TcpSilence = 7000;
+
     // How long a node that the proxy leaves may take to answer the calls that it has.
     private const long DrainTime = 500;
 
@@ -256,6 +259,10 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     private void CountLoss(LinkLoss loss)
     {
+        // TCP also ends a link whose node has not read for that long, as in a pause of its clients. That is no outage.
+        if (core.Now - _progressAt > TcpSilence && _probe!.Serves)
+            _troubleSince = null;
+
         _losses = (_probe, _losses.Probe == _probe ? _losses.Count + 1 : 1);
         if (_losses.Count >= LossesUntilWarning && _probe!.IsReady)
             _link!.Address.OnRepeatedLoss(loss.Reason);
