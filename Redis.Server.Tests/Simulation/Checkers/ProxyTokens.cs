@@ -116,8 +116,12 @@ internal sealed class ProxyTokens
     /// <summary>Whether a proxy has made the request itself: a release or a fence.</summary>
     public bool TakeRelease(ReadOnlySpan<byte> request, bool hasToken)
     {
+        // A node that passes a release on to other groups writes its name in lower case.
         if (!Begins(request, "RAFT.RELEASE", out List<byte[]> words))
-            return hasToken && words is [var name, ..] && FenceCommands.Rows.Any(row => IsNamed(row, name));
+        {
+            return words is [var name, ..] && (Ascii.Equals(name, "raft.release"u8)
+                || (hasToken && FenceCommands.Rows.Any(row => IsNamed(row, name))));
+        }
 
         _released.UnionWith(words.Select(Encoding.Latin1.GetString));
         return true;
