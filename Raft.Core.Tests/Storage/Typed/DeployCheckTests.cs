@@ -113,6 +113,26 @@ internal sealed class DeployCheckTests
     }
 
     [Test]
+    public void AnAddedMember_MayHaveTheNameOfAnother_OrBeComputed([Values(0, 5)] int fee)
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Earlier.Bank());
+        cluster[1].Call(_ => ((Earlier.Bank)cluster[1].StateMachine).ProposeAsync(100));
+        string? failure = Deploy(cluster, cluster[1], _ => new Later.Bank(fee));
+        Assert.That(failure, fee == 0 ? Is.Null : Does.Contain(Rewrites));
+    }
+
+    [Test]
+    public void APropertyThatReadsAClock_OnlyWarns()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new AgingAccount<First>());
+        AgingAccount<First> account = (AgingAccount<First>)cluster[1].StateMachine;
+        cluster[1].Call(_ => account.ProposeAsync(100));
+        cluster[1].Call(_ => account.ReadAsync(aging => aging.Books.CountRead()));
+        Assert.That(Deploy(cluster, cluster[1], _ => new AgingAccount<Second>()), Is.Null);
+        Assert.That(cluster[1].Messages, Has.One.Contains("may replay the log to another state"));
+    }
+
+    [Test]
     public void APrivateCache_OnlyWarns()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
@@ -185,6 +205,45 @@ internal sealed class DeployCheckTests
         public Guid Id { get; } = Guid.NewGuid();
 
         public int CountRead() => ++_reads;
+    }
+
+    private static class Earlier
+    {
+        public sealed record Ledger(Books Books);
+
+        public sealed class Bank() : RaftStateMachine<Ledger, long, long>(new(new()), Json)
+        {
+            protected override long Apply(long command) => State.Books.Balance += command;
+        }
+    }
+
+    private static class Later
+    {
+        public sealed record Ledger(Books Books, long Balance)
+        {
+            public bool IsEmpty => Balance == 0;
+        }
+
+        public sealed class Bank(int fee) : RaftStateMachine<Ledger, long, long>(new(new(), 0), Json)
+        {
+            protected override long Apply(long command)
+            {
+                State = State with { Balance = State.Balance + command };
+                return State.Books.Balance += command - fee;
+            }
+        }
+    }
+
+    private sealed record AgingBooks(Books Books, long Opened)
+    {
+        private static long _clock;
+
+        public long Age => Interlocked.Increment(ref _clock) - Opened;
+    }
+
+    private sealed class AgingAccount<TBuild>() : RaftStateMachine<AgingBooks, long, long>(new(new(), 0), Json)
+    {
+        protected override long Apply(long command) => State.Books.Balance += command;
     }
 
     private sealed class Schema : IRaftSerializer

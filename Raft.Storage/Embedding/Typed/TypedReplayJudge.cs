@@ -19,7 +19,7 @@ namespace Raft.Storage.Typed;
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="states">Serializes the state.</param>
 /// <param name="commands">Serializes the commands of timers.</param>
-/// <param name="types">Has the members of the state's classes.</param>
+/// <param name="types">Has the JSON options for the state's classes.</param>
 /// <param name="save">Writes a snapshot of the current state.</param>
 /// <param name="captureOwnDigest">The program's digest of a state; null if it has none.</param>
 internal sealed class TypedReplayJudge<TState, TCommand>(
@@ -28,11 +28,13 @@ internal sealed class TypedReplayJudge<TState, TCommand>(
 {
     private bool UsesJson => serializer is JsonRaftSerializer;
 
-    /// <summary>Writes the names of this build's members, and then a snapshot.</summary>
+    private PublicMembers Members => field ??= types.Json.Extend(typeof(TState), initial: null).PublicMembers;
+
+    /// <summary>Writes the names of this build's public members, and then a snapshot.</summary>
     public bool TrySave(Stream destination)
     {
         using (BinaryWriter writer = new(destination, Encoding.UTF8, leaveOpen: true))
-            writer.Write(string.Join('\n', MemberNames()));
+            writer.Write(string.Join('\n', Members.List()));
 
         save(destination);
         return true;
@@ -41,25 +43,22 @@ internal sealed class TypedReplayJudge<TState, TCommand>(
     public ReplayVerdict Compare(Stream saved)
     {
         using BinaryReader reader = new(saved, Encoding.UTF8, leaveOpen: true);
-        HashSet<string> addedMembers = [.. MemberNames().Except(reader.ReadString().Split('\n'))];
+        string[] earlierMembers = reader.ReadString().Split('\n');
         (TState before, UInt128 timersBefore) = Restore(saved);
 
         using ChunkStream replayed = new();
         save(replayed);
         replayed.Position = 0;
         (TState now, UInt128 timersNow) = Restore(replayed);
-        return timersBefore == timersNow ? Compare(before, now, addedMembers) : ReplayVerdict.Differs;
+        return timersBefore == timersNow ? Compare(before, now, earlierMembers) : ReplayVerdict.Differs;
     }
-
-    // Naming policies change only the case and the separators.
-    private static string Normalize(string name) => string.Concat(name.Where(char.IsLetterOrDigit)).ToUpperInvariant();
 
     private static UInt128? Hash(Action<Stream>? write) => write is null ? null : StateMachineDigests<bool>.Hash(write);
 
     private static bool? AreEqual(TState one, TState other, Func<TState, UInt128?> digestOf) =>
         digestOf(one) is { } first && digestOf(other) is { } second ? first == second : null;
 
-    private ReplayVerdict Compare(TState before, TState now, HashSet<string> addedMembers)
+    private ReplayVerdict Compare(TState before, TState now, string[] earlierMembers)
     {
         if (AreEqual(before, now, captureOwnDigest) is { } haveEqualDigests)
             return haveEqualDigests ? ReplayVerdict.Equal : ReplayVerdict.Differs;
@@ -67,13 +66,12 @@ internal sealed class TypedReplayJudge<TState, TCommand>(
         if (AreEqual(before, now, DigestOfStoredForm) == true)
             return ReplayVerdict.Equal;
 
-        LegacyFormat json = types.Json.Extend(typeof(TState), initial: null);
-        return AreEqual(before, now, DigestOfPublicMembers) == false ? ReplayVerdict.Differs : ReplayVerdict.Undecided;
+        Func<object?, UInt128?> digestOf = Members.DigestWithoutAdded(earlierMembers);
+        if (digestOf(before) is not { } first || digestOf(now) is not { } second || first == second)
+            return ReplayVerdict.Undecided;
 
-        UInt128? DigestOfPublicMembers(TState state) => json.TryWritePublic(state) is { } bytes
-            ? JsonDigest.Of(bytes, isIgnored: addedMembers.Count == 0 ? null : IsAdded) : null;
-
-        bool IsAdded(string name) => addedMembers.Contains(Normalize(name));
+        // A computed property may read the clock, and then differs even from itself.
+        return digestOf(before) == first ? ReplayVerdict.Differs : ReplayVerdict.Undecided;
     }
 
     private UInt128? DigestOfStoredForm(TState state) => UsesJson
@@ -87,7 +85,4 @@ internal sealed class TypedReplayJudge<TState, TCommand>(
         // With a schema, a timer's command keeps the bytes of the build that has set it.
         return (state, Hash(timers.Capture(UsesJson ? commands.DigestOf : static _ => []))!.Value);
     }
-
-    private IEnumerable<string> MemberNames() =>
-        types.Places.OfType<Slot>().Select(slot => Normalize(slot.StoredName)).Distinct();
 }

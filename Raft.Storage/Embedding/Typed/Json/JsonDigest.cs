@@ -20,9 +20,7 @@ internal static class JsonDigest
         destination.Write(bytes);
     }
 
-    /// <param name="json">The value.</param>
-    /// <param name="isIgnored">Selects, by their names, the properties that are left out.</param>
-    public static UInt128 Of(ReadOnlySpan<byte> json, Func<string, bool>? isIgnored = null)
+    public static UInt128 Of(ReadOnlySpan<byte> json)
     {
         // "name" is the hash of the current property name, or 0 if there is none. "sum" adds up the hashes of the
         // members of the current object or array. Both are pushed when a nested object or array begins, and popped when
@@ -34,9 +32,6 @@ internal static class JsonDigest
         {
             switch (reader.TokenType)
             {
-                case JsonTokenType.PropertyName when isIgnored?.Invoke(reader.GetString()!) == true:
-                    reader.Skip();
-                    break;
                 case JsonTokenType.PropertyName:
                     name = Hash(reader.ValueSpan);
                     break;
