@@ -112,6 +112,24 @@ public sealed class RefusalTests
     }
 
     [Test]
+    public void TheFirstCommandAfterAnUpgrade_IsUndone([Values(1, 3)] int count)
+    {
+        using SimulatedNodes<long> cluster =
+            SimulatedNodes.Start(count, _ => new Script(), options => options with { AllowDowngrade = true });
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+        {
+            node.Stop();
+            node.ConfigureNode = options => options;
+        }
+
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+            node.Start();
+
+        Assert.That(() => Run(cluster[1], "add refuse"), Throws.ArgumentException);
+        Assert.That(cluster.Nodes.Select(LinesOf), Is.All.Empty);
+    }
+
+    [Test]
     public void ARetry_GetsTheSameRefusal_OnAnyNodeAndAfterARestart(
         [Values] bool isImmutable, [Values] bool hasSnapshot)
     {
@@ -180,6 +198,7 @@ public sealed class RefusalTests
         AssertRestored(new ArgumentOutOfRangeException(paramName: null, 5, "Two\n\nlines."));
         AssertRestored(new JsonException("größe"));
         AssertRestored(new EndOfStreamException());
+        AssertRestored(new SoldOutException());
         AssertRestored(new SeatException(7), typeof(FormatException));
         AssertRestored(new CodeException(7), typeof(ArgumentException));
 
@@ -230,6 +249,8 @@ public sealed class RefusalTests
     }
 
     private sealed class ShortageException(string message) : ArgumentException(message);
+
+    private sealed class SoldOutException() : Exception("Sold out.");
 
     private sealed class SeatException(int seat) : FormatException($"Seat {seat} is taken.");
 

@@ -53,7 +53,8 @@ internal readonly record struct TokenOutcome(byte[] Bytes, bool IsRefusal = fals
 
             // The single string of some constructors is not the message, but a parameter's name or a part of the text.
             object? created = type.GetConstructor([typeof(string), typeof(Exception)])?.Invoke([message, null])
-                ?? type.GetConstructor([typeof(string)])?.Invoke([message]);
+                ?? type.GetConstructor([typeof(string)])?.Invoke([message])
+                ?? type.GetConstructor([])?.Invoke([]);
             return created is Exception exception && exception.Message == message ? exception : null;
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
