@@ -57,11 +57,6 @@ public sealed record ReplicaOptions
     /// </summary>
     internal bool SurvivesOptionalSnapshots { get; init; }
 
-    /// <summary>
-    /// Whether all members understand the echo frames, which detect slow members. Called within a step.
-    /// </summary>
-    internal Func<bool> AllowsEchoes { get; init; } = static () => false;
-
     /// <summary>For a simulator: gives each pooled payload its own block, so that a late use throws.</summary>
     internal bool IsolatesPayloads { get; init; }
 

@@ -221,11 +221,6 @@ internal sealed class LimpDetector
         if (ReferenceEquals(_configuration, server.Configuration))
             return;
 
-        // Members of older releases do not know echoes. Until echoes are allowed, the list of peers stays empty, which
-        // keeps CanBeCompared false and so prevents all rounds.
-        if (!_options.AllowsEchoes())
-            return;
-
         _configuration = server.Configuration;
         _peers.Configure(_configuration, server.NodeId);
         _recovering.ForgetRemoved(_configuration);

@@ -37,12 +37,6 @@ internal interface IPeerHost
     /// <exception cref="IOException">The handshake failed, or another node answered.</exception>
     Task<PeerConnection> ConnectAsync(int nodeId, string address, PeerLane lane, CancellationToken cancellation);
 
-    /// <summary>
-    /// Whether members with this protocol version accept a second connection for large frames
-    /// (<see cref="PeerLane.Long"/>).
-    /// </summary>
-    bool HasLanes(int version);
-
     /// <summary>Called when a peer reports that this node has been removed from the cluster.</summary>
     void OnRemoved();
 }

@@ -34,8 +34,8 @@ internal interface IPeerLink
     /// </summary>
     int LargeProposalBytes { get; }
 
-    /// <summary>Opens a separate connection for large frames; null if the member does not accept one.</summary>
-    IFrameLane? OpenLane();
+    /// <summary>Opens a separate connection for large frames.</summary>
+    IFrameLane OpenLane();
 }
 
 /// <summary>

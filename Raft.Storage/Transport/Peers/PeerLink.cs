@@ -116,7 +116,7 @@ internal sealed class PeerLink : IPeerLink, IDisposable
 
     private SendQueue? ActiveQueue => _outbound ?? _inbound;
 
-    IFrameLane? IPeerLink.OpenLane() => _host.HasLanes(Version) ? new FrameLane(ConnectLaneAsync) : null;
+    IFrameLane IPeerLink.OpenLane() => new FrameLane(ConnectLaneAsync);
 
     void IDisposable.Dispose()
     {
