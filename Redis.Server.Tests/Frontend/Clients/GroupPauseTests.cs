@@ -56,6 +56,47 @@ internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user n
     }
 
     [Test]
+    public void AMemberThatOnlyOthersReach_IsPausedAndReleasedByThem()
+    {
+        Cluster.Converge();
+        Cluster.Network.Cut(2, 3);
+        Cluster.Network.Cut(3, 2);
+        Cluster.Network.Reset(2, 3);
+        Cluster.Network.Reset(3, 2);
+        Cluster.RunFor(2000);
+        Assert.That(Cluster[3].Call("INCR k"), Is.EqualTo("1"));
+
+        Assert.That(Cluster[2].Call("CLIENT PAUSE 60000 WRITE"), Is.EqualTo("OK"));
+        Cluster.RunFor(300);
+        SimulatedClient writer = Write(Cluster[3]);
+        Assert.That(writer.Available, Is.Zero);
+
+        Assert.That(Cluster[2].Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+        Cluster.RunFor(500);
+        Assert.That(writer.Available, Is.Positive);
+        Cluster.Network.Heal();
+    }
+
+    [Test]
+    public void APauseOfAllCommands_LetsMembersLogIn_ButNoClient()
+    {
+        Cluster[1].Call("ACL SETUSER app on >pw +@all");
+        Cluster.Converge();
+        Assert.That(Cluster[2].Call("CLIENT PAUSE 20000"), Is.EqualTo("OK"));
+        SimulatedClient client = Cluster[1].Connect();
+        client.Send("AUTH app pw");
+        Cluster[3].Crash();
+        Cluster[3].Restart();
+        Cluster.RunFor(5000);
+
+        Assert.That(Cluster[3].Call("RAFT.HEALTH"), Does.EndWith(" ready"));
+        Assert.That(Cluster[3].Server.Parts.Clients.Pause.Kind, Is.EqualTo(PauseKind.All));
+        Assert.That(client.Available, Is.Zero);
+        Cluster.RunFor(15_000);
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+    }
+
+    [Test]
     public void AMemberThatMissedTheEndOfAPause_LearnsOfIt_AndPausesNobodyAgain()
     {
         Cluster.Converge();

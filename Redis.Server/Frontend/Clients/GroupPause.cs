@@ -52,7 +52,12 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
 
         bool isRepetition = args.Count == 6;
         if (!isRepetition || stamp > _stamp)
+        {
             Apply((PauseKind)kind, milliseconds, stamp);
+
+            // A member that the sender cannot reach may still take writes through this one, so repeat it to all.
+            _informed.Clear();
+        }
 
         reply.Ok();
         return LocalResult.Replied;

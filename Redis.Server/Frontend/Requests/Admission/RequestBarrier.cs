@@ -65,6 +65,10 @@ internal sealed class RequestBarrier(ServerOptions options, IGroupView group, IR
             && command != PeerHandshake.Row && !IsClusterUser(info.User);
     }
 
+    /// <summary>Whether this is AUTH with the credentials with which nodes log in to each other.</summary>
+    public bool IsPeerLogin(Command command, CommandArgs args) =>
+        command is LocalCommand { Role: LocalRole.Auth } && !IsClientLogin(args, isHello: false);
+
     /// <summary>
     /// Completes when this node has applied all acknowledged writes, or when the read barrier fails or times out.
     /// </summary>

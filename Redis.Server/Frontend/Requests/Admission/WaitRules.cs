@@ -32,7 +32,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
 
         return node.Clients.Pause.Kind switch
         {
-            PauseKind.All => true,
+            PauseKind.All => !gate.Barrier.IsPeerLogin(command, args), // it precedes a handshake or RAFT.NODE CLIENTS
             PauseKind.Write => IsHeldByWritePause(command, args),
             _ => false,
         };
