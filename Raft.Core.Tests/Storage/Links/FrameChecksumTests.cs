@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using System.Numerics;
 using NUnit.Framework;
 using Raft.Storage.Links;
 
@@ -31,6 +32,17 @@ internal sealed class FrameChecksumTests
             Assert.That(() => received.AddRange(Receive(damaged, piece: 64)), Throws.InstanceOf<FormatException>());
             Assert.That(received, Is.EqualTo(Frames[..received.Count]));
         }
+    }
+
+    [Test]
+    public void TheChecksumOfALongInput_IsThatOfItsBytes([Values(8703, 8704, 8705, 17_408, 100_001)] int length)
+    {
+        byte[] buffer = new byte[length + 3];
+        new Random(length).NextBytes(buffer);
+        uint byByte = buffer.Aggregate(uint.MaxValue, static (crc, next) => BitOperations.Crc32C(crc, next));
+        uint start = Raft.Storage.Crc32C.Of(buffer.AsSpan(..3));
+
+        Assert.That(Raft.Storage.Crc32C.Append(start, buffer.AsSpan(3..)), Is.EqualTo(~byByte));
     }
 
     [Test]
