@@ -1,5 +1,5 @@
-using System.Buffers;
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.Links;
 
@@ -13,13 +13,18 @@ namespace Raft.Storage.Links;
 /// </remarks>
 internal sealed class FrameSender(Transport transport) : ISendTarget
 {
-    private readonly ArrayBufferWriter<byte> _output = new();
+    private const int EmptyFrameSize = PeerCodec.HeaderSize + (2 * sizeof(uint));
+
     private readonly byte[] _header = new byte[PeerCodec.HeaderSize];
     private int _headerLength;
 
     // Of the frame in progress: the bytes after its header that are yet to come, and the checksum of the others.
     private int _missing;
     private uint _checksum;
+
+    // Rented for one send, so that an idle link holds no buffer.
+    private byte[] _output = [];
+    private int _outputLength;
 
     public ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
     {
@@ -33,14 +38,28 @@ internal sealed class FrameSender(Transport transport) : ISendTarget
             return transport.SendAsync(bytes);
         }
 
-        _output.ResetWrittenCount();
-        for (ReadOnlySpan<byte> rest = bytes.Span; !rest.IsEmpty;)
-            rest = rest[(_missing == 0 ? TakeHeader(rest) : TakeBody(rest))..];
-
-        return transport.SendAsync(_output.WrittenMemory);
+        return SendCopyAsync(bytes);
     }
 
     public void Shutdown() => transport.Shutdown();
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask SendCopyAsync(ReadOnlyMemory<byte> bytes)
+    {
+        // Buffers up to the block size are pooled even in a small heap.
+        _output = BufferPool.Rent((int)Math.Min((2L * bytes.Length) + EmptyFrameSize, SendQueue.BlockSize));
+        while (!bytes.IsEmpty)
+        {
+            _outputLength = 0;
+            while (!bytes.IsEmpty && _output.Length - _outputLength >= EmptyFrameSize)
+                bytes = bytes[(_missing == 0 ? TakeHeader(bytes.Span) : TakeBody(bytes.Span))..];
+
+            await transport.SendAsync(_output.AsMemory(0, _outputLength)).ConfigureAwait(false);
+        }
+
+        BufferPool.Return(_output);
+        _output = [];
+    }
 
     /// <returns>The number of bytes taken.</returns>
     private int TakeHeader(ReadOnlySpan<byte> bytes)
@@ -55,7 +74,7 @@ internal sealed class FrameSender(Transport transport) : ISendTarget
         _missing = PeerCodec.FrameLength(_header) - _header.Length;
         _checksum = Crc32C.Of(_header);
         WriteChecksum(_checksum | FrameVerifier.Mark);
-        _output.Write(_header);
+        Write(_header);
         EndFrameIfWhole();
         return count;
     }
@@ -63,9 +82,10 @@ internal sealed class FrameSender(Transport transport) : ISendTarget
     /// <returns>The number of bytes taken.</returns>
     private int TakeBody(ReadOnlySpan<byte> bytes)
     {
-        ReadOnlySpan<byte> body = bytes[..Math.Min(bytes.Length, _missing)];
+        int space = _output.Length - _outputLength - sizeof(uint);
+        ReadOnlySpan<byte> body = bytes[..Math.Min(bytes.Length, Math.Min(_missing, space))];
         CountBody(body);
-        _output.Write(body);
+        Write(body);
         EndFrameIfWhole();
         return body.Length;
     }
@@ -84,7 +104,13 @@ internal sealed class FrameSender(Transport transport) : ISendTarget
 
     private void WriteChecksum(uint checksum)
     {
-        BinaryPrimitives.WriteUInt32LittleEndian(_output.GetSpan(sizeof(uint)), checksum);
-        _output.Advance(sizeof(uint));
+        BinaryPrimitives.WriteUInt32LittleEndian(_output.AsSpan(_outputLength), checksum);
+        _outputLength += sizeof(uint);
+    }
+
+    private void Write(ReadOnlySpan<byte> bytes)
+    {
+        bytes.CopyTo(_output.AsSpan(_outputLength));
+        _outputLength += bytes.Length;
     }
 }
