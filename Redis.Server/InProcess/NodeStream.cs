@@ -112,6 +112,8 @@ internal sealed class NodeStream(Socket socket) : StreamBase
     /// </summary>
     private sealed class Readiness(Socket socket, SelectMode mode) : ICriticalNotifyCompletion
     {
+        private static readonly TimeSpan WritePollTime = TimeSpan.FromMilliseconds(100);
+
         private readonly object _gate = new();
         private Action? _waiter;
         private bool _hasThread;
@@ -153,7 +155,7 @@ internal sealed class NodeStream(Socket socket) : StreamBase
             {
                 try
                 {
-                    socket.Poll(microSeconds: -1, mode);
+                    Wait();
                 }
                 catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
                 {
@@ -161,6 +163,20 @@ internal sealed class NodeStream(Socket socket) : StreamBase
                 }
 
                 waiter();
+            }
+        }
+
+        /// <summary>
+        /// The wait to write is also that for a connection. On Windows, a refused one never becomes writable. On macOS,
+        /// Dispose cannot end the poll of a pending one, and waits for it while the proxy's lock is held.
+        /// </summary>
+        private void Wait()
+        {
+            TimeSpan slice = mode == SelectMode.SelectWrite ? WritePollTime : Timeout.InfiniteTimeSpan;
+            for (bool isOver = false; !isOver;)
+            {
+                isOver = socket.Poll(slice, mode) || mode == SelectMode.SelectRead
+                    || socket.Poll(TimeSpan.Zero, SelectMode.SelectError);
             }
         }
 
