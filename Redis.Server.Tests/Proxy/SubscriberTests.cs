@@ -50,6 +50,22 @@ internal sealed class SubscriberTests : ProxySimulation
     }
 
     [Test]
+    public void ASubscriber_Moves_WhileTheClusterRefusesNewOnesForMemory()
+    {
+        SimulatedClient client = Connect("SUBSCRIBE a", "PSUBSCRIBE b*");
+        Cluster.Leader.Call("SET k v");
+        Cluster.Leader.Call("CONFIG SET maxmemory 1");
+        Cluster.RunFor(1500);
+        Node.Stop();
+        Cluster.RunFor(3000);
+        Cluster.Leader.Call("PUBLISH a 1");
+        Cluster.Leader.Call("PUBLISH b 2");
+
+        Assert.That(Read(client, 2), Is.EqualTo(["[message, a, 1]", "[pmessage, b*, b, 2]"]));
+        Assert.That(client.Call("SUBSCRIBE c"), Does.StartWith("-OOM"));
+    }
+
+    [Test]
     public void ASubscribersOtherCalls_RunOnce_AndItGetsNothingAfterItHasUnsubscribed()
     {
         SimulatedClient client = Connect("HELLO 3", "SUBSCRIBE a");

@@ -325,7 +325,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // A proxy queues a transaction that has run in the mode RAFT.ASOF, and its token comes last.
         hasIdempotencyToken |= client.AsOf is not null && client.Transaction.IsOpen;
-        if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken)
+        if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken && !ResumesSubscription(command))
             return OutOfMemoryReply.Build(node.Engine.Databases);
 
         if (!hasIdempotencyToken && WouldGetReadOnly(command))
@@ -372,6 +372,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
+
+    /// <summary>A subscription that a proxy moves here replaces one at another node, so it adds nothing.</summary>
+    private bool ResumesSubscription(Command command) =>
+        command.ChangesSubscriptions && client.ApplySide.Subscriptions.Resumption is not null;
 
     private bool ChangesKeys(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.ChangesKeys : command.ChangesKeys;
