@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Net.Security;
+using System.Net.Sockets;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
@@ -19,18 +21,8 @@ internal sealed class InProcessTests : IDisposable
     private Node _node = null!;
 
     [OneTimeSetUp]
-    public async Task StartAsync()
-    {
-        string[] arguments =
-        [
-            "--port", $"{_port}", "--tls-port", $"{_tlsPort}", "--bind", "127.0.0.1", "--dir", _directory.Path,
-            "--raft.standalone", "yes", .. _authority.ServerOptions("node"), "--tls-auth-clients", "no",
-        ];
-        _node = new Node(
-            CommandLine.Parse(ModuleList.All, arguments, TextReader.Null), NullLoggerFactory.Instance, sink: null);
-        await _node.StartAsync();
-        await _node.Loaded.WaitAsync(Eventually.Limit);
-    }
+    public async Task StartAsync() => _node = await StartNodeAsync(_port, _directory,
+        ["--tls-port", $"{_tlsPort}", .. _authority.ServerOptions("node"), "--tls-auth-clients", "no"]);
 
     [OneTimeTearDown]
     public async Task StopAsync() => await _node.DisposeAsync();
@@ -78,10 +70,55 @@ internal sealed class InProcessTests : IDisposable
             Throws.InstanceOf<RedisConnectionException>());
     }
 
+    /// <summary>The end of the last connection ends the proxy, as it does in any long outage.</summary>
+    [Test]
+    public async Task ConnectingAgainInAnOutage_DoesNotLeadToAnotherCluster()
+    {
+        using TemporaryDirectory directory = new();
+        int port = LoopbackPorts.Next();
+        string nodes = $"127.0.0.1:{port},127.0.0.1:{_port}";
+        using SharedLog log = new();
+        ConfigurationOptions options = Options(nodes);
+        options.LoggerFactory = log;
+        ConcurrentQueue<Socket> sockets = new();
+        options.BeforeSocketConnect = (_, _, socket) => sockets.Enqueue(socket);
+        ConnectionMultiplexer first;
+        await using (await StartNodeAsync(port, directory, []))
+        {
+            await (await ConnectAsync(Options($"127.0.0.1:{port}"))).DisposeAsync(); // the node serves
+            first = await ConnectAsync(options);
+        }
+
+        // A node leaves its connections to the end of its process.
+        foreach (Socket socket in sockets)
+            socket.Dispose();
+
+        await log.SeenAsync($"Cannot use 127.0.0.1:{port}");
+        await first.DisposeAsync();
+        await Eventually.TrueAsync("the proxy to stop", () => Task.FromResult(Scrape(nodes).Count == 0));
+        options.ConnectTimeout = 1500;
+
+        await Assert.ThatAsync(
+            () => ConnectionMultiplexer.ConnectAsync(options), Throws.InstanceOf<RedisConnectionException>());
+    }
+
     public void Dispose()
     {
         _authority.Dispose();
         _directory.Dispose();
+    }
+
+    private static async Task<Node> StartNodeAsync(int port, TemporaryDirectory directory, string[] options)
+    {
+        string[] arguments =
+        [
+            "--port", $"{port}", "--bind", "127.0.0.1", "--dir", directory.Path, "--raft.standalone", "yes", .. options,
+        ];
+        Node node = new(
+            CommandLine.Parse(ModuleList.All, arguments, TextReader.Null), NullLoggerFactory.Instance, sink: null);
+        await node.StartAsync();
+        await node.Loaded.WaitAsync(Eventually.Limit);
+        return node;
     }
 
     private static ConfigurationOptions Options(string nodes) =>
@@ -118,5 +155,27 @@ internal sealed class InProcessTests : IDisposable
             RemoteCertificateValidationCallback = (_, _, _, _) => accepts,
         };
         return options;
+    }
+
+    private sealed class SharedLog : ILoggerFactory, ILogger
+    {
+        private readonly ConcurrentQueue<string> _lines = new();
+
+        public Task SeenAsync(string start) => Eventually.TrueAsync(
+            start, () => Task.FromResult(_lines.Any(line => line.StartsWith(start, StringComparison.Ordinal))));
+
+        public ILogger CreateLogger(string categoryName) => this;
+
+        public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
+
+        public bool IsEnabled(LogLevel logLevel) => true;
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter) => _lines.Enqueue(formatter(state, exception));
+
+        public void Dispose() => _lines.Clear();
     }
 }

@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Proxy;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Proxy;
@@ -275,6 +276,27 @@ internal sealed class NodeSelectionTests : ProxySimulation
         Assert.That(TimeOf(() => Assert.That(client.Read(), Does.StartWith(Unknown))).TotalSeconds, Is.InRange(15, 21));
         Cluster.RunFor(1500);
         Assert.That(Connect().Pipeline("GET owner", "GET n"), Is.EqualTo(["shop", "nil"]));
+    }
+
+    /// <summary>The package starts a new proxy for each of the library's attempts to connect.</summary>
+    [Test]
+    public void AProxyThatInheritsAnOutage_FollowsByTheSameRules([Values] bool isAtEveryAddress)
+    {
+        SimulatedNode stranger = StartOtherCluster();
+        Proxy = new SimulatedProxy(Cluster, null, Cluster[2].Host);
+        Connect("SET owner shop");
+        Assert.That(Proxy.Core.Nodes.Lost, Is.Null);
+        Cluster[2].Crash();
+        Cluster.RunFor(21_000);
+        LostCluster lost = Proxy.Core.Nodes.Lost!;
+
+        SimulatedProxy next = new(Cluster, null, stranger.Host, isAtEveryAddress ? stranger.Host : Cluster[2].Host);
+        next.Core.Nodes.Inherit(lost);
+        Proxy = next;
+        Cluster.RunFor(2000);
+
+        Assert.That(Proxy.Core.Nodes.Current?.Ip, Is.EqualTo(isAtEveryAddress ? stranger.Host : null));
+        Assert.That(Proxy.Core.Nodes.Lost, Is.SameAs(isAtEveryAddress ? null : lost));
     }
 
     [Test]

@@ -21,6 +21,12 @@ internal sealed class NodeSettings(ConfigurationOptions options)
     private Action<EndPoint, ConnectionType, Socket>? _beforeConnect;
     private bool _usesTls;
 
+    /// <summary>
+    /// An outage closes all connections, and so ends their proxy. Without this, the next one would take any cluster at
+    /// a reused address for its own.
+    /// </summary>
+    public LostCluster? Lost { get; set; }
+
     /// <summary>Returns the settings of the same options, or new ones that a clone inherits.</summary>
     public NodeSettings For(ConfigurationOptions other) => other == options ? this
         : new NodeSettings(other)
@@ -39,6 +45,7 @@ internal sealed class NodeSettings(ConfigurationOptions options)
             CertificateCallbacks.RequireReadable(options);
 
         _loggerFactory = loggerFactory ?? _loggerFactory;
+        Lost = null; // the nodes may be others
         TakeSocketSettings();
         options.ServiceName = null; // the proxy finds a node without Sentinel
         options.ResolveDns = false;

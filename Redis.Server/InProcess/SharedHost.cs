@@ -33,7 +33,8 @@ internal sealed class SharedHost : ILogger
         _users = [first];
         _agreed = dialing;
         _logger = first.Logger;
-        Host = new ProxyHost(new ProxyOptions(nodes) { Dialer = DialSettings.CreateDialer(Agree) }, this);
+        ProxyOptions options = new(nodes) { Dialer = DialSettings.CreateDialer(Agree), Lost = first.Settings.Lost };
+        Host = new ProxyHost(options, this);
         _metrics = ProxyMetrics.Publish(Host);
     }
 
@@ -64,6 +65,7 @@ internal sealed class SharedHost : ILogger
 
     public async Task ReleaseAsync(NodeSettings settings)
     {
+        settings.Lost = Host.Read(static core => core.Nodes.Lost);
         lock (ListLock)
         {
             List<User> users = [.. _users];

@@ -20,6 +20,9 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
         _options = options;
         Logger = logger;
         _core = new ProxyCore(options.Nodes, options.OutageTimeout, RandomSeed(), this, logger);
+        if (options.Lost is { } lost)
+            _core.Nodes.Inherit(lost);
+
         Thread = new HostThread(ProxyCore.TickInterval, () => Run(Tick));
         Thread.Start();
     }

@@ -10,6 +10,9 @@ internal sealed record ProxyOptions(IReadOnlyList<NodeName> Nodes)
     public TimeSpan OutageTimeout { get; init; } = ProxyCore.DefaultOutageTimeout;
 
     public required NodeDialer Dialer { get; init; }
+
+    /// <summary>The cluster for which an earlier proxy was waiting when it ended.</summary>
+    public LostCluster? Lost { get; init; }
 }
 
 /// <summary>Opens the connections to nodes.</summary>
