@@ -61,6 +61,11 @@ public sealed class ProxyScheduleTests
         Move);
 
     [Test]
+    public void ABlockingCommandInATransaction_IsNotTakenForThatOfAnotherClient() => Check("send g1\tGET n1", Moment,
+        LoseReplies, "send g1\tMULTI\tEXISTS txn:1\tBLPOP q1 0\tEXEC", Moment, "send g4\tRPUSH q1 a\tBLPOP q1 0",
+        Moment, "crash 2 Killed", Move);
+
+    [Test]
     public void ALateCopyOfAFunctionThatHasOnlyRead_DoesNotRunItsNewCode() => Check(
         Load("flags={'no-writes'}, callback=function() return 1 end"), Moment, "proxy 2 hold", "send g1\tFCALL f 1 n1",
         Move, Load("callback=function(k) return redis.call('incr', k[1]) end"), "run 10000", "heal", Moment,

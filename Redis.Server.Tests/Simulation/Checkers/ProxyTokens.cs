@@ -96,10 +96,15 @@ internal sealed class ProxyTokens
                where call.Sent.Time <= at && at <= call.EndedAt && call.Sent.Committed < index && call.Token is null
                    && (call.Session?.Database ?? database) == database && call.Inner.Args.Length == words.Count
                    && call.Inner.Args.Zip(words).All(pair => MayBecome(call, pair.First, pair.Second))
+                   && at <= history.CommitTimes[(int)index - 1] && MayHaveOwnEntry(call)
                orderby BeganAt(call, at) descending, call.Reply is not null && call.Answered.Committed < index
                select call,
         ];
         return calls.FirstOrDefault();
+
+        // A command that a transaction has queued has none.
+        bool MayHaveOwnEntry(Operation call) =>
+            history.ByEntryKey.GetValueOrDefault(EntryKeys.OfFrame(call.Frame))?.Contains(call) == true;
 
         // A proxy sends one blocking command at a time, and at first as it is.
         static TimeSpan BeganAt(Operation call, TimeSpan until) => call.Client.Proxy!
