@@ -25,6 +25,26 @@ public sealed class ProxyFindingTests
     }
 
     [Test]
+    public void ACallThatNeedsAConfirmedLogin_IsResent_BeforeALaterWriteRuns(
+        [Values("PUBSUB CHANNELS", "ACL LIST", "ACL GETUSER default", "SLOWLOG GET")] string call)
+    {
+        using var cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--requirepass secret" });
+        SimulatedProxy proxy = new(cluster, outageTimeout: null, 2, 3, 1);
+        cluster.RunFor(700);
+        using SimulatedClient client = proxy.Connect();
+        cluster.Network.Cut(1, 2);
+        cluster.Network.Cut(3, 2);
+        Assert.That(client.Call("AUTH secret"), Is.EqualTo("OK"));
+        client.Send(call, "INCR n");
+        cluster.RunUntil(() => !cluster[2].KnowsLeader);
+
+        cluster.Network.Heal();
+
+        Assert.That(client.Read(), Does.Not.StartWith("-"));
+        Assert.That(client.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
     public void ARefusedScriptThatIsResentTwice_GetsNoErrorAboutItsToken()
     {
         using var cluster = SimulatedCluster.Start();

@@ -41,6 +41,9 @@ internal enum RefusalTraits
 /// </remarks>
 internal sealed class Refusal
 {
+    public const string UnconfirmedLoginText =
+        "This node cannot confirm your login until it has caught up with a leader";
+
     private const RefusalTraits Temporary = RefusalTraits.Transient | RefusalTraits.NotLeader;
     private const RefusalTraits Resend = RefusalTraits.Retryable | RefusalTraits.WholeNode;
     private const RefusalTraits Unavailable = Resend | RefusalTraits.NodeUnavailable;
@@ -67,6 +70,7 @@ internal sealed class Refusal
     public static readonly Refusal Joining = new("NOCLUSTER ", Unavailable, "No Raft Cluster (joining now)");
     public static readonly Refusal InDoubt = new("TIMEOUT ", RefusalTraits.Transient, "not committed yet");
     public static readonly Refusal LogNotReplayed = Loading.With("This node has not applied its log since it started");
+    public static readonly Refusal UnconfirmedLogin = SlotNotServed.With(UnconfirmedLoginText);
     public static readonly Refusal NoQuorum = InDoubt.With("no quorum for read");
     public static readonly Refusal NoReply = InDoubt.With("no reply from leader");
     public static readonly Refusal Busy = new("BUSY ", RefusalTraits.Transient);

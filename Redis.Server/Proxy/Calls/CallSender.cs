@@ -28,6 +28,7 @@ internal sealed class CallSender(
     private bool _mustCheckMulti;
     private bool _isWatching;
     private long _subscriptionsEnd; // the number after the last call that changes subscriptions
+    private long _refusableEnd; // the number after the last call that needs a confirmed login
     private long _singlesEnd; // the calls before this one are sent one at a time
     private (long Number, long Since) _blocking = (-1, 0);
     private long _receivedAt;
@@ -80,7 +81,7 @@ internal sealed class CallSender(
             _group = group;
 
         _stage = Stage.Lost;
-        _asOf = _subscriptionsEnd = _forwardedBytes = 0;
+        _asOf = _subscriptionsEnd = _refusableEnd = _forwardedBytes = 0;
         _isResuming = watches.IsLost = false;
         _mustCheckMulti = true;
     }
@@ -236,15 +237,18 @@ internal sealed class CallSender(
 
     /// <summary>
     /// Fences cannot order a write without a token of the proxy among other calls, nor a subscription before a write.
+    /// A refused call could not be resent after a later write.
     /// </summary>
     private bool MustWait(bool hasEffect, bool isUnfenced) =>
-        isUnfenced ? calls.AwaitsNode : hasEffect && calls.Answered < _subscriptionsEnd;
+        isUnfenced ? calls.AwaitsNode : hasEffect && calls.Answered < Math.Max(_subscriptionsEnd, _refusableEnd);
 
     private bool TrySend(ILink node)
     {
         long number = calls.Sent;
         ref Call call = ref calls[number];
         if (MustWait(call.HasEffect, call.IsUnfenced))
+            return false;
+        if (call.Verb == Verb.Subscription && calls.Answered < _refusableEnd)
             return false;
 
         Prepare(ref call, number);
@@ -265,6 +269,8 @@ internal sealed class CallSender(
             core.ResentClientTokens.Add(RequestParser.ArgsOf(calls.FrameOf(call)));
         if (call is { Verb: Verb.Subscription, IsQueued: false })
             _subscriptionsEnd = calls.Sent;
+        if (call.Row.Has(CallTraits.NeedsConfirmedLogin))
+            _refusableEnd = calls.Sent;
         if (Watches.AreEndedBy(call))
             watches.IsLost = _isWatching = false;
 

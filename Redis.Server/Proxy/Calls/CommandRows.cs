@@ -62,6 +62,9 @@ internal enum CallTraits : byte
 
     /// <summary>It can return any error as its own result.</summary>
     Script = 4,
+
+    /// <summary>A node that cannot confirm the login refuses it, and still runs the later requests.</summary>
+    NeedsConfirmedLogin = 8,
 }
 
 internal sealed record CommandRow(string Name, CallKind Kind, Verb Verb, CallTraits Traits)
@@ -111,11 +114,13 @@ internal static class CommandRows
         .. Rows(CallKind.Write, "eval evalsha fcall", CallTraits.Script),
 
         .. Local(Verb.Other, """
-            ping echo time info role lolwut lastsave command pubsub asking raft.health config|get
+            ping echo time info role lolwut lastsave command asking raft.health config|get
             client|id client|getname client|info client|list client|caching client|capa client|getredir
-            client|trackinginfo acl|whoami acl|cat acl|getuser acl|list acl|users acl|dryrun acl|genpass memory|stats
-            memory|doctor slowlog|get slowlog|len latency|latest latency|history function|stats module|list
+            client|trackinginfo acl|whoami acl|cat acl|users acl|dryrun acl|genpass memory|stats
+            memory|doctor slowlog|len latency|latest latency|history function|stats module|list
             """),
+        .. Rows(CallKind.Harmless, "pubsub acl|getuser acl|list slowlog|get", CallTraits.NeedsConfirmedLogin),
+        new("monitor", CallKind.Harmless, Verb.Monitor, CallTraits.NeedsConfirmedLogin),
         .. Rows(CallKind.Harmless, "wait waitaof", CallTraits.Blocks),
         .. Local(Verb.Setting, "client|setname client|setinfo client|no-evict client|no-touch readonly readwrite"),
         .. Local(Verb.Subscription, "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe"),
@@ -123,7 +128,7 @@ internal static class CommandRows
         .. Local(Verb.Auth, "auth"), .. Local(Verb.Hello, "hello"), .. Local(Verb.Reset, "reset"),
         .. Local(Verb.Tracking, "client|tracking"), .. Local(Verb.ClientReply, "client|reply"),
         .. Local(Verb.Multi, "multi"), .. Local(Verb.Exec, "exec"), .. Local(Verb.Discard, "discard"),
-        .. Local(Verb.Monitor, "monitor"), .. Local(Verb.Quit, "quit"),
+        .. Local(Verb.Quit, "quit"),
         .. Local(Verb.Cluster, "cluster"), .. Local(Verb.Sentinel, "sentinel"), .. Local(Verb.RaftPrefix, "raft"),
         .. Local(Verb.Release, "raft.release"),
         .. Local(Verb.Unwatch, "unwatch"), .. Local(Verb.Select, "select"), .. Local(Verb.Once, "raft.once"),

@@ -26,12 +26,8 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class LoginGuard(PipelineContext node, ClientConnection client, RequestBarrier barrier)
 {
-    private const string Unconfirmed = "This node cannot confirm your login until it has caught up with a leader";
-
-    private static readonly byte[] ClusterDown = Refusal.SlotNotServed.With(Unconfirmed).Reply;
-
     // After any other error, a Redis replica would give up its position, and ask for all data.
-    private static readonly byte[] NoMasterLink = Refusal.Final($"NOMASTERLINK {Unconfirmed}").Reply;
+    private static readonly byte[] NoMasterLink = Refusal.Final($"NOMASTERLINK {Refusal.UnconfirmedLoginText}").Reply;
 
     // The login as long as it is unconfirmed.
     private ClientLogin? _login;
@@ -125,7 +121,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
         if (node.Group.IsReplayingLog)
             return Refusal.LogNotReplayed.Reply;
 
-        return command.Name == "psync" ? NoMasterLink : ClusterDown;
+        return command.Name == "psync" ? NoMasterLink : Refusal.UnconfirmedLogin.Reply;
     }
 
     private LoginProof MissingProof(Command command, CommandArgs args)
