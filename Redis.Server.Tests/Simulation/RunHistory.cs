@@ -98,6 +98,9 @@ internal sealed class RunHistory
     /// <summary>When a disk was first filled.</summary>
     public TimeSpan? FirstFullDiskAt { get; set; }
 
+    /// <summary>From then on, each change of the space that a leader has for an entry that adds data.</summary>
+    public List<(TimeSpan At, long Bytes)> SpaceForData { get; } = [];
+
     /// <summary>When faults were active, other than a clean stop of one node.</summary>
     public List<(TimeSpan From, TimeSpan To)> Failures { get; } = [];
 

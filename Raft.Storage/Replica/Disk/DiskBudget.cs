@@ -103,6 +103,9 @@ internal sealed class DiskBudget
         }
     }
 
+    /// <summary>The largest entry with data that the leader may append, by the last estimate.</summary>
+    internal long SpaceForData => _fullDisks.HasMajorityWithSpace ? Log.FreeBytes - RequiredFreeBytes : 0;
+
     /// <summary>The safety margin of free space: a sixteenth of the disk, between 1 and 64 MB.</summary>
     private long Reserve => Math.Clamp(_diskSize / 16, Megabyte, 64 * Megabyte);
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
@@ -375,8 +376,8 @@ internal static class Exemptions
                 .Any(at => at <= write.EndedAt && write.Client.WasMoved(write.Sent.Time, at)));
 
     /// <summary>As in Redis, full disks refuse writes at once.</summary>
-    public static bool FullDisksBehindProxy(Operation write) =>
-        Use(write.Got("MISCONF") && write.Met(Condition.FullDisk));
+    public static bool FullDisksBehindProxy(Operation write, RunHistory history) =>
+        Use(write.Got("MISCONF") && LackedDiskSpace(write, history));
 
     /// <summary>Before a proxy closes a connection, it answers all calls up to the last that is in doubt.</summary>
     public static bool LastWordOfProxy(Operation call) => Use(call.Client is { Proxy: not null } client
@@ -396,7 +397,7 @@ internal static class Exemptions
     public static bool RefusalLostAtMove(Operation write, RunHistory history) => Use(MetFailure(write, history)
         && write.Got("TRYAGAIN the node did not answer, and the request has had no effect") && HasLaterWrite(write)
         && (write.Outcomes.Count > 0 || write.Client.Name[0] == Workload.Restricted
-            || write.Met(Condition.NoMemory | Condition.FullDisk | Condition.Busy | Condition.Overloaded)
+            || write.Met(Condition.NoMemory | Condition.Busy | Condition.Overloaded) || LackedDiskSpace(write, history)
             || (history.Features & (Features.ReplicaOf | Features.LittleMemory)) != 0));
 
     /// <summary>If its node has refused to tell where the stream ends, a resent XREAD could skip entries.</summary>
@@ -450,6 +451,16 @@ internal static class Exemptions
     private static bool MetFailure(Operation call, RunHistory history) => call.WasMoved
         && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot
             || MetChangeOfUser(call, "acl|deluser", history));
+
+    /// <summary>A leader refuses new data long before its disk is full, to keep space for the next snapshot.</summary>
+    private static bool LackedDiskSpace(Operation write, RunHistory history)
+    {
+        // Pipelined writes share an entry, and a longer request has headers.
+        long entry = PipelinePayload.MaxLength + (write.Queued ?? [write]).Sum(one => one.Frame.Length);
+        int first = Math.Max(0, history.SpaceForData.FindLastIndex(space => space.At < write.Sent.Time));
+        return write.Met(Condition.FullDisk)
+            || history.SpaceForData.Skip(first).Any(space => space.At <= write.EndedAt && space.Bytes < entry);
+    }
 
     private static bool IsUnstored(Reply? element) =>
         element is not null && element.Raw.AsSpan().StartsWith("-ERR it was done, but its reply was lost"u8);

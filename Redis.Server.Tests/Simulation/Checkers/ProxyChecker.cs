@@ -14,7 +14,7 @@ internal static class ProxyChecker
     {
         if (!(Exemptions.ProxyGaveUp(call.Client, call.EndedAt) || Exemptions.NoTokenAtMove(call, history)
             || Exemptions.OvertakenReadAtMove(call, history) || Exemptions.FailedTransactionAtMove(call, history)
-            || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call)
+            || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call, history)
             || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)
             || Exemptions.UnknownEndOfStream(call, history) || Exemptions.RefusalLostAtMove(call, history)))
         {

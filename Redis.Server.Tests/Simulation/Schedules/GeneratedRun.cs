@@ -287,6 +287,8 @@ internal sealed class GeneratedRun : IDisposable
         node.Past.Note(Condition.TimeoutDue, _cluster.Now - _disturbedSince >= 0.8 * ResponseTimeout);
         if (node is { IsLeader: true, MayFailOnDisk: true } && !node.Server.Host.Replica.Disk.HasSpaceForChanges(256))
             _cluster.Nodes.ToList().ForEach(member => member.Past.Note(Condition.FullDisk));
+        if (node.IsLeader && _history.FirstFullDiskAt is not null)
+            NoteSpaceForData(node.Server.Host.Replica.Disk.SpaceForData);
 
         GroupView group = node.Server.Host.Consensus.Group;
         node.Past.Note(Condition.Waking, node.Process!.Inspect(() => group.Is(NodeCondition.Waking)));
@@ -305,6 +307,12 @@ internal sealed class GeneratedRun : IDisposable
         {
             throw new SimulationException("outage", $"n{node.Id} sends its clients away too early");
         }
+    }
+
+    private void NoteSpaceForData(long bytes)
+    {
+        if (_history.SpaceForData is not [.., var last] || last.Bytes != bytes)
+            _history.SpaceForData.Add((_cluster.Now, bytes));
     }
 
     private void CheckNoFalseDamage()
