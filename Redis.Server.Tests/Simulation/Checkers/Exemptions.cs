@@ -5,6 +5,7 @@ using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 using Redis.Server.Frontend.Requests;
 using static Raft.Core.Tests.Harness.ExemptionCounts;
 
@@ -21,6 +22,7 @@ internal static class Exemptions
     // Compaction keeps a quarter of the log's limit, which includes the headers of the entries.
     private const int KeptLogShare = 5, LeastKeptLogBytes = 10 * 1024;
     private const int KernelBuffers = 16 << 20;
+    private const int LongestJournalValue = 2048 - RecordHeader.Size;
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
 
     private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
@@ -391,7 +393,8 @@ internal static class Exemptions
     public static bool OvertakenReadAtMove(Operation read, RunHistory history) => Use(MetFailure(read, history)
         && read.Got("TRYAGAIN the node did not answer, and a later write") && HasLaterWrite(read)
         && ((read.Queued ?? [read]).Any(one => ReadsMoreThanItsKeys.Contains(one.Name))
-            || history.Features.HasFlag(Features.LargeValues) || MayHaveForgotten(read.Sent, read, history)));
+            || history.Features.HasFlag(Features.LargeValues) || MayReadLongString(read, history)
+            || MayHaveForgotten(read.Sent, read, history)));
 
     /// <summary>The old node has refused the write, whose error was lost, and has then run a later one.</summary>
     public static bool RefusalLostAtMove(Operation write, RunHistory history) => Use(MetFailure(write, history)
@@ -460,6 +463,20 @@ internal static class Exemptions
         int first = Math.Max(0, history.SpaceForData.FindLastIndex(space => space.At < write.Sent.Time));
         return write.Met(Condition.FullDisk)
             || history.SpaceForData.Skip(first).Any(space => space.At <= write.EndedAt && space.Bytes < entry);
+    }
+
+    /// <summary>Whether the key may have had a value during the read that is too long for a journal.</summary>
+    private static bool MayReadLongString(Operation read, RunHistory history)
+    {
+        if (read is not { Name: "strlen", Inner.Args: [_, var key] })
+            return false;
+
+        List<Operation> sets = [.. history.Operations.Where(one => one is { Name: "set", Inner.Args: [_, var name, _] }
+            && name.AsSpan().SequenceEqual(key) && one.Sent.Time < read.EndedAt)];
+        return sets.Exists(set => set.Inner.Args[2].Length > LongestJournalValue && !IsReplaced(set));
+
+        bool IsReplaced(Operation set) => set.Reply is { Kind: '+' } && sets.Exists(later =>
+            later.Reply is { Kind: '+' } && later.Sent.Time > set.EndedAt && later.EndedAt < read.Sent.Time);
     }
 
     private static bool IsUnstored(Reply? element) =>
