@@ -391,9 +391,12 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
             node.Address, "--from", Path.Combine(Cluster.Root, "backups"), "--until", "latest");
 
         using TestClient client = await node.ConnectAsync();
-        Reply last = (await client.CallAsync("XREVRANGE", "v9:changes", "+", "-", "COUNT", "1")).Elements[0];
-        Assert.That(ReplyText.Of(last), Does.Contain("$reset"));
-        await client.CallAsync("XDEL", "v9:changes", last.Elements[0].AsString);
+
+        // The restore resets the stream, and then ends it, because this cluster does not record changes.
+        Reply[] last = [.. (await client.CallAsync("XREVRANGE", "v9:changes", "+", "-", "COUNT", "2")).Elements];
+        Assert.That(last.Select(ReplyText.Of), Has.All.Contains("$reset"));
+        Assert.That(ReplyText.Of(last[0]), Does.Contain("$stop"));
+        await client.CallAsync("XDEL", "v9:changes", last[0].Elements[0].AsString, last[1].Elements[0].AsString);
         foreach ((string command, string reply) in reads)
             Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
     }
