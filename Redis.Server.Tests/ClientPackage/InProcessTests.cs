@@ -72,6 +72,7 @@ internal sealed class InProcessTests : IDisposable
 
     /// <summary>The end of the last connection ends the proxy, as it does in any long outage.</summary>
     [Test]
+    [Category("Long")]
     public async Task ConnectingAgainInAnOutage_DoesNotLeadToAnotherCluster()
     {
         using TemporaryDirectory directory = new();
