@@ -61,7 +61,7 @@ public static class Frameworks
         await Task.WhenAll(callers);
         await UntilAsync("all jobs", () => JobRuns.Count == _jobs);
         Assert.That(JobRuns.Values, Is.All.EqualTo(1));
-        Assert.That(Messages.Values, Is.All.EqualTo(1)); // a subscriber misses some while it reconnects
+        Assert.That(Messages.Values, Is.All.EqualTo(1));
     }
 
     private static void Configure(ConfigurationOptions options)

@@ -39,7 +39,7 @@ public static class PlainCases
             relay.CutAfterNextIncrement();
 
             Assert.That(await redis.GetDatabase().StringIncrementAsync(key), Is.EqualTo(1));
-            Assert.That(relay.Requests.Split("\nINCR\r"), Has.Length.EqualTo(3), "it was sent twice");
+            Assert.That(relay.Requests.Split("\nRAFT.ONCE\r"), Has.Length.EqualTo(3), "it was sent twice");
             Assert.That((int)redis.GetDatabase(3).StringGet(key), Is.EqualTo(1));
             Assert.That($"{redis.GetServers().Single().Protocol}", Is.EqualTo(protocol).IgnoreCase);
         }
