@@ -392,10 +392,11 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
         using TestClient client = await node.ConnectAsync();
 
-        // The restore resets the stream, and then ends it, because this cluster does not record changes.
+        // This cluster records no changes, so the stream stops. It starts again when the backup's option is restored.
         Reply[] last = [.. (await client.CallAsync("XREVRANGE", "v9:changes", "+", "-", "COUNT", "2")).Elements];
         Assert.That(last.Select(ReplyText.Of), Has.All.Contains("$reset"));
-        Assert.That(ReplyText.Of(last[0]), Does.Contain("$stop"));
+        Assert.That(ReplyText.Of(last[1]), Does.Contain("$stop"));
+        Assert.That(ReplyText.Of(last[0]), Does.Contain("$start"));
         await client.CallAsync("XDEL", "v9:changes", last[0].Elements[0].AsString, last[1].Elements[0].AsString);
         foreach ((string command, string reply) in reads)
             Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
