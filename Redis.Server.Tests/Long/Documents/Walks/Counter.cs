@@ -16,19 +16,33 @@ internal sealed class Counter(Machines machines, int machine)
 
     public Task StartAsync(string command = Command) => machines.TypeAsync(machine, $"({command} >count 2>&1 &)");
 
-    /// <summary>Waits for further replies. All replies so far must be 1, 2, 3 and so on.</summary>
-    public async Task AssertCountsOnAsync()
+    /// <summary>Starts a redis-cli that subscribes to the channel on which the numbers are published.</summary>
+    public async Task SubscribeAsync(string command)
     {
-        int wanted = Read().Length + RepliesOfProgress;
-        await Eventually.TrueAsync("the counter to go on", () =>
-        {
-            string[] replies = Read();
-            Assert.That(replies, Is.EqualTo(Enumerable.Range(1, replies.Length).Select(number => $"{number}")));
-            return Task.FromResult(replies.Length >= wanted);
-        });
+        await machines.TypeAsync(machine, $"({command} >messages 2>&1 &)");
+        await Eventually.TrueAsync("the subscription", () => Task.FromResult(Read("messages") is ["subscribe", _, _]));
     }
 
+    /// <summary>Waits for further replies. All replies so far must be 1, 2, 3 and so on.</summary>
+    public Task AssertCountsOnAsync() =>
+        AssertReachesAsync("the counter to go on", Read("count").Length + RepliesOfProgress, () => Read("count"));
+
+    /// <summary>Waits until the subscriber has every number that was counted so far, once and in order.</summary>
+    public Task AssertSubscriberFollowsAsync() =>
+        AssertReachesAsync("the subscriber to follow", Read("count").Length, ReadMessages);
+
+    private static async Task AssertReachesAsync(string what, int wanted, Func<string[]> read) =>
+        await Eventually.TrueAsync(what, () =>
+        {
+            string[] numbers = read();
+            Assert.That(numbers, Is.EqualTo(Enumerable.Range(1, numbers.Length).Select(number => $"{number}")));
+            return Task.FromResult(numbers.Length >= wanted);
+        });
+
+    // redis-cli prints three lines for the confirmation, and then "message", the channel and the text for each message.
+    private string[] ReadMessages() => [.. Read("messages").Chunk(3).Skip(1).SelectMany(lines => lines.Skip(2))];
+
     // The last line may be incomplete.
-    private string[] Read() => Path.Combine(machines.Root, $"{machine}", "home", "count") is var file
+    private string[] Read(string name) => Path.Combine(machines.Root, $"{machine}", "home", name) is var file
         && File.Exists(file) ? File.ReadAllText(file).Split('\n')[..^1] : [];
 }

@@ -37,13 +37,13 @@ internal sealed partial class QuickStartWalkTests
     }
 
     [Test]
-    public async Task TheCounterOfTheReadme_NeitherSkipsNorRepeats_WhicheverNodeIsKilled()
+    public async Task TheCounterAndTheSubscriberOfTheReadme_NeitherSkipNorRepeat_WhicheverNodeIsKilled()
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
         string[] lines = [.. CommandLineExamples.Of(SourceTree.PathOf("README.md"))
             .Select(line => Regex.Replace(line, "^dotnet run .* -- ", "redis-raft-server "))];
-        string Line(string beginning) => lines.Single(line => line.StartsWith(beginning, StringComparison.Ordinal));
+        string Line(string part) => lines.Single(line => line.Contains(part, StringComparison.Ordinal));
         using Machines machine = await Machines.StartAsync(1, _ => "10.0.0.1");
         Task<string> PrintedAsync(string pattern) => Eventually.GetAsync(pattern, () => Task.FromResult(
             Regex.Match(machine.OutputOf(1), pattern) is { Success: true } match ? match.Groups[1].Value : null));
@@ -51,14 +51,17 @@ internal sealed partial class QuickStartWalkTests
         await machine.LeaveRunningAsync(1, new Example(Line("redis-raft-server local-cluster"), ""));
         await PrintedAsync("(Ctrl-C) stops all nodes");
         await machine.TypeAsync(1, $"({Line("redis-raft-server proxy")} >proxy 2>&1 &)");
-        await machine.ExpectAsync(1, Regex.Replace(Line("redis-cli"), "-r .*", "PING"), "PONG");
+        await machine.ExpectAsync(1, Regex.Replace(Line("SUBSCRIBE"), "SUBSCRIBE .*", "PING"), "PONG");
         Counter counter = new(machine, 1);
-        await counter.StartAsync(Line("redis-cli"));
+        await counter.SubscribeAsync(Line("SUBSCRIBE"));
+        await counter.StartAsync(Line("INCR"));
         await counter.AssertCountsOnAsync();
+        await counter.AssertSubscriberFollowsAsync();
         foreach (int node in (int[])[1, 2, 3])
         {
             await machine.TypeAsync(1, $"kill -9 {await PrintedAsync($@"(?m)^{node} +500{node} +\w+ +(\d+) ")}");
             await counter.AssertCountsOnAsync();
+            await counter.AssertSubscriberFollowsAsync();
             string restart = await PrintedAsync($@"node {node} .* start it again with\n +(.*)\n");
             await machine.TypeAsync(1, $"({restart} >node{node} 2>&1 &)");
             await machine.ExpectAsync(1, $"redis-cli -p 500{node} RAFT.HEALTH", " ready");

@@ -434,8 +434,7 @@ internal sealed class ProductionWalkTests
     private string SentinelSample()
     {
         string secure = Regex.Match(Cluster.Sample, @"(?s)username=.*app\.key""").Value;
-        string withHook = Page.ReadAll("more-clients.md").Block("Libraries", "# redis-py");
-        string sample = Regex.Replace(withHook, "import exactly_once.*", ""); // it would hide failed calls
+        string sample = Page.ReadAll("more-clients.md").Block("Libraries", "# redis-py");
         return "import os\n" + Regex.Replace(
             Regex.Replace(sample, @"node\d", "$0.example"), "socket_timeout=", $"{secure}, $0");
     }
