@@ -20,7 +20,6 @@ internal static class ClusterFigures
         return $"{Begin}\n{Circumstances(root)}\n"
             + AgainstReplicatedRedis(root)
             + AgainstOneRedis(root)
-            + ProcessorTime(root)
             + AgainstEtcd(root)
             + Latency(root)
             + End;
@@ -58,16 +57,12 @@ internal static class ClusterFigures
     private static string AgainstOneRedis(JsonElement root) => Section("Against one Redis",
         """
         This Redis syncs every write, and has no replica. It has the cores and the disk that three nodes share.
-        The last two columns are the latency of a request at the three nodes.
+        The latencies are those of the three nodes. The last column is the leader's processor time for a request, as a
+        multiple of Redis's.
         """,
-        ["load", "one redis-server, requests/s", "three nodes, requests/s", "ratio", "p50, ms", "p99, ms"],
+        ["load", "one redis-server, requests/s", "three nodes, requests/s", "ratio", "p50, ms", "p99, ms", "CPU"],
         Loads(root).Select(load => Row(Label(load), Rate(load, "yardstick"), Rate(load, "cluster"), Ratio(load),
-            Hundredths(Median(load, "cluster", "P50")), Hundredths(Median(load, "cluster", "P99")))));
-
-    private static string ProcessorTime(JsonElement root) => Section("Processor time per request",
-        "This is the time of the leader's process and of that one Redis, in the same rounds. Lower is better.",
-        ["load", "redis-server, µs", "leader, µs", "ratio"],
-        Loads(root).Select(load => Row(Label(load), Tenths(Cpu(load, "yardstick")), Tenths(Cpu(load, "cluster")),
+            Hundredths(Median(load, "cluster", "P50")), Hundredths(Median(load, "cluster", "P99")),
             RatioLabel.OfCost(Cpu(load, "cluster") / Cpu(load, "yardstick")))));
 
     private static string AgainstEtcd(JsonElement root) => Section("Against etcd",
@@ -76,9 +71,9 @@ internal static class ClusterFigures
         calls over gRPC. That client takes up to 65 % of a core, so etcd would do better with its clients on another
         machine.
         """,
-        ["load", "etcd, requests/s", "three nodes, requests/s", "ratio"],
+        ["load", "etcd, requests/s", "rate of three nodes, as a multiple of etcd's"],
         Loads(root).Where(IsComparableWithEtcd).Select(load => Row(Label(load), Rate(load, "etcd"),
-            Rate(load, "cluster"), RatioLabel.OfRate(Median(load, "cluster") / Median(load, "etcd")))));
+            RatioLabel.OfRate(Median(load, "cluster") / Median(load, "etcd")))));
 
     /// <summary>With pipelining, the benchmark's client starves etcd of processor time.</summary>
     private static bool IsComparableWithEtcd(JsonElement load) =>
