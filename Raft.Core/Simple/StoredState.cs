@@ -4,7 +4,7 @@ namespace Raft.Core.Simple;
 
 /// <summary>
 /// What a node must remember: its cluster, term, vote, snapshot and log. All changes of a batch are in one record, so a
-/// crash keeps all or none of them. docs/internals/formats.md has the layout.
+/// crash keeps all or none of them.
 /// </summary>
 internal sealed class StoredState
 {

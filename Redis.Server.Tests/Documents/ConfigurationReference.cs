@@ -25,6 +25,7 @@ internal static class ConfigurationReference
 
         Units of sizes are those of redis.conf: `1k` is 1,000 bytes, `1kb` 1,024, and so on with `m`, `mb`, `g`, `gb`. Save
         the file as UTF-8, or as UTF-16 with a byte-order mark. In double quotes `\xHH` is one byte.
+        [`redis-raft-full.conf`](deploy/redis-raft-full.conf) describes the options that the tables only name.
         """;
 
     private const string OtherOptions = """
@@ -64,6 +65,17 @@ internal static class ConfigurationReference
         (OptionSection.Diagnostics, "Diagnostics", ""),
     ];
 
+    /// <summary>
+    /// The prefixes of the options that the page only names: those for tuning, whose meaning is Redis's or RedisRaft's.
+    /// </summary>
+    private static readonly string[] OnlyNamed =
+    [
+        "raft.periodic-interval", "raft.connection-timeout", "raft.join-timeout", "raft.response-timeout",
+        "raft.reconnect-interval", "raft.log-max-cache-size", "raft.append-req-", "raft.snapshot-req-",
+        "raft.shardgroup-update-interval", "raft.scan-size", "syslog-", "pidfile", "hash-max-", "list-max-",
+        "set-max-", "zset-max-", "hll-", "stream-", "lfu-", "maxmemory-samples", "slowlog-", "latency-",
+    ];
+
     public static string Make()
     {
         IReadOnlyList<Option> options = new ServerOptions(ModuleList.All).Table.All;
@@ -74,8 +86,15 @@ internal static class ConfigurationReference
             if (text.Length > 0)
                 page.Append(text).Append("\n\n");
             page.Append("| option | values | default | when | what |\n|---|---|---|---|---|\n");
-            foreach (Option option in options.Where(o => o.Section == section))
+            string origin = section == OptionSection.Raft ? "RedisRaft" : "Redis";
+            ILookup<bool, Option> byOnlyNamed = options.Where(o => o.Section == section).ToLookup(IsOnlyNamed);
+            foreach (Option option in byOnlyNamed[false])
                 page.Append(Row(option)).Append('\n');
+            foreach (IGrouping<string, Option> alike in byOnlyNamed[true].GroupBy(When))
+            {
+                string names = string.Join(", ", alike.Select(o => $"`{o.Name}`"));
+                page.Append($"| {names} | | | {alike.Key} | As in {origin}. |\n");
+            }
         }
         page.Append("\n" + OtherOptions + "\n");
         return page.ToString();
@@ -99,6 +118,9 @@ internal static class ConfigurationReference
             file.Append($"# {string.Join(", ", line.Select(o => o.Name))}\n");
         return file.ToString();
     }
+
+    private static bool IsOnlyNamed(Option option) =>
+        OnlyNamed.Any(prefix => option.Name.StartsWith(prefix, StringComparison.Ordinal));
 
     private static IEnumerable<string> LinesOf(Option option) =>
         option.Name == "dir" ? ["dir /var/lib/redis-raft"] : option.FileLines;

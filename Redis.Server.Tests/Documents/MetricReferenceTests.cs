@@ -31,10 +31,10 @@ internal sealed partial class MetricReferenceTests
 
     [Test]
     public void TheTableOfConditions_MatchesTheRows() => AssertTable("conditions",
-        "| alert | severity | field of `INFO raft` | meaning |\n|---|---|---|---|\n" + string.Concat(
+        "| alert | severity | field of `INFO raft` |\n|---|---|---|\n" + string.Concat(
             from row in Conditions.All
-            select $"| `{row.Name}` | {row.Severity} | {(row.Field is null ? "none" : $"`{row.Field}`")} "
-                + $"| [{row.Meaning}]({row.Runbook}) |\n"));
+            select $"| [`{row.Name}`]({row.Runbook}) | {row.Severity} "
+                + $"| {(row.Field is null ? "none" : $"`{row.Field}`")} |\n"));
 
     [Test]
     public void TheTablesOfInfoRaft_HaveEveryField()

@@ -40,9 +40,13 @@ internal static partial class SubcommandReference
         if (connection.All(row => rows.Contains(row)))
         {
             page.Append("It also takes the [connection options](#connection-options).\n");
-            rows = [.. rows.Except(connection)];
+        }
+        else if (rows.Intersect(connection).Any())
+        {
+            page.Append("It also takes those [connection options](#connection-options) that concern TLS.\n");
         }
 
+        rows = [.. rows.Except(connection)];
         if (rows.Length > 0)
             AppendTable(page, rows);
 

@@ -5,7 +5,7 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// The state that a node had at its last clean stop. It is only compared, and never served, so the file is not synced,
-/// and counts as missing if it is damaged. docs/internals/formats.md has the layout.
+/// and counts as missing if it is damaged.
 /// </summary>
 /// <param name="Last">The last entry in the state.</param>
 /// <param name="Build">Identifies the program's code (<see cref="ProgramBuild"/>).</param>

@@ -28,7 +28,6 @@ internal static class Conditions
     {
         Name = "RedisRaftNoLeader",
         Severity = Critical,
-        Meaning = "The cluster has no leader, so it refuses reads and writes",
         Summary = terms => $"{terms.ClusterCapitalized} has no leader: it refuses reads and writes",
         Action = "Start the nodes that are down. redis-raft-server status HOST:PORT shows which. If all run, "
             + "read their logs.",
@@ -42,11 +41,10 @@ internal static class Conditions
     {
         Name = "RedisRaftSeveralLeaders",
         Severity = Critical,
-        Meaning = "There are several leaders, so the nodes belong to different clusters",
         Summary = terms => $"{terms.ClusterCapitalized} has {terms.Value} leaders: "
             + "its nodes belong to several clusters",
         Action = "Compare raft_dbid in INFO raft of the nodes. Back up the wrong cluster, then JOIN its nodes anew.",
-        Runbook = "troubleshooting.md#there-are-two-clusters",
+        Runbook = "rare-faults.md#there-are-two-clusters",
         Threshold = Threshold.Above(1),
         Query = "count by (job) (raft_role == 3)",
         AlertAfter = "30s",
@@ -56,7 +54,6 @@ internal static class Conditions
     {
         Name = "RedisRaftMemberSilent",
         Severity = Warning,
-        Meaning = "A member has not answered the leader for more than 10 seconds",
         Summary = terms => $"Node {terms.Label("peer")} of {terms.Cluster} has not answered the leader for "
             + $"{terms.Value} s",
         Action = "Start or replace it: another failure may stop the cluster.",
@@ -76,7 +73,6 @@ internal static class Conditions
     {
         Name = "RedisRaftNodeDown",
         Severity = Warning,
-        Meaning = "Prometheus cannot read the metrics of a node",
         Summary = terms => $"Prometheus cannot read the metrics of {terms.Node}",
         Action = "Check that the node runs, and its metrics-port and metrics-bind.",
         Runbook = "troubleshooting.md#a-node-is-down",
@@ -87,7 +83,6 @@ internal static class Conditions
     {
         Name = "RedisRaftDiskFull",
         Severity = Critical,
-        Meaning = "The disk of a node is nearly full, which makes a leader refuse writes",
         Summary = terms => $"The disk of {terms.Node} has {terms.Bytes} free. "
             + "A leader whose disk is nearly full refuses writes",
         Action = "Free up disk space, or give the data directory a larger disk.",
@@ -103,7 +98,6 @@ internal static class Conditions
     {
         Name = "RedisRaftFileDamaged",
         Severity = Critical,
-        Meaning = "A node has damaged files that it has not replaced, so a restart may fail",
         Summary = terms => $"{terms.Node} has damaged files that it has not replaced: a restart may fail",
         Action = "Its log names them, and says why a snapshot failed. Fix that, or replace the node.",
         Runbook = "troubleshooting.md#a-file-is-damaged",
@@ -117,7 +111,6 @@ internal static class Conditions
     {
         Name = "RedisRaftDiskUnreliable",
         Severity = Warning,
-        Meaning = "The disk of a node has damaged a file since the node started",
         Summary = terms => $"The disk of {terms.Node} has damaged {terms.Value} files since the node started",
         Action = "The node replaces them from memory. Check the disk, and replace it if this recurs.",
         Runbook = "troubleshooting.md#a-file-is-damaged",
@@ -130,7 +123,6 @@ internal static class Conditions
     {
         Name = "RedisRaftMemoryFull",
         Severity = Critical,
-        Meaning = "The data takes more than 90 % of `maxmemory`, and no key can be evicted",
         Summary = terms => $"The data of {terms.Node} takes {terms.Percent} % of maxmemory. "
             + "Above 100 % writes are refused",
         Action = "Delete keys, raise maxmemory, or add a group.",
@@ -145,10 +137,9 @@ internal static class Conditions
     {
         Name = "RedisRaftMemberTooSmall",
         Severity = Warning,
-        Meaning = "The cluster accepts more data than one of its members can hold",
         Summary = terms => $"{terms.ClusterCapitalized} accepts more data than {terms.Value} of its members can hold",
         Action = "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory.",
-        Runbook = "troubleshooting.md#a-member-is-too-small",
+        Runbook = "rare-faults.md#a-member-is-too-small",
         Field = "raft_memory_warning",
         IsOfGroup = true,
         Measure = node => [Reading.Count(node.Status.SmallMembers)],
@@ -160,11 +151,10 @@ internal static class Conditions
     {
         Name = "RedisRaftForeignClusters",
         Severity = Critical,
-        Meaning = "A node has found nodes of another cluster, so clients may reach either cluster",
         Summary = terms => $"{terms.Node} has found nodes of another cluster: clients may reach either cluster",
         Action = "redis-raft-server status HOST:PORT names them. "
             + "Find out which cluster has the data before you remove anything.",
-        Runbook = "troubleshooting.md#there-are-two-clusters",
+        Runbook = "rare-faults.md#there-are-two-clusters",
         Field = "raft_cluster_warning",
         Measure = node => [Reading.Count(node.Membership.ForeignClusterWarnings)],
         Gauge = new("raft.foreign.clusters",
@@ -175,11 +165,10 @@ internal static class Conditions
     {
         Name = "RedisRaftStateDiffers",
         Severity = Critical,
-        Meaning = "A node has found that the nodes' data differs",
         Summary = terms => $"{terms.Node} has found that the nodes' data differs",
         Action = "redis-raft-server status HOST:PORT says whether it was repaired. "
             + "Keep that node's diverged/, which may hold the only copy of acknowledged writes.",
-        Runbook = "troubleshooting.md#nodes-whose-data-differs",
+        Runbook = "rare-faults.md#nodes-whose-data-differs",
         Field = "raft_digest_warning",
         Measure = node => [Measurements.DataDifference(node)],
         Gauge = new("raft.state.differs",
@@ -190,11 +179,10 @@ internal static class Conditions
     {
         Name = "RedisRaftNodeHeld",
         Severity = Critical,
-        Meaning = "A node serves no data, because it has stopped before an entry that it cannot apply",
         Summary = terms => $"{terms.Node} serves no data: "
             + $"it is held at entry {terms.Index} (command {terms.Label("command")}, user {terms.Label("user")})",
         Action = "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/troubleshooting.md.",
-        Runbook = "troubleshooting.md#a-node-is-held",
+        Runbook = "rare-faults.md#a-node-is-held",
         Field = "raft_held_warning",
         Measure = node => [Measurements.HeldEntry(node)],
         Gauge = new("raft.held.index", "The entry at which this node is held, or 0"),
@@ -205,7 +193,6 @@ internal static class Conditions
     {
         Name = "RedisRaftAccessDiffers",
         Severity = Warning,
-        Meaning = "Two nodes have different users or passwords for clients",
         Summary = terms => $"{terms.Node} and another node have different users or passwords for clients",
         Action = "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users.",
         Runbook = "security.md#where-users-are-stored",
@@ -219,7 +206,6 @@ internal static class Conditions
     {
         Name = "RedisRaftCertificateExpires",
         Severity = Critical,
-        Meaning = "A certificate expires within 14 days, or a short-lived one is in its last quarter",
         Summary = terms => $"{terms.Label("option")} of {terms.Node} expires in {terms.Duration}",
         Action = "Renew that file, and load authorities with CONFIG SET. "
             + "Nodes and clients refuse an expired certificate.",
@@ -237,7 +223,6 @@ internal static class Conditions
     {
         Name = "RedisRaftBackupOld",
         Severity = Warning,
-        Meaning = "The last backup is older than twice `backup-every`",
         Summary = terms => $"The last backup of {terms.Cluster} is {terms.Duration} old",
         Action = "redis-raft-server status HOST:PORT says why. Check the directory or program of backup-to.",
         Runbook = "troubleshooting.md#backups-are-late",
@@ -253,7 +238,6 @@ internal static class Conditions
     {
         Name = "RedisRaftArchiveLate",
         Severity = Warning,
-        Meaning = "The log archive is more than 30 seconds overdue",
         Summary = terms => $"The log archive of {terms.Cluster} is {terms.Value} s overdue",
         Action = "The leader's log says why. Check the directory or program of backup-to on all nodes.",
         Runbook = "troubleshooting.md#backups-are-late",
@@ -270,7 +254,6 @@ internal static class Conditions
     {
         Name = "RedisRaftArchiveGap",
         Severity = Warning,
-        Meaning = "The log archive has a gap, in which no moment can be restored",
         Summary = terms => $"The log archive of {terms.Cluster} has a gap, in which no moment can be restored",
         Action = "backup list shows the gap. Check that all nodes share backup-to, "
             + "and that it is fast and large enough.",
@@ -285,7 +268,6 @@ internal static class Conditions
     {
         Name = "RedisRaftRestoreUnfinished",
         Severity = Critical,
-        Meaning = "The cluster refuses writes, because a restore is unfinished",
         Summary = terms => $"{terms.ClusterCapitalized} refuses writes: a restore is unfinished",
         Action = "status shows whether data still arrives. If not, run restore again, "
             + "or keep the present data with RAFT.RESTORE ABORT.",
@@ -302,7 +284,6 @@ internal static class Conditions
     {
         Name = "RedisRaftSnapshotOld",
         Severity = Warning,
-        Meaning = "A node needs a new snapshot, and its newest is more than a week old",
         Summary = terms => $"The newest snapshot of {terms.Node} is {terms.Duration} old",
         Action = "The log keeps growing until the next one. "
             + "Take a new one with RAFT.DEBUG COMPACT; the server log reports a failure.",
@@ -318,7 +299,6 @@ internal static class Conditions
     {
         Name = "RedisRaftClockOff",
         Severity = Warning,
-        Meaning = "The clock of a node is more than 2 seconds off",
         Summary = terms => $"The clock of {terms.Node} is {terms.Value} s off",
         Action = "Synchronize it with NTP: keys expire by the leader's clock, and certificates by each node's.",
         Runbook = "troubleshooting.md#a-clock-is-wrong",
@@ -331,11 +311,10 @@ internal static class Conditions
     {
         Name = "RedisRaftClusterTimeAhead",
         Severity = Warning,
-        Meaning = "The time of the cluster is ahead of the nodes' clocks",
         Summary = terms => $"The time of {terms.Cluster} is {terms.Value} s ahead of the clocks",
         Action = "Absolute expiry times come early, and TTLs last twice as long. "
             + "This ends by itself after twice that time.",
-        Runbook = "troubleshooting.md#cluster-time-is-ahead",
+        Runbook = "rare-faults.md#cluster-time-is-ahead",
         Field = "raft_time_warning",
         IsOfGroup = true,
         Measure = Measurements.ClusterTimeAhead,
@@ -346,7 +325,6 @@ internal static class Conditions
     {
         Name = "RedisRaftMaxMemoryLowered",
         Severity = Warning,
-        Meaning = "The cluster has lowered `maxmemory` to what its nodes can hold",
         Summary = terms => $"{terms.ClusterCapitalized} has lowered maxmemory to what its nodes can hold",
         Action = "Give the nodes more memory, or set maxmemory to the limit that status names.",
         Runbook = "troubleshooting.md#memory-is-full",
@@ -362,7 +340,6 @@ internal static class Conditions
     {
         Name = "RedisRaftOptionsDiffer",
         Severity = Notice,
-        Meaning = "The configuration of a node differs from the options of its group",
         Summary = terms => $"The configuration of {terms.Node} differs from the options of its group",
         Action = "redis-raft-server status HOST:PORT names them. "
             + "Put the group's values into the node's file or arguments.",
@@ -378,7 +355,6 @@ internal static class Conditions
     {
         Name = "RedisRaftSourceLost",
         Severity = Warning,
-        Meaning = "The cluster does not follow the Redis that `REPLICAOF` names",
         Summary = terms => $"{terms.ClusterCapitalized} does not follow the Redis of REPLICAOF",
         Action = "redis-raft-server status HOST:PORT says why. Remove the cause, "
             + "or end the migration with REPLICAOF NO ONE.",
@@ -394,7 +370,6 @@ internal static class Conditions
     {
         Name = "RedisRaftBackupsMissing",
         Severity = Warning,
-        Meaning = "The destination `backup-to` lacks files that were stored there",
         Summary = terms => $"The backup-to of {terms.Node} lacks files that were stored there",
         Action = "Check that it is mounted, and that all nodes share it.",
         Runbook = "backups.md#the-log-archive",
@@ -406,7 +381,6 @@ internal static class Conditions
     {
         Name = "RedisRaftDiskSlow",
         Severity = Warning,
-        Meaning = "The disk of a node is slow to sync, or hangs",
         Summary = terms => $"The disk of {terms.Node} is slow: a sync takes {terms.Duration}",
         Action = "Find what else uses or throttles that disk, or replace it. "
             + "Writes wait once a majority of the disks is slow.",
@@ -421,7 +395,6 @@ internal static class Conditions
     {
         Name = "RedisRaftNoCluster",
         Severity = Warning,
-        Meaning = "A node cannot form or join its cluster",
         Summary = terms => $"{terms.Node} cannot form or join its cluster",
         Action = "redis-raft-server status HOST:PORT says what it waits for.",
         Runbook = "troubleshooting.md#no-cluster-forms",
@@ -435,7 +408,6 @@ internal static class Conditions
     {
         Name = "RedisRaftLinkRefused",
         Severity = Critical,
-        Meaning = "A node cannot connect to other nodes, because a password or a certificate is refused",
         Summary = terms => $"{terms.Node} cannot connect to other nodes, "
             + "because a password or a certificate is refused",
         Action = "redis-raft-server status HOST:PORT says which.",
@@ -450,11 +422,10 @@ internal static class Conditions
     {
         Name = "RedisRaftChangeStreamStalled",
         Severity = Critical,
-        Meaning = "The cluster records no changes, because the key of `change-stream` holds another value",
         Summary = terms => $"{terms.ClusterCapitalized} records no changes, "
             + "because the key of change-stream holds another value",
         Action = "Rename or delete that key, or give change-stream another name.",
-        Runbook = "troubleshooting.md#changes-are-not-recorded",
+        Runbook = "rare-faults.md#changes-are-not-recorded",
         Field = "raft_change_stream_warning",
         IsOfGroup = true,
         Measure = node => [Measurements.ChangeStreamStall(node)],
@@ -465,7 +436,6 @@ internal static class Conditions
     {
         Name = "RedisRaftNodeLimps",
         Severity = Warning,
-        Meaning = "A node answers later than the others, because its processor or its network is slow",
         Summary = terms => $"Node {terms.Label("peer")} of {terms.Cluster} answers later than the others: "
             + $"its {terms.Label("cause")} is slow",
         Action = "Check the processor limit and the network of that node. Its clients wait, "
@@ -482,7 +452,6 @@ internal static class Conditions
     {
         Name = "RedisRaftLinkBroken",
         Severity = Warning,
-        Meaning = "A node runs, but does not answer one of the other nodes",
         Summary = terms => $"Node {terms.Label("peer")} runs, but does not answer {terms.Node}",
         Action = "Check the firewall and the route between the two nodes, in both directions.",
         Runbook = "troubleshooting.md#a-node-limps",
@@ -495,7 +464,6 @@ internal static class Conditions
     {
         Name = "RedisRaftRequestsWait",
         Severity = Warning,
-        Meaning = "A node is not ready, because its requests wait much longer than those of the other nodes",
         Summary = terms => $"{terms.Node} is not ready: its requests wait much longer than those of the other nodes",
         Action = "Look at its other warnings, its slow commands and its number of clients.",
         Runbook = "troubleshooting.md#a-node-limps",
@@ -509,7 +477,6 @@ internal static class Conditions
     {
         Name = "RedisRaftUpgradeDeferred",
         Severity = Notice,
-        Meaning = "All members could run a higher group version, but `raft.max-group-version` forbids it",
         Summary = terms => $"All members of {terms.Cluster} could run a higher group version",
         Action = "Once you no longer need a rollback, set raft.max-group-version to 0 on all nodes.",
         Runbook = "upgrades.md#keep-a-rollback-possible",
@@ -523,7 +490,6 @@ internal static class Conditions
     {
         Name = "RedisRaftPasswordIgnored",
         Severity = Warning,
-        Meaning = "A node ignores a configured password, or still stores a replaced one",
         Summary = terms => $"{terms.Node} ignores a configured password, or still stores a replaced one",
         Action = "redis-raft-server status HOST:PORT names the user. Run ACL SETUSER with resetpass and that password, "
             + "or CONFIG REWRITE if you have revoked it.",
@@ -538,7 +504,6 @@ internal static class Conditions
     {
         Name = "RedisRaftRestartLocksOut",
         Severity = Warning,
-        Meaning = "After a restart, a node could not log in to the others",
         Summary = terms => $"{terms.Node} could not log in to the other nodes after a restart",
         Action = "Run CONFIG SET raft.cluster-password PASSWORD and CONFIG REWRITE on all nodes.",
         Runbook = "troubleshooting.md#nodes-refuse-each-other",
@@ -551,11 +516,10 @@ internal static class Conditions
     {
         Name = "RedisRaftInternalError",
         Severity = Warning,
-        Meaning = "A command has failed because of a bug in the server, and may have run in part",
         Summary = terms => $"{terms.Node} has had {terms.Value} internal errors: a command may have run in part",
         Action = "Its log names the command. Check that command's keys, and report the bug. "
             + "CONFIG RESETSTAT ends this warning.",
-        Runbook = "troubleshooting.md#an-internal-error",
+        Runbook = "rare-faults.md#an-internal-error",
         Field = "raft_internal_error_warning",
         Measure = node => [new Reading(node.Meter.Statistics.InternalErrors)],
         Gauge = new("raft.internal.errors", "Commands that a bug has made fail, since startup or CONFIG RESETSTAT"),

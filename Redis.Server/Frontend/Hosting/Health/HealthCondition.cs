@@ -17,9 +17,6 @@ internal sealed class HealthCondition
     /// <summary>"critical", "warning" or "info".</summary>
     public required string Severity { get; init; }
 
-    /// <summary>What it means in general, for the table in docs/metrics.md.</summary>
-    public required string Meaning { get; init; }
-
     /// <summary>Says what is wrong in one case, given the terms for that case's node and value.</summary>
     public required Func<ISummaryTerms, string> Summary { get; init; }
 
