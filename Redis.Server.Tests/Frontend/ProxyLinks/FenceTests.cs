@@ -2,6 +2,7 @@ using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Memory;
 using Redis.Server.Protocol;
+using Redis.Server.Tests.Modules.Sharding;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.ProxyLinks;
@@ -164,6 +165,33 @@ internal sealed class FenceTests : LinkSimulation
 
         link.Call($"AUTH {user} x");
         Assert.That(link.Call($"RAFT.ONCE t EVAL \"{script}\" 0 {arg}"), Is.EqualTo("nil").Or.Contain("permission"));
+    }
+
+    /// <summary>Members of an earlier release would each store their own reply. They refuse the wrapper.</summary>
+    [Test]
+    public void ATransactionWithLocalCommands_RunsInAnotherGroup_OnlyOnceThatIsUpgraded(
+        [Values("CLIENT GETNAME", "OBJECT IDLETIME k")] string local)
+    {
+        ClusterSettings settings =
+            new() { Nodes = 2, Options = "--raft.follower-proxy yes", VersionLimit = GroupVersion.Fences - 1 };
+        using SimulatedShards shards = new(settings, "0:4999", "5000:16383");
+        shards.LinkAll();
+        Upgrade(shards[0]);
+        SimulatedClient link = Link(shards[0].Leader!, "CLIENT SETNAME me");
+        string[] transaction = ["MULTI", "RAFT.ONCE t", "INCR k", local, "EXEC"];
+
+        Assert.That(link.Pipeline(transaction)[^1], Does.StartWith("-ERR"));
+        Assert.That(shards[1].Leader!.Server.Context.Databases.StoredReplies.Count, Is.Zero);
+        Upgrade(shards[1]);
+        Assert.That(link.Pipeline(transaction)[^1], Does.Match(@"^\[OK, 1, (me|0)\]$"));
+
+        void Upgrade(SimulatedShard group)
+        {
+            foreach (SimulatedNode node in group.Nodes)
+                node.Configure("raft.max-group-version", "0");
+
+            shards.Cluster.RunUntil(() => group.Nodes.All(node => node.Server.Context.Version >= GroupVersion.Fences));
+        }
     }
 
     [Test]

@@ -57,6 +57,9 @@ internal readonly ref struct Envelope
     /// <summary>The idempotency token of a transaction; empty if it has none.</summary>
     public readonly ReadOnlySpan<byte> Token;
 
+    /// <summary>Whether a transaction with a token is wrapped in a <see cref="LocalRepliesPayload"/>.</summary>
+    public readonly bool HasLocalReplies;
+
     /// <summary>The state that a proxy's read asks for (<see cref="AsOfPayload"/>); else empty.</summary>
     public readonly ReadOnlySpan<byte> AsOf;
 
@@ -74,6 +77,7 @@ internal readonly ref struct Envelope
         Limits = LimitsPayload.Take(ref payload);
         HasCaller = CallerPayload.Take(ref payload, out Caller);
         ReplyVersion = OncePayload.Take(ref payload, out Token);
+        HasLocalReplies = !Token.IsEmpty && LocalRepliesPayload.Take(ref payload);
         AsOf = AsOfPayload.Take(ref payload);
         Request = payload;
     }

@@ -181,7 +181,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
 
         // ReplyVersion is 0 without a OncePayload header, which only a request with a token can have.
         bool hasToken = envelope.ReplyVersion > 0;
-        if (hasToken && context.Version < GroupVersion.Once)
+        if (hasToken && context.Version < (envelope.HasLocalReplies ? GroupVersion.Fences : GroupVersion.Once))
         {
             context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // older members skip it too
             return EntryPayload.TickBytes;

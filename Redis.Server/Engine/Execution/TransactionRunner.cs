@@ -110,8 +110,8 @@ internal sealed class TransactionRunner(
             RunNodeLocal(command, args, client);
     }
 
-    private static bool HasLocalReply(Command command) =>
-        command.Handler is null || command.Has(CommandTraits.NodeLocalReply);
+    private bool HasLocalReply(Command command) => context.Version >= GroupVersion.Fences
+        && (command.Handler is null || command.Has(CommandTraits.NodeLocalReply));
 
     /// <summary>
     /// Runs a command whose reply differs between nodes, in a proxy's transaction with a token. The client gets that

@@ -86,6 +86,11 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// </summary>
     public (long Number, int Count, long Bytes) LastExec { get; set; }
 
+    /// <summary>The first queued command whose reply differs between nodes, if any.</summary>
+    /// <remarks>SELECT is local, but every node runs its Handler.</remarks>
+    public Command? FindLocalReply() => _frames.Find(static one =>
+        one.Command is LocalCommand { Handler: null } || one.Command.Has(CommandTraits.NodeLocalReply)).Command;
+
     public void Open() => IsOpen = true;
 
     public void Add(Command command, ReadOnlySpan<byte> frame, AclRights rights)

@@ -211,6 +211,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
         // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
         // and this node's script and memory limits.
+        if (queue.HasIdempotencyToken && queue.FindLocalReply() is not null)
+            payload = LocalRepliesPayload.Wrap(payload.Span);
         if (queue.Token is { } token)
             payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
         if (queue.NeedsCallerRights)
