@@ -11,6 +11,9 @@ namespace Redis.Server.Tests.Frontend.ProxyLinks;
 internal sealed class FenceTests : LinkSimulation
 {
     private const string OfAnother = "-ERR the token belongs to another request";
+    private const string NoRation = "-OOM no space to fence a request that is no write of its user";
+
+    private long StoredBytes => Cluster.Leader.Server.Context.Databases.StoredReplies.CountedBytes;
 
     [Test]
     public void TheGreeting_NamesVersionAndCluster_EvenBeforeALogin()
@@ -66,14 +69,69 @@ internal sealed class FenceTests : LinkSimulation
     }
 
     [Test]
-    public void AFence_NeedsNoPermission_AndNoSpaceBelowMaxmemory_AndPassesAPauseOfWrites()
+    public void AFence_NeedsNoPermission_AndPassesAPauseOfWrites()
     {
         Cluster.Leader.Call("ACL SETUSER app on nopass");
-        SimulatedClient link = Link(Cluster[3], "CONFIG SET maxmemory 1", "CLIENT PAUSE 100000 WRITE", "AUTH app x");
+        SimulatedClient link = Link(Cluster[3], "CLIENT PAUSE 100000 WRITE", "AUTH app x");
         Cluster.Leader.Call("ACL SETUSER other on");
 
         Assert.That(link.Pipeline(Fence("a", "SET k v"), Fence("b", "NOSUCH k"), Fence("c", "GET", "DEL k")),
             Is.All.EqualTo("0"));
+    }
+
+    [Test]
+    public void AboveMaxmemory_OnlyARequestThatItsUserMayLog_IsFenced()
+    {
+        SimulatedClient link = Link(Cluster[3], "ACL SETUSER app on nopass %R~* ~own +@read +eval +set",
+            "CONFIG SET maxmemory 1", "AUTH app x");
+
+        Assert.That(link.Pipeline(Fence("a", "SET own v"), Fence("b", "EVAL return 0"),
+            Fence("c", "GET k", "SET own v"), Fence("d", "SET k v")), Is.EqualTo(["0", "0", "0", NoRation]));
+    }
+
+    [TestCase("SET k v")]
+    [TestCase("GET k")]
+    [TestCase("NOSUCH")]
+    [TestCase("RAFT.RELEASE t")]
+    [TestCase("RAFT.ONCE t GET k")]
+    [TestCase("RAFT.FENCE t g 1 GET")]
+    public void TheFencesOfAUserWhoMayNotWrite_TakeLittleMemory_OnEveryNode(string request)
+    {
+        SimulatedClient link = Link(Cluster[3], "ACL SETUSER app on nopass ~* +@read", "CONFIG SET maxmemory 1mb",
+            "CONFIG SET once-retention 20", "AUTH app x");
+
+        string[] replies = link.Pipeline([.. Enumerable.Range(0, 100).Select(i => Fence($"t{i}", request))]);
+        Cluster[2].Compact();
+        Cluster[2].Restart();
+
+        Assert.That(replies.Distinct(), Is.EqualTo(["0", NoRation]));
+        Assert.That(link.Pipeline(Fence("t0", request), Fence("u", request)), Is.EqualTo(["0", NoRation]));
+        Assert.That(StoredBytes, Is.InRange(4000, 4096));
+        Assert.That(Cluster.Leader.Call(Fence("w", "SET k v")), Is.EqualTo("0"));
+        AssertAlike();
+        Cluster.RunFor(21_000);
+        Assert.That(link.Call(Fence("u", request)), Is.EqualTo("0"));
+    }
+
+    [Test]
+    public void AUserWhoHasLostItsRight_LearnsWhatHasRun_AndStopsTheRest()
+    {
+        SimulatedClient old = Link(Cluster[2], "ACL SETUSER app on nopass ~* +incr", "AUTH app x",
+            "RAFT.ONCE a INCR n");
+        SimulatedClient next = Link(Cluster[3], "ACL SETUSER app -incr", "AUTH app x");
+
+        Assert.That(next.Pipeline(Fence("b", "INCR n"), Fence("a", "INCR n")), Is.EqualTo(["0", "1"]));
+        Cluster[2].Call("ACL SETUSER app +incr");
+        Assert.That(old.Call("RAFT.ONCE b INCR n"), Is.EqualTo(OfAnother));
+    }
+
+    [Test]
+    public void ARelease_WhichNeedsNoPermission_StoresNoToken()
+    {
+        SimulatedClient link = Link(Cluster[1], "RAFT.ONCE a INCR n", "ACL SETUSER app on nopass", "AUTH app x");
+
+        Assert.That(link.Call("RAFT.ONCE b RAFT.RELEASE a"), Is.EqualTo("OK"));
+        Assert.That(StoredBytes, Is.Zero);
     }
 
     [TestCase("RAFT.FENCE t g 2 GET")]
@@ -128,6 +186,33 @@ internal sealed class FenceTests : LinkSimulation
         AssertAlike();
     }
 
+    /// <summary>Members of an earlier release would each store their own reply. They refuse the wrapper.</summary>
+    [Test]
+    public void ATransactionWithLocalCommands_RunsInAnotherGroup_OnlyOnceThatIsUpgraded(
+        [Values("CLIENT GETNAME", "OBJECT IDLETIME k")] string local)
+    {
+        ClusterSettings settings =
+            new() { Nodes = 2, Options = "--raft.follower-proxy yes", VersionLimit = GroupVersion.Fences - 1 };
+        using SimulatedShards shards = new(settings, "0:4999", "5000:16383");
+        shards.LinkAll();
+        Upgrade(shards[0]);
+        SimulatedClient link = Link(shards[0].Leader!, "CLIENT SETNAME me");
+        string[] transaction = ["MULTI", "RAFT.ONCE t", "INCR k", local, "EXEC"];
+
+        Assert.That(link.Pipeline(transaction)[^1], Does.StartWith("-ERR"));
+        Assert.That(shards[1].Leader!.Server.Context.Databases.StoredReplies.Count, Is.Zero);
+        Upgrade(shards[1]);
+        Assert.That(link.Pipeline(transaction)[^1], Does.Match(@"^\[OK, 1, (me|0)\]$"));
+
+        void Upgrade(SimulatedShard group)
+        {
+            foreach (SimulatedNode node in group.Nodes)
+                node.Configure("raft.max-group-version", "0");
+
+            shards.Cluster.RunUntil(() => group.Nodes.All(node => node.Server.Context.Version >= GroupVersion.Fences));
+        }
+    }
+
     [Test]
     public void AStoppingNode_EndsEveryUsedLink_OnceItHasAnswered([Values(1, 2)] int id)
     {
@@ -165,33 +250,6 @@ internal sealed class FenceTests : LinkSimulation
 
         link.Call($"AUTH {user} x");
         Assert.That(link.Call($"RAFT.ONCE t EVAL \"{script}\" 0 {arg}"), Is.EqualTo("nil").Or.Contain("permission"));
-    }
-
-    /// <summary>Members of an earlier release would each store their own reply. They refuse the wrapper.</summary>
-    [Test]
-    public void ATransactionWithLocalCommands_RunsInAnotherGroup_OnlyOnceThatIsUpgraded(
-        [Values("CLIENT GETNAME", "OBJECT IDLETIME k")] string local)
-    {
-        ClusterSettings settings =
-            new() { Nodes = 2, Options = "--raft.follower-proxy yes", VersionLimit = GroupVersion.Fences - 1 };
-        using SimulatedShards shards = new(settings, "0:4999", "5000:16383");
-        shards.LinkAll();
-        Upgrade(shards[0]);
-        SimulatedClient link = Link(shards[0].Leader!, "CLIENT SETNAME me");
-        string[] transaction = ["MULTI", "RAFT.ONCE t", "INCR k", local, "EXEC"];
-
-        Assert.That(link.Pipeline(transaction)[^1], Does.StartWith("-ERR"));
-        Assert.That(shards[1].Leader!.Server.Context.Databases.StoredReplies.Count, Is.Zero);
-        Upgrade(shards[1]);
-        Assert.That(link.Pipeline(transaction)[^1], Does.Match(@"^\[OK, 1, (me|0)\]$"));
-
-        void Upgrade(SimulatedShard group)
-        {
-            foreach (SimulatedNode node in group.Nodes)
-                node.Configure("raft.max-group-version", "0");
-
-            shards.Cluster.RunUntil(() => group.Nodes.All(node => node.Server.Context.Version >= GroupVersion.Fences));
-        }
     }
 
     [Test]

@@ -38,8 +38,9 @@ internal sealed class OnceExecutor(CommandContext context)
     // A writer may reserve this much more than it writes.
     private const int SpareBytes = 64;
 
-    // What is stored for a fenced token in place of a fingerprint, so that no request matches it.
-    private const ulong FencedFingerprint = 0;
+    // All rationed fences together take at most this part of maxmemory, and at most this many bytes.
+    private const int RationDivisor = 256;
+    private const long MaxRationBytes = 256 * 1024;
 
     // The elements of the captured reply that the client gets in another form, in their order.
     private readonly List<(Range Stored, byte[] Sent)> _localParts = [];
@@ -151,7 +152,7 @@ internal sealed class OnceExecutor(CommandContext context)
     {
         bool isKnown = Replies.TryFind(fence.Token, fence.Hash, context.Now, out StoredReply stored);
         if (isKnown)
-            context.Reply.Integer(stored.Fingerprint != FencedFingerprint);
+            context.Reply.Integer(stored.Fingerprint is not (StoredReplies.Fenced or StoredReplies.Rationed));
 
         return isKnown;
     }
@@ -160,8 +161,14 @@ internal sealed class OnceExecutor(CommandContext context)
     /// Uses up a token that has no stored reply, so that no copy of its request can run, and replies 0. A copy that is
     /// blocked has had no effect yet, and is ended.
     /// </summary>
-    public void Fence(in OnceRequest fence)
+    public void Fence(in OnceRequest fence, bool isRationed)
     {
+        if (isRationed && !FitsInRation(fence))
+        {
+            context.Reply.Error("OOM no space to fence a request that is no write of its user"u8);
+            return;
+        }
+
         if (!HasSpaceForAnyReply && !FitsInReserve(fence, replyLength: 0, isReleasedSoon: true))
         {
             context.Reply.Error(Errors.OverHardLimit(context.Version));
@@ -171,7 +178,8 @@ internal sealed class OnceExecutor(CommandContext context)
         if (FindBlockedAttempt(fence.Token) is { } waiter)
             context.State.Waiting.Supersede(waiter);
 
-        Replies.Add(new OnceRequest(fence.Token, FencedFingerprint, fence.Slot, fence.Version), [], RetainedUntil);
+        ulong fingerprint = isRationed ? StoredReplies.Rationed : StoredReplies.Fenced;
+        Replies.Add(new OnceRequest(fence.Token, fingerprint, fence.Slot, fence.Version), [], RetainedUntil);
         context.Reply.Integer(0);
     }
 
@@ -281,6 +289,16 @@ internal sealed class OnceExecutor(CommandContext context)
     {
         if (client.Once is { } once)
             Store(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8, HasSpaceForAnyReply);
+    }
+
+    /// <summary>Any login can send such fences, so they must not take the memory that others' writes need.</summary>
+    private bool FitsInRation(in OnceRequest fence)
+    {
+        long bytes = StoredReplies.CountedSizeOf(fence.Token.Length, replyLength: 0);
+        long maxMemory = context.Budget.MaxMemory;
+        long ration = Math.Min(maxMemory / RationDivisor, MaxRationBytes);
+        return Replies.CountRationedBytes(context.Now) + bytes <= ration
+            && context.Budget.UsedBytes + bytes <= maxMemory;
     }
 
     /// <summary>An earlier attempt has no stored reply while it is blocked, or has only reserved elements.</summary>

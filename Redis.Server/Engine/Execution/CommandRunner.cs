@@ -450,7 +450,7 @@ internal sealed class CommandRunner
         {
             // A request that has run here keeps its reply here, even if its slot has moved.
             if (!_once.TryAnswerFence(once) && AdmitOrRedirect(request))
-                _once.Fence(once);
+                _once.Fence(once, FenceCommands.IsRationed(request.Args));
 
             return;
         }

@@ -30,6 +30,9 @@ internal sealed class StoredReplies
     public const int MaxTokenBytes = byte.MaxValue;
     public const int HeaderSize = 24;
 
+    /// <summary>What a fenced token has in place of a fingerprint, so that no request matches it.</summary>
+    public const ulong Fenced = 0, Rationed = 1;
+
     private const int FingerprintAt = 8;
     private const int ReplyLengthAt = 16;
     private const int SlotAt = 20;
@@ -56,6 +59,7 @@ internal sealed class StoredReplies
     // Oldest first.
     private readonly List<StoredReplyBlock> _blocks = [];
     private readonly ExpiringBytes _counted = new();
+    private readonly ExpiringBytes _rationed = new();
     private StoredReplyBlock? _oldestBlock;
     private StoredReplyBlock? _newestBlock; // the last block, while it takes new records
     private TokenFilter? _filter; // null only while there are no blocks
@@ -87,6 +91,13 @@ internal sealed class StoredReplies
     /// <summary>What one reply adds to <see cref="CountedBytes"/>.</summary>
     public static int CountedSizeOf(int tokenLength, int replyLength) =>
         LengthOf(tokenLength, replyLength) + IndexBytesPerReply;
+
+    /// <summary>The part of <see cref="CountedBytes"/> that rationed fences take.</summary>
+    public long CountRationedBytes(long now)
+    {
+        _rationed.Expire(now);
+        return _rationed.Total;
+    }
 
     /// <summary>Prefetches the filter words and the index slot of a token into the CPU cache.</summary>
     public void Prefetch(ulong hash)
@@ -124,6 +135,8 @@ internal sealed class StoredReplies
         Count--;
         _releasedBytes += reply.Length;
         _counted.Subtract(reply.Length + IndexBytesPerReply, reply.ExpiresAt);
+        if (reply.Fingerprint == Rationed)
+            _rationed.Subtract(reply.Length + IndexBytesPerReply, reply.ExpiresAt);
         if (block.LiveCount == 0)
             RemoveBlock(index);
     }
@@ -158,6 +171,9 @@ internal sealed class StoredReplies
         _newestBlock!.Add(length, request.Hash, expiresAt);
         Count++;
         _counted.Add(length + IndexBytesPerReply, expiresAt);
+        if (request.Fingerprint.Value == Rationed)
+            _rationed.Add(length + IndexBytesPerReply, expiresAt);
+
         _filter!.Add(request.Hash);
         _nextFilter?.Add(request.Hash);
         if (_filter.IsFull && ++_tokensSinceStep == TokensPerStep)
@@ -186,6 +202,7 @@ internal sealed class StoredReplies
     public void ExpireBy(long time)
     {
         _counted.ExpireBy(time);
+        _rationed.ExpireBy(time);
         foreach (StoredReplyBlock block in _blocks)
             block.ExpireBy(time);
     }
@@ -193,6 +210,7 @@ internal sealed class StoredReplies
     public void Clear()
     {
         _counted.Expire(long.MaxValue);
+        _rationed.Expire(long.MaxValue);
         while (_blocks.Count > 0)
             ExpireDue(long.MaxValue);
     }

@@ -1,4 +1,5 @@
 using System.Text;
+using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Frontend.Requests;
@@ -25,13 +26,14 @@ internal static class FenceRules
 
     /// <summary>The hash slot of the fenced request; null if it has no keys.</summary>
     public static int? SlotOf(CommandTable commands, CommandArgs args) =>
-        FindTarget(commands, args) is { Key: { } key } ? KeySlot.Of(key) : null;
+        FindTarget(commands, args, sender: null) is { Key: { } key } ? KeySlot.Of(key) : null;
 
     /// <summary>Returns the internal command and its frame, or null and the error reply.</summary>
-    public static (Command? Command, byte[] Bytes) Rewrite(CommandTable commands, ITopology? topology, CommandArgs args)
+    public static (Command? Command, byte[] Bytes) Rewrite(
+        ClientConnection client, ITopology? topology, CommandArgs args)
     {
         bool isToken = args[TokenAt].Length is > 0 and <= StoredReplies.MaxTokenBytes;
-        if (!isToken || FindTarget(commands, args) is not { } target)
+        if (!isToken || FindTarget(client.Commands, args, client.Info) is not { } target)
             return (null, SyntaxError);
 
         // A request without keys runs in the group of the node that it was sent to.
@@ -40,7 +42,11 @@ internal static class FenceRules
             return (null, Unfenced);
 
         Command fence = target.IsShared && topology is not null ? FenceCommands.AtCoordinator : FenceCommands.ByKey;
-        List<byte[]> words = [OnceCommand.Row.TopLevelName, args[TokenAt].ToArray(), fence.TopLevelName];
+        List<byte[]> words =
+        [
+            OnceCommand.Row.TopLevelName, args[TokenAt].ToArray(), fence.TopLevelName,
+            FenceCommands.FirstArgument(isRationed: !target.IsPermittedWrite),
+        ];
         if (target.Key is { } key)
             words.Add(key);
 
@@ -51,9 +57,11 @@ internal static class FenceRules
         Ascii.Equals(id, Uri.EscapeDataString(group.Id));
 
     /// <summary>Null if a number of arguments is wrong.</summary>
-    private static Target? FindTarget(CommandTable commands, CommandArgs args)
+    private static Target? FindTarget(CommandTable commands, CommandArgs args, ClientInfo? sender)
     {
         List<KeyPosition> keys = [];
+        byte[]? firstKey = null;
+        bool isPermittedWrite = false;
         bool isShared = args.Count > FirstCommandAt;
         for (int at = FirstCommandAt; at < args.Count;)
         {
@@ -70,17 +78,24 @@ internal static class FenceRules
                 continue;
 
             keys.Clear();
-            if (KeyFinder.TryFind(command, call, keys) && keys.Count > 0)
-                return new Target(call[keys[0].Position].ToArray(), IsShared: false);
+            if (firstKey is null && KeyFinder.TryFind(command, call, keys) && keys.Count > 0)
+                firstKey = call[keys[0].Position].ToArray();
 
-            isShared &= command is { IsForAllGroups: true }
-                or LocalCommand { Role: LocalRole.SetUser or LocalRole.DeleteUser };
+            isPermittedWrite |= StoresToken(command) && sender?.CheckRights(command, call).IsDenied == false;
+            isShared &= command.IsForAllGroups || ChangesUsers(command);
         }
 
-        return new Target(Key: null, isShared);
+        return new Target(firstKey, isShared && firstKey is null, isPermittedWrite);
     }
+
+    private static bool StoresToken(Command command) => ChangesUsers(command)
+        || (command.EntersLog && command != OnceCommand.Row && !command.Has(CommandTraits.NeedsNoPermission));
+
+    private static bool ChangesUsers(Command command) =>
+        command is LocalCommand { Role: LocalRole.SetUser or LocalRole.DeleteUser };
 
     /// <param name="Key">The request's first key.</param>
     /// <param name="IsShared">Whether the request changes only users, functions or scripts.</param>
-    private readonly record struct Target(byte[]? Key, bool IsShared);
+    /// <param name="IsPermittedWrite">Whether the sender could store the token by running one of the commands.</param>
+    private readonly record struct Target(byte[]? Key, bool IsShared, bool IsPermittedWrite);
 }

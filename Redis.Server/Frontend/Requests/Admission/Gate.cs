@@ -410,7 +410,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private void StageFence(CommandArgs args)
     {
-        (Command? fence, byte[] bytes) = FenceRules.Rewrite(client.Commands, node.Hooks.Topology, args);
+        (Command? fence, byte[] bytes) = FenceRules.Rewrite(client, node.Hooks.Topology, args);
         if (fence is null)
         {
             Refuse(FenceRules.Row, bytes);
@@ -459,9 +459,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (first > OnceCommand.PrefixArgumentCount)
             return StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), default);
 
-        if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside))
+        // A release is safe to repeat. It needs no permission, so its stored replies would let any login fill memory.
+        if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside)
+            || inside == ReleaseCommand.Row)
         {
-            // The inner command is invalid or runs on this node only, so stage it without the RAFT.ONCE prefix.
+            // The inner command is invalid or needs no token, so stage it without the RAFT.ONCE prefix.
             bool changesUsers = inside is LocalCommand { Role: LocalRole.SetUser or LocalRole.DeleteUser };
             StagedToken token = new(AclChangeToken: changesUsers ? args[1].ToArray() : null);
             return StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
