@@ -52,7 +52,7 @@ internal sealed class LocalObservers(CommandContext context, Action<Exception> o
 
     /// <summary>Called before each request of an entry.</summary>
     public void BeginStep(long index, int ordinal, long time) => Channels.Ring.BeginStep(
-        index, ordinal, time, isWanted: context.Databases.Journal.IsRecording || _counts.HasSubscribers);
+        index, ordinal, time, isWanted: context.Databases.Journal.IsRecording || _counts.HasMovableSubscribers);
 
     public override void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Channels.Publish(channel, message);

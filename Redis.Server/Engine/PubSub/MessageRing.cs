@@ -30,8 +30,8 @@ internal readonly ref struct RecentMessage
 /// log would not do, because it lacks scripts' messages and keyspace notifications. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Nodes do not know which of the others' subscribers can move. So each records while the group has any subscriber or
-/// uses a proxy, and for a minute longer, because the leader stops counting the subscribers of a failed node.
+/// A node records while the group has a subscriber behind a proxy, or the journal records. It continues for a minute,
+/// because the leader stops counting the subscribers of a failed node.
 /// </remarks>
 internal sealed class MessageRing
 {

@@ -30,7 +30,8 @@ internal sealed class SubscriberCounts : ISnapshotPart
     /// <summary>Whether no node has a report. Other threads may read it as a hint.</summary>
     public bool IsEmpty => _nodes.Count == 0;
 
-    public bool HasSubscribers => _nodes.Count > 0 && _totals[0].Count + _totals[1].Count + _totals[2].Count > 0;
+    /// <summary>Whether some node has subscribers that a proxy may move to another.</summary>
+    public bool HasMovableSubscribers { get; private set; }
 
     /// <summary>The last accepted report of each node.</summary>
     public IEnumerable<ReportId> Reports => _nodes.Values.Select(static counts => counts.Last);
@@ -78,7 +79,7 @@ internal sealed class SubscriberCounts : ISnapshotPart
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1); // skips the entry's kind
-        (ReportKind kind, ReportId id) = SubscribersPayload.ReadHeader(ref reader);
+        (ReportKind kind, ReportId id, bool servesProxy) = SubscribersPayload.ReadHeader(ref reader);
         ReportId? last = LastOf(id.Node);
 
         // A complete report must be newer or from another session, and changes must directly follow the last report. A
@@ -96,21 +97,17 @@ internal sealed class SubscriberCounts : ISnapshotPart
         if (kind != ReportKind.Changes)
             Remove(id.Node);
 
-        if (kind == ReportKind.Dropped)
-            return;
-
         if (kind == ReportKind.Complete)
             _nodes[id.Node] = new NodeCounts();
 
-        NodeCounts counts = _nodes[id.Node];
-        counts.Last = id;
-        while (!reader.IsAtEnd)
+        if (_nodes.TryGetValue(id.Node, out NodeCounts? counts))
         {
-            ReadOnlySpan<byte> name = SubscribersPayload.ReadCount(ref reader, out int table, out int count);
-            int change = count - CountIn(counts.Tables[table], name);
-            Add(counts.Tables[table], name, change);
-            Add(_totals[table], name, change);
+            (counts.Last, counts.ServesProxy) = (id, servesProxy);
+            ReadCounts(ref reader, counts);
         }
+
+        HasMovableSubscribers = _nodes.Values.Any(
+            static node => node.ServesProxy && Array.Exists(node.Tables, static table => table.Count > 0));
     }
 
     /// <summary>Saves the format (1 byte), and for each node a length (4) and a complete report.</summary>
@@ -124,6 +121,7 @@ internal sealed class SubscriberCounts : ISnapshotPart
     {
         _saved = null;
         _nodes.Clear();
+        HasMovableSubscribers = false;
         Array.ForEach(_totals, static table => table.Clear());
         if (extras.Find(Field) is not { } saved)
             return;
@@ -154,6 +152,17 @@ internal sealed class SubscriberCounts : ISnapshotPart
             table.RemoveAt(index);
     }
 
+    private void ReadCounts(ref ByteReader reader, NodeCounts counts)
+    {
+        while (!reader.IsAtEnd)
+        {
+            ReadOnlySpan<byte> name = SubscribersPayload.ReadCount(ref reader, out int table, out int count);
+            int change = count - CountIn(counts.Tables[table], name);
+            Add(counts.Tables[table], name, change);
+            Add(_totals[table], name, change);
+        }
+    }
+
     private void Remove(int node)
     {
         if (!_nodes.Remove(node, out NodeCounts? counts))
@@ -165,8 +174,8 @@ internal sealed class SubscriberCounts : ISnapshotPart
 
     private byte[] Encode()
     {
-        byte[][] reports = [.. _nodes.Values.Select(
-            static counts => SubscribersPayload.Build(ReportKind.Complete, counts.Last, counts.ToList()))];
+        byte[][] reports = [.. _nodes.Values.Select(static counts =>
+            SubscribersPayload.Build(ReportKind.Complete, counts.Last, counts.ToList(), counts.ServesProxy))];
         byte[] saved = new byte[1 + reports.Sum(static report => sizeof(int) + report.Length)];
         ByteWriter writer = new ByteWriter(saved).Put(Format);
         foreach (byte[] report in reports)
@@ -179,6 +188,8 @@ internal sealed class SubscriberCounts : ISnapshotPart
     private sealed class NodeCounts
     {
         public ReportId Last { get; set; }
+
+        public bool ServesProxy { get; set; }
 
         public Dict<int>[] Tables { get; } = [new(), new(), new()];
 
