@@ -55,8 +55,8 @@ internal sealed class JournalEngine : IDisposable
 
     public string ReadAsOf(string token, Request request)
     {
-        new AsOfReader(_runner).Read(
-            Prepare(AsOf(token, request)), Last, new ProxyPosition(1, _index, Now), client: null, watches: null);
+        new AsOfReader(_runner).Read(Prepare(AsOf(token, request)), Last, new ProxyPosition(1, _index, Now),
+            client: null, watches: null, new PastUser("default", RightsSince: 0));
         return ReplyText();
     }
 

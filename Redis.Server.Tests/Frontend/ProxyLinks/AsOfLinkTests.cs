@@ -31,12 +31,62 @@ internal sealed class AsOfLinkTests : LinkSimulation
     [Test]
     public void AnOldValue_NeedsThePresentPermission()
     {
-        Link(Cluster[2], "ACL SETUSER app on nopass ~* +@all", "SET secret v", "RAFT.ONCE t DEL secret",
-            "ACL SETUSER app resetkeys ~public");
+        Link(Cluster[2], "ACL SETUSER app on nopass ~* +@all", "AUTH app x", "SET secret v",
+            "RAFT.ONCE t DEL secret", "ACL SETUSER app resetkeys ~public");
 
         Assert.That(Link(Cluster[3], "AUTH app x", "RAFT.ASOF t")
             .Pipeline("GET secret", "WATCH secret", "EVAL \"return redis.call('GET', 'secret')\" 0"),
             Is.All.StartWith("-").And.All.Contain("permission"));
+    }
+
+    [TestCase("app ~more", Lost)]
+    [TestCase("app allkeys", Lost)]
+    [TestCase("app ~read", Lost)]
+    [TestCase("app &more", Lost)]
+    [TestCase("app +hget", Lost)]
+    [TestCase("app +select|2", Lost)]
+    [TestCase("app (~more +get)", Lost)]
+    [TestCase("app nopass", Lost)]
+    [TestCase("app off;app on", Lost)]
+    [TestCase("app -get;app +get", Lost)]
+    [TestCase("app >new;app <old", "v")]
+    [TestCase("app -del resetchannels", "v")]
+    [TestCase("app resetkeys %R~k", "v")]
+    [TestCase("app reset on >new ~k &c +get +select|1", "v")]
+    [TestCase("other on nopass ~* +@all", "v")]
+    public void ThePast_IsLost_OnlyToAUserWhoHasGainedARight(string changes, string expected)
+    {
+        Link(Cluster[2], "SET k v", "ACL SETUSER app on >old >new ~k %R~read &c +get +del +select|1", "AUTH app old",
+            "RAFT.ONCE t DEL k");
+        Link(Cluster[1], [.. changes.Split(';').Select(change => $"ACL SETUSER {change}")]);
+
+        Assert.That(Link(Cluster[3], "AUTH app new", "RAFT.ASOF t").Call("GET k"), Is.EqualTo(expected));
+    }
+
+    [Test]
+    public void AUser_ReadsThePast_OnlyByItsOwnTokens_SinceItWasCreated()
+    {
+        const string create = "ACL SETUSER app on nopass ~* +@all";
+        Link(Cluster[2], create, "AUTH app x", "SET k 1", "RAFT.ONCE former INCR k");
+        Link(Cluster[2], "ACL DELUSER app", create, "RAFT.ONCE foreign INCR k", "AUTH app x", "RAFT.ONCE own INCR k");
+
+        Assert.That(Link(Cluster[3], "AUTH app x")
+            .Pipeline("RAFT.ASOF former", "GET k", "RAFT.ASOF foreign", "GET k", "RAFT.ASOF own", "GET k"),
+            Is.EqualTo(["OK", Lost, "OK", Lost, "OK", "3"]));
+    }
+
+    [Test]
+    public void AConfiguredUser_ReadsNothingFromBeforeItsNodeStarted()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--user app on nopass ~* +@all" });
+        Link(Cluster[2], "AUTH app x", "SET k 1", "RAFT.ONCE a INCR k", "AUTH default x", "RAFT.ONCE b INCR k");
+        Cluster.Converge();
+        Cluster[3].Restart();
+        Cluster.RunFor(3000);
+        Link(Cluster[2], "AUTH app x", "RAFT.ONCE c INCR k");
+
+        Assert.That(Link(Cluster[3]).Pipeline("RAFT.ASOF b", "GET k", "AUTH app x", "RAFT.ASOF a", "GET k",
+            "RAFT.ASOF c", "GET k"), Is.EqualTo(["OK", "2", "OK", "OK", Lost, "OK", "3"]));
     }
 
     [TestCase("SET other v", true)]

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
@@ -137,6 +138,105 @@ internal sealed class ResumeTests() : LinkSimulation("--notify-keyspace-events E
         List<string> frames = Resume(position, "AUTH app x");
         Assert.That(frames[1], Does.StartWith("-NOPERM"));
         Assert.That(frames.Where(IsMessage), Is.Empty);
+    }
+
+    [TestCase("app &c", false)]
+    [TestCase("app >rotated", true)]
+    [TestCase("other on nopass &c +@all", true)]
+    public void OldMessages_AreLost_OnlyToAUserWhoHasGainedARight(string change, bool isKept)
+    {
+        SimulatedClient old = Link(Cluster[2], $"ACL SETUSER app on >x &{(isKept ? "c" : "other")} +@all");
+        old.Send("SUBSCRIBE c");
+        string position = LastPosition(Drain(old));
+        Link(Cluster[1], "PUBLISH c before", $"ACL SETUSER {change}", "PUBLISH c after");
+        SimulatedClient late = Link(Cluster[3], "AUTH app x");
+        late.Send("RAFT.RESUME AGO 60000", "SUBSCRIBE c", "RAFT.RESUME");
+
+        string[] all = ["[message, c, before]", "[message, c, after]"];
+        Assert.That(Drain(late).Where(IsMessage), Is.EqualTo(isKept ? all : all[1..]));
+        Assert.That(Resume(position, "AUTH app x").Where(frame => IsMessage(frame) || frame == Lost),
+            Is.EqualTo(isKept ? all : [Lost]));
+    }
+
+    [Test]
+    public void ALoginAfterTheSubscription_DoesNotLendItsPast()
+    {
+        Link(Cluster[2], "ACL SETUSER senior on nopass +@all");
+        SimulatedClient link = Link(Cluster[3], "HELLO 3", "PUBLISH c secret",
+            "ACL SETUSER junior on nopass &c +@all", "AUTH junior x");
+
+        link.Send("RAFT.RESUME AGO 60000", "SUBSCRIBE c", "AUTH senior x", "RAFT.RESUME");
+        Assert.That(Drain(link), Has.None.Contain("secret").And.ItemAt(2).EqualTo("OK"));
+    }
+
+    [Test]
+    public void OnlyASubscriberBehindAProxy_MakesNodesKeepMessages()
+    {
+        Cluster[2].Connect().Call("SUBSCRIBE c");
+        Publish();
+        Cluster.Converge();
+        Assert.That(Cluster.Nodes.Select(RingBytes), Is.All.Zero);
+
+        Link(Cluster[2]).Send("SUBSCRIBE c");
+        Cluster.RunFor(100);
+        Cluster[3].Compact();
+        Cluster[3].Restart();
+        Publish();
+        AssertAlike();
+        Assert.That(Cluster.Nodes.Select(RingBytes), Is.All.Positive);
+
+        Cluster[2].Crash();
+        Cluster[1].Connect().Call("SUBSCRIBE c");
+        Cluster.RunFor(5000);
+        Publish();
+        Cluster.RunFor(61_000);
+        Publish();
+        Assert.That(RingBytes(Cluster[1]), Is.Zero);
+
+        static long RingBytes(SimulatedNode node) => node.Server.Host.ApplyLoop.Observers.Channels.Ring.Bytes;
+    }
+
+    [Test]
+    public void ManyLongReplays_TakeTurns_AndOneThatIsNotReadDelaysThemBriefly()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 96 << 20 });
+        SimulatedClient old = Link(Cluster[1]);
+        old.Send("SUBSCRIBE c");
+        string position = LastPosition(Drain(old));
+        Link(Cluster[1], [.. Enumerable.Repeat($"PUBLISH c {new string('m', 50_000)}", 20)]);
+        SimulatedClient[] links = [.. Enumerable.Range(0, 12).Select(_ => Link(Cluster[1]))];
+        foreach (SimulatedClient link in links)
+        {
+            link.PauseReading();
+            link.Send($"RAFT.RESUME {position}", "SUBSCRIBE c", "RAFT.RESUME");
+            Cluster.RunFor(50);
+        }
+
+        SimulatedClient quiet = Link(Cluster[1]);
+        quiet.Send($"RAFT.RESUME {position}", "SUBSCRIBE other", "RAFT.RESUME");
+        Assert.That(Drain(quiet)[^1], Is.EqualTo("OK"));
+        Assert.That(Regex.Count(Cluster[1].Call("CLIENT LIST"), @" omem=\d{6}"), Is.InRange(4, 6));
+
+        SimulatedClient[] readers = links[^6..];
+        Array.ForEach(readers, link => link.PauseReading(false));
+        Cluster.Leader.Call("PUBLISH c last");
+        Cluster.RunFor(15_000);
+        Assert.That(readers.Select(link => Drain(link).Count(IsMessage)), Is.All.EqualTo(21));
+    }
+
+    [Test]
+    public void AboveMaxmemory_ResumedSubscriptionsShareABound()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 48 << 20 });
+        Link(Cluster[1], "SET k v", "CONFIG SET maxmemory 1");
+        string subscribe = $"SUBSCRIBE {new string('c', 300_000)}";
+        SimulatedClient first = Link(Cluster[1], "RAFT.RESUME AGO 0", subscribe);
+        SimulatedClient second = Link(Cluster[1], "RAFT.RESUME AGO 0");
+
+        Assert.That(second.Call(subscribe), Does.StartWith("-OOM"));
+        first.Dispose();
+        Cluster.RunFor(100);
+        Assert.That(second.Call(subscribe), Does.StartWith("[subscribe"));
     }
 
     private static bool IsMessage(string frame) => frame.Contains("message, ", StringComparison.Ordinal);

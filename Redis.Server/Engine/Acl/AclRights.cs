@@ -33,6 +33,18 @@ internal sealed class AclRights
     /// <summary>Everything is allowed, so no further check is needed.</summary>
     public bool IsUnrestricted { get; private set; }
 
+    private bool AllowsLogin => IsEnabled && (NeedsNoPassword || Passwords.Count > 0);
+
+    /// <summary>
+    /// Whether these rights may allow something that earlier ones did not. That includes a login, but not one with
+    /// another password.
+    /// </summary>
+    public bool MayExceed(AclRights earlier)
+    {
+        bool opensLogin = AllowsLogin && (!earlier.AllowsLogin || (NeedsNoPassword && !earlier.NeedsNoPassword));
+        return opensLogin || !Selectors.TrueForAll(selector => earlier.Selectors.Exists(old => old.Includes(selector)));
+    }
+
     /// <summary>Computes <see cref="IsUnrestricted"/>. Must be called after the last rule has been applied.</summary>
     public AclRights Complete()
     {

@@ -32,6 +32,11 @@ internal sealed class AclSelector
         Channels = [.. Channels],
     };
 
+    /// <summary>Whether this selector evidently allows all that another does. Patterns count only if equal.</summary>
+    public bool Includes(AclSelector other) => Commands.Includes(other.Commands)
+        && (AllKeys || (!other.AllKeys && other.Keys.TrueForAll(HasPattern)))
+        && (AllChannels || (!other.AllChannels && other.Channels.TrueForAll(HasChannel)));
+
     /// <summary>
     /// Checks the command, then its keys, then its channels. Returns the first denial with the position of the denied
     /// argument, or the default value if everything is allowed.
@@ -52,6 +57,11 @@ internal sealed class AclSelector
 
         return !AllChannels && command.Has(CommandFlags.PubSub) ? CheckChannels(command, args) : default;
     }
+
+    private bool HasPattern(KeyPattern other) => Keys.Exists(
+        pattern => pattern.Permissions.HasFlag(other.Permissions) && pattern.Glob.AsSpan().SequenceEqual(other.Glob));
+
+    private bool HasChannel(byte[] pattern) => AllowsChannel(pattern, isPattern: true);
 
     private bool AllowsKey(ReadOnlySpan<byte> key, KeyFlags use)
     {

@@ -26,5 +26,8 @@ internal sealed class AclUser(string name, AclRights rights)
         set => _isDeleted = value;
     }
 
+    /// <summary>This node's log index when the user was created or last gained a right. Thread-safe.</summary>
+    public long WidenedAt { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     public override string ToString() => Name;
 }

@@ -100,6 +100,13 @@ internal sealed class CommandSet
         return false;
     }
 
+    /// <summary>Whether this set allows all that another one allows.</summary>
+    public bool Includes(CommandSet other) =>
+        Enumerable.Range(0, Math.Max(_bits.Length, other._bits.Length) + 1)
+            .All(word => (other.WordAt(word) & ~WordAt(word)) == 0)
+        && other._firstArguments.Keys.All(
+            command => Has(command) || !other.FirstArguments(command).Except(FirstArguments(command)).Any());
+
     /// <summary>The allowed first arguments of a command that is otherwise denied.</summary>
     public IEnumerable<string> FirstArguments(Command command) =>
         _firstArguments.TryGetValue(command, out List<byte[]>? allowed)
@@ -141,6 +148,8 @@ internal sealed class CommandSet
     private static bool Replaces(string rule, string earlier) =>
         earlier.AsSpan(1).StartsWith(rule.AsSpan(1), StringComparison.Ordinal)
         && (earlier.Length == rule.Length || earlier[rule.Length] == '|');
+
+    private ulong WordAt(int word) => word < _bits.Length ? _bits[word] : IncludesFuture ? ulong.MaxValue : 0;
 
     private void Reset(bool all)
     {

@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
@@ -6,9 +7,12 @@ using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Execution;
 
+/// <summary>Who asks for an earlier state, and the log index after which it has had its present rights.</summary>
+internal readonly record struct PastUser(string Name, long RightsSince);
+
 /// <summary>
 /// Runs the reads of a proxy that ask for an earlier state, or for a position (<see cref="AsOfPayload"/>). Users and
-/// slots are checked as of the present.
+/// slots are checked as of the present, and a state from before the user last gained a right counts as unknown.
 /// </summary>
 /// <remarks>
 /// The state just before a write is right for the reads that precede it on its connection, because they had arrived
@@ -45,12 +49,16 @@ internal sealed class AsOfReader(CommandRunner runner)
     /// <param name="present">This group, and the index and time of that entry.</param>
     /// <param name="client">The sender.</param>
     /// <param name="watches">For EXEC, the watched keys.</param>
-    public void Read(
-        in PreparedRequest request, EntryPosition at, ProxyPosition present, EngineClient? client, WatchSet? watches)
+    /// <param name="user">The sender's user.</param>
+    public void Read(in PreparedRequest request, EntryPosition at, ProxyPosition present, EngineClient? client,
+        WatchSet? watches, PastUser user)
     {
         ReadOnlySpan<byte> name = request.AsOf[1..];
         bool isToken = (AsOfKind)request.AsOf[0] == AsOfKind.Token;
-        JournalPoint? point = isToken ? Journal.FindToken(name) : FindPosition(name, present);
+        JournalPoint? point = isToken ? Journal.FindToken(name, AclText.Bytes(user.Name)) : FindPosition(name, present);
+        if (point?.Index < user.RightsSince)
+            point = null;
+
         if (request.Command?.Has(CommandTraits.Watches) == true)
         {
             Watch(request, at, present, client, point);

@@ -483,7 +483,7 @@ internal sealed class CommandRunner
 
     private void ExecuteAndStoreReply(in PreparedRequest request, in OnceRequest once, EngineClient? client)
     {
-        _context.Databases.Journal.OnToken(once.Hash);
+        _context.Databases.Journal.OnToken(once.Hash, request.UserName);
         _once.Begin(once.Version);
         try
         {

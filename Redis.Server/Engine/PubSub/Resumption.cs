@@ -2,6 +2,15 @@ using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.PubSub;
 
+internal enum ReplayResult
+{
+    Complete,
+
+    /// <summary>The ring lacks some of the messages, or the user may not see them.</summary>
+    Lost,
+    TooLong,
+}
+
 /// <summary>
 /// The subscriptions that a proxy is making again for a client whose node it has left (RAFT.RESUME). The client gets no
 /// message until all are made, and then the missed ones at once, so that their order holds across subscriptions.
@@ -15,6 +24,7 @@ internal sealed class Resumption(long beganAt)
     private readonly Dictionary<Topic, long> _unconfirmed = [];
     private MessagePosition _position = Never;
     private long? _askedAt;
+    private long _hiddenThrough;
 
     /// <summary>Makes the following subscriptions continue from a position; null if it is not of this group.</summary>
     public void ContinueFrom(MessagePosition? position) =>
@@ -23,22 +33,35 @@ internal sealed class Resumption(long beganAt)
     /// <summary>Makes the following subscriptions begin some milliseconds before the first RAFT.RESUME.</summary>
     public void BeginAgo(long milliseconds) => _askedAt = beganAt - milliseconds;
 
+    /// <summary>Withholds the messages up to a log index, because the subscribing user had fewer rights then.</summary>
+    public void HideThrough(long index) => _hiddenThrough = Math.Max(_hiddenThrough, index);
+
     public void OnSubscribed(Topic topic)
     {
         if (_askedAt is { } time)
             _unconfirmed[topic] = time;
     }
 
-    /// <summary>Writes the missed messages. Returns false, and writes nothing, if the ring lacks some.</summary>
-    public bool TryReplay(MessageRing ring, long appliedIndex, Subscriptions subscriptions, RespWriter output)
+    /// <summary>Writes the missed messages. The caller discards the output unless it is complete.</summary>
+    public ReplayResult Replay(
+        MessageRing ring, long appliedIndex, Subscriptions subscriptions, RespWriter output, long maxBytes)
     {
         if (_position != Never && !ring.Covers(_position, appliedIndex))
-            return false;
+            return ReplayResult.Lost;
 
         byte[][] patterns = subscriptions.NamesOf(SubscriptionKind.Pattern);
         long earliestCall = _unconfirmed.Values.DefaultIfEmpty(long.MaxValue).Min();
         foreach (RecentMessage message in ring.Since(_position, earliestCall))
         {
+            if (message.Position.Index <= _hiddenThrough)
+            {
+                // This holds for any channel, so that the result reveals no channel's name.
+                if (!message.Position.Precedes(_position))
+                    return ReplayResult.Lost;
+
+                continue;
+            }
+
             SubscriptionKind kind = message.IsSharded ? SubscriptionKind.ShardChannel : SubscriptionKind.Channel;
             if (subscriptions.Contains(kind, message.Channel) && IsMissed(message, kind, message.Channel))
                 Channels.WriteMessage(output, kind, message.Channel, message.Text);
@@ -48,9 +71,12 @@ internal sealed class Resumption(long beganAt)
                 if (IsMissed(message, SubscriptionKind.Pattern, pattern) && Glob.Matches(pattern, message.Channel))
                     Channels.WriteMatch(output, pattern, message.Channel, message.Text);
             }
+
+            if (output.Length > maxBytes)
+                return ReplayResult.TooLong;
         }
 
-        return true;
+        return ReplayResult.Complete;
     }
 
     private bool IsMissed(in RecentMessage message, SubscriptionKind kind, ReadOnlySpan<byte> name) =>

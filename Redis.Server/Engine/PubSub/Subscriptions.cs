@@ -72,5 +72,5 @@ internal sealed class Subscriptions(Action<bool>? onChanged = null)
         return true;
     }
 
-    private static long BytesOf(ReadOnlySpan<byte> name) => (NameCopies * HeapSize.Array(name.Length)) + EntryBytes;
+    public static long BytesOf(ReadOnlySpan<byte> name) => (NameCopies * HeapSize.Array(name.Length)) + EntryBytes;
 }

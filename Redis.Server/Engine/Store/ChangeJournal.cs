@@ -115,11 +115,11 @@ internal sealed class ChangeJournal
         }
     }
 
-    /// <summary>Called when a request with a token begins to run.</summary>
-    public void OnToken(ulong hash)
+    /// <summary>Called when a request with a token begins to run. Not all entries name their user.</summary>
+    public void OnToken(ulong hash, ReadOnlySpan<byte> user)
     {
         KeepRecording();
-        Add(new JournalItem((long)hash, (uint)hash, JournalKind.Token, JournalMarks.None));
+        Add(new JournalItem(ValueOfToken(hash, user), (uint)hash, JournalKind.Token, JournalMarks.None));
     }
 
     /// <summary>Called while recording, when a key has been added that has no value yet.</summary>
@@ -193,13 +193,15 @@ internal sealed class ChangeJournal
     }
 
     /// <summary>The place at which a token's request has last begun to run; null if it is unknown.</summary>
-    public JournalPoint? FindToken(ReadOnlySpan<byte> token)
+    /// <remarks>Another user's token counts as unknown, since it could name any earlier state.</remarks>
+    public JournalPoint? FindToken(ReadOnlySpan<byte> token, ReadOnlySpan<byte> user)
     {
         ulong hash = SipHash.Hash(token);
+        long own = ValueOfToken(hash, user), ofAnyUser = ValueOfToken(hash, user: default);
         long found = JournalItems.NotFound;
         for (long at = _items.First; (at = _items.FindNext((uint)hash, at)) != JournalItems.NotFound; at++)
         {
-            if (_items[at] is { Kind: JournalKind.Token } item && item.Value == (long)hash)
+            if (_items[at] is { Kind: JournalKind.Token } item && (item.Value == own || item.Value == ofAnyUser))
                 found = at;
         }
 
@@ -255,6 +257,9 @@ internal sealed class ChangeJournal
 
         return item.Kind != JournalKind.Cloned || _clones.TryGetValue(number, out value);
     }
+
+    private static long ValueOfToken(ulong hash, ReadOnlySpan<byte> user) =>
+        (long)(user.IsEmpty ? hash : hash ^ KeyTable.HashOf(user));
 
     private static uint HashOf(int database, uint keyHash) => keyHash + (uint)database;
 

@@ -5,7 +5,7 @@ internal enum JournalKind : byte
     /// <summary>The next items belong to the entry at the index Value. Hash is the lower half of its time.</summary>
     Entry,
 
-    /// <summary>A request with a token begins. Value is the token's hash.</summary>
+    /// <summary>A request with a token begins. Value is a hash of the token and its user.</summary>
     Token,
 
     /// <summary>A key is created. For this and the following kinds, Value is the address of the key's record.</summary>

@@ -38,6 +38,10 @@ internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause 
     private readonly ConcurrentDictionary<RequestQueue, long> _relayed = [];
     private long _lastRelayedNumber;
 
+    // By client id and in all, the memory of the subscriptions that were resumed above maxmemory. Under _removing.
+    private readonly Dictionary<long, long> _resumed = [];
+    private long _resumedBytes;
+
     public ClientPause Pause => pause;
 
     /// <summary>Keeps the writes and subscriptions of different connections in the order of their arrival.</summary>
@@ -91,6 +95,20 @@ internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause 
 
     public void CountQueued(long bytes) => Interlocked.Add(ref _queuedBytes, bytes);
 
+    /// <summary>Counts subscriptions that are resumed above maxmemory, until their client is removed.</summary>
+    public bool TryCountResumed(ClientConnection client, long bytes, long limit)
+    {
+        lock (_removing)
+        {
+            if (_resumedBytes + bytes > limit || !_clients.ContainsKey(client.Info.Id))
+                return false;
+
+            _resumed[client.Info.Id] = _resumed.GetValueOrDefault(client.Info.Id) + bytes;
+            _resumedBytes += bytes;
+            return true;
+        }
+    }
+
     public long NextId() => _firstId + Interlocked.Increment(ref _issuedIds);
 
     /// <summary>
@@ -138,6 +156,8 @@ internal sealed class ClientRegistry(string seed, IGroupView group, ClientPause 
             if (!_clients.TryRemove(client.Info.Id, out _))
                 return;
 
+            _resumed.Remove(client.Info.Id, out long resumedBytes);
+            _resumedBytes -= resumedBytes;
             client.Counted.Withdraw();
             Interlocked.Decrement(ref _count);
             if (client.TlsState.IsEncrypted)

@@ -334,10 +334,15 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         connection.End(ConnectionState.Dismissed);
     }
 
-    /// <summary>Writes the position from which a proxy can continue a subscription that is about to be made.</summary>
-    public void WritePosition(RespWriter reply)
+    /// <summary>
+    /// Called before a subscription is made. Limits how far back it may be resumed, or else writes the position from
+    /// which a proxy can continue it.
+    /// </summary>
+    public void OnSubscribing(RespWriter reply)
     {
-        if (Requests.Lifecycle.IsMovable && Subscriptions.Resumption is null && connection.Info.ModulePort is null)
+        if (Subscriptions.Resumption is { } resumption)
+            resumption.HideThrough(node.Users.RightsSince(UserName, node.Group));
+        else if (Requests.Lifecycle.IsMovable && connection.Info.ModulePort is null)
             node.ApplyLoop.Responder.Positions.Begin(Requests, reply);
     }
 

@@ -40,6 +40,9 @@ internal sealed class ProxyHistory(CommandContext context, ServerApplyLoop apply
         Ring.Clear();
     }
 
+    /// <summary>Hides the past from a user who has just gained a right, perhaps in the running entry.</summary>
+    public void OnWidened(AclUser user) => user.WidenedAt = Math.Max(applyLoop.AppliedIndex, context.Step.Entry.Index);
+
     /// <summary>Thread-safe.</summary>
     public void OnSecond() => applyLoop.Responder.Positions.OnSecond();
 

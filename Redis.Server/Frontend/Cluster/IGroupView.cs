@@ -58,6 +58,9 @@ internal interface IGroupView
     /// <summary>Whether this node has caught up with a leader at least once since it started.</summary>
     bool HasPassedBarrier { get; }
 
+    /// <summary>The last index of the log that this process found on its disk.</summary>
+    long LastIndexAtStartup { get; }
+
     bool IsReplayingLog => Is(NodeCondition.Replaying);
 
     /// <summary>

@@ -164,7 +164,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             SubscriptionKind.Pattern => "psubscribe"u8,
             _ => "ssubscribe"u8,
         };
-        client.ApplySide.WritePosition(reply);
+        client.ApplySide.OnSubscribing(reply);
         foreach (byte[] name in names)
         {
             client.ApplySide.Channels.Subscribe(client.ApplySide, kind, name);

@@ -27,6 +27,7 @@ internal sealed class ClientServices
         TrackingLimit = new(node.Options, node.Engine, node.ApplyLoop, capacity.Heap);
         ProxyHistory history = new(node.Engine, node.ApplyLoop, node.Options);
         capacity.Heap.AddFirst(() => history.IsHolding, history.Release);
+        node.Users.Widened += history.OnWidened;
         ClientEviction eviction = new(clients, node.Options, logger);
         capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
         TlsMemory = ResidentLimit.OfProcess is { } resident

@@ -93,7 +93,8 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
         new RaftCommands(node.Options, node.Group, node.Control, node.Status, node.Membership),
         new BootstrapCommand(node.Membership, node.Status),
         new CompareCommand(node.Group, node.Control),
-        new ProxyCommands(node.Membership, node.Group, node.ApplyLoop, node.Hooks, node.Clients, node.Engine),
+        new ProxyCommands(node.Membership, node.Group, node.ApplyLoop, node.Hooks, node.Clients, node.Engine,
+            new MessageReplays(node.ApplyLoop, node.Options)),
         new HeldCommand(node.Group, node.Status, node.Control.Holds, node.ApplyLoop),
         new MemberCommands(
             node.Options, node.Group, node.Membership, node.NodeClient, node.Hooks, services.Drain, clients),

@@ -84,6 +84,9 @@ internal sealed class UserDirectory
     /// <summary>Raised when a user's rights change, with the previous rights.</summary>
     public event Action<AclUser, AclRights>? Changed;
 
+    /// <summary>Raised when a user is created, or may have gained a right.</summary>
+    public event Action<AclUser>? Widened;
+
     /// <summary>All users, sorted by name in ordinal order.</summary>
     public IReadOnlyList<AclUser> All
     {
@@ -253,6 +256,16 @@ internal sealed class UserDirectory
     public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Decode(name));
 
     /// <summary>
+    /// The log index after which a user has always had its present rights. It may read only that part of the past.
+    /// </summary>
+    public long RightsSince(string name, IGroupView group)
+    {
+        // The files may have changed while the node was down. The default user is spared, as most have no rules for it.
+        bool isFromFiles = name != DefaultName && !IsReplicated(name);
+        return Math.Max(Find(name)?.WidenedAt ?? 0, isFromFiles ? group.LastIndexAtStartup : 0);
+    }
+
+    /// <summary>
     /// A user as this node's file should describe it. A password that is being removed still applies until all members
     /// have removed it, but in the file it would return with the next restart.
     /// </summary>
@@ -340,6 +353,7 @@ internal sealed class UserDirectory
     {
         AclUser? deleted = null;
         AclUser? changed = null;
+        AclUser? widened = null;
         AclRights? before = null;
         lock (_lock)
         {
@@ -357,18 +371,23 @@ internal sealed class UserDirectory
             }
             else if (user is null)
             {
-                _effective.Add(name, new AclUser(name, rights));
+                widened = new AclUser(name, rights);
+                _effective.Add(name, widened);
             }
             else if (user.Rights != rights)
             {
                 changed = user;
                 before = user.Rights;
+                widened = rights.MayExceed(before) ? user : null;
                 user.Rights = rights;
             }
         }
 
         if (deleted is not null)
             Deleted?.Invoke(deleted);
+
+        if (widened is not null)
+            Widened?.Invoke(widened);
 
         if (changed is not null)
             Changed?.Invoke(changed, before!);

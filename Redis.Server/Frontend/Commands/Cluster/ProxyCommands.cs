@@ -15,7 +15,7 @@ namespace Redis.Server.Frontend.Commands;
 /// </remarks>
 internal sealed class ProxyCommands(
     ClusterMembership membership, IGroupView group, ServerApplyLoop applyLoop, ModuleHooks hooks,
-    ClientRegistry clients, CommandContext context)
+    ClientRegistry clients, CommandContext context, MessageReplays replays)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Loading
         | CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -55,7 +55,7 @@ internal sealed class ProxyCommands(
             OnArrival = _ => SetAsOf,
         },
         new LocalCommand<ProxyCommands>(ProxyProtocol.ResumeCommand, -1, HiddenFlags, AclCategories.Connection,
-            self => self.Resume)
+            self => (client, args, reply) => self.Resume(client, args, reply))
         {
             Traits = CommandTraits.NeedsNoPermission,
             IsAllowedToSubscribers = true,
@@ -142,7 +142,7 @@ internal sealed class ProxyCommands(
         }
     }
 
-    private void Resume(ClientConnection client, CommandArgs args, RespWriter reply)
+    private LocalResult Resume(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         long ago = 0;
         bool isAgo = args.Count == 3 && args.Is(1, "ago"u8) && Numbers.TryParseInteger(args[2], out ago) && ago >= 0;
@@ -157,7 +157,7 @@ internal sealed class ProxyCommands(
         }
         else if (args.Count == 1)
         {
-            Replay(client, reply);
+            return replays.Run(client, reply);
         }
         else
         {
@@ -170,34 +170,11 @@ internal sealed class ProxyCommands(
 
             reply.Ok();
         }
+
+        return LocalResult.Replied;
     }
 
     private MessagePosition? ParsePosition(ReadOnlySpan<byte> text) =>
         ProxyPosition.Parse(text) is { } position && position.Group == group.Self.ClusterHash
             ? new MessagePosition(position.Index, position.Detail) : null;
-
-    /// <summary>After a failure the client stays without messages, so that none can hide the gap.</summary>
-    private void Replay(ClientConnection client, RespWriter reply)
-    {
-        LocalClient subscriber = client.ApplySide;
-        Subscriptions subscriptions = subscriber.Subscriptions;
-        bool wasMuted = reply.IsMuted;
-        reply.IsMuted = !client.Lifecycle.SendsReplies; // CLIENT REPLY OFF does not suppress messages
-        MessageRing ring = subscriber.Channels.Ring;
-        bool isReplayed = !client.Info.Logins.Refuses(LoginUse.Push)
-            && subscriptions.Resumption!.TryReplay(ring, applyLoop.AppliedIndex, subscriptions, reply);
-
-        // The messages are dropped if they exceed client-output-buffer-limit.
-        if (!isReplayed || reply.IsDropped)
-        {
-            reply.Clear();
-            reply.Error(ProxyProtocol.ResumeLost);
-            return;
-        }
-
-        subscriptions.Resumption = null;
-        Positions.Begin(client.Requests, reply);
-        reply.IsMuted = wasMuted;
-        reply.Ok();
-    }
 }

@@ -2,6 +2,7 @@ using System.Text;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Loading;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Security;
 
@@ -325,7 +326,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // A proxy queues a transaction that has run in the mode RAFT.ASOF, and its token comes last.
         hasIdempotencyToken |= client.AsOf is not null && client.Transaction.IsOpen;
-        if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken && !ResumesSubscription(command))
+        if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken && !TryAdmitResumption(command, args))
             return OutOfMemoryReply.Build(node.Engine.Databases);
 
         if (!hasIdempotencyToken && WouldGetReadOnly(command))
@@ -373,9 +374,21 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
 
-    /// <summary>A subscription that a proxy moves here replaces one at another node, so it adds nothing.</summary>
-    private bool ResumesSubscription(Command command) =>
-        command.ChangesSubscriptions && client.ApplySide.Subscriptions.Resumption is not null;
+    /// <summary>
+    /// A subscription that a proxy moves here replaces one at another node, so it is made above maxmemory too. But any
+    /// client can claim that, so all such subscriptions share a bound.
+    /// </summary>
+    private bool TryAdmitResumption(Command command, CommandArgs args)
+    {
+        if (!command.ChangesSubscriptions || client.ApplySide.Subscriptions.Resumption is null)
+            return false;
+
+        long bytes = 0;
+        for (int i = 1; i < args.Count; i++)
+            bytes += Subscriptions.BytesOf(args[i]);
+
+        return node.Clients.TryCountResumed(client, bytes, node.Options.Heap.Bytes / HeapBudget.ClientBuffersDivisor);
+    }
 
     private bool ChangesKeys(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.ChangesKeys : command.ChangesKeys;

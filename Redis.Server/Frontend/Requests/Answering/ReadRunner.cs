@@ -1,5 +1,6 @@
 using Raft.Core;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Security;
 using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Requests;
@@ -28,7 +29,7 @@ internal enum ReadOutcome
 /// attempt (marked by UsesClusterTime) judges expiry by cluster time alone, and so do the reads that shared its wait.
 /// </remarks>
 internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
-    IGroupView group, ReadRetries retries, IRequestSubmitter submitter)
+    IGroupView group, ReadRetries retries, IRequestSubmitter submitter, UserDirectory users)
 {
     private static readonly Refusal Loading = Refusal.Loading.With("Redis is loading the dataset in memory");
 
@@ -106,7 +107,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
         if (AsOfReader.IsInPast(prepared))
         {
-            _asOf.Read(prepared, loop.LastApplied.Position, PositionAt(time), queue, read.Watches);
+            _asOf.Read(prepared, loop.LastApplied.Position, PositionAt(time), queue, read.Watches, UserOf(queue));
         }
         else if (IsAbortedByWatch(read, time))
         {
@@ -128,10 +129,14 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     private ProxyPosition PositionAt(long time) => new(group.Self.ClusterHash, loop.AppliedIndex, time);
 
+    private PastUser UserOf(RequestQueue queue) =>
+        new(queue.Client.UserName, users.RightsSince(queue.Client.UserName, group));
+
     private ReadOutcome RunInPast(RequestQueue queue, ClientRequest read, in PreparedRequest prepared)
     {
         _context.State.Slots?.BeginRequest(); // the read may end before it asks for its slot
-        _asOf.Read(prepared, loop.LastApplied.Position, PositionAt(loop.ClusterTime), queue, read.Watches);
+        ProxyPosition present = PositionAt(loop.ClusterTime);
+        _asOf.Read(prepared, loop.LastApplied.Position, present, queue, read.Watches, UserOf(queue));
         if (responder.TryRedirect(queue, read.Payload))
             return ReadOutcome.Waiting;
 

@@ -1,4 +1,5 @@
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Security;
 using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Requests;
@@ -29,7 +30,7 @@ internal sealed class Responder
     private readonly List<RequestQueue> _unflushed = [];
 
     public Responder(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, IGroupView group,
-        IProposer proposer, IRequestSubmitter submitter)
+        IProposer proposer, IRequestSubmitter submitter, UserDirectory users)
     {
         _loop = loop;
         _context = runner.Context;
@@ -42,7 +43,7 @@ internal sealed class Responder
         _reply.CanBeDropped = true; // a reply that may not grow is discarded, and Finish disconnects its client
         _pushesAfterReply = CreateWriter(canBeDropped: false);
         ReadRetries retries = new(proposer, new WriteBacks(_context), queue => Advance(queue, isInline: false));
-        _reads = new ReadRunner(loop, runner, meter, this, group, retries, submitter);
+        _reads = new ReadRunner(loop, runner, meter, this, group, retries, submitter, users);
     }
 
     public Invalidations Invalidations { get; }

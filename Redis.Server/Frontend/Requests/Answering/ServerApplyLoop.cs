@@ -41,7 +41,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _context = runner.Context;
         _meter = meter;
         Faults = options.Raft.Failures.FailKeys is { Length: > 0 } prefix ? new InjectedFaults(prefix) : null;
-        Responder = new Responder(this, runner, meter, group, proposer, submitter);
+        Responder = new Responder(this, runner, meter, group, proposer, submitter, users);
         Blocked = new BlockedRequests(this, _context, Responder, users, group, proposer, readBarrier, submitter,
             options.Raft);
         _pops = PopReplies.Of(_context);
