@@ -74,6 +74,9 @@ internal sealed class OnceExecutor(CommandContext context)
     private bool IsTooLongToStore =>
         CapturedReply.IsDropped || _hasOutgrownLimit || CapturedReply.Length > _bufferLimit;
 
+    private ReadOnlySpan<byte> ReplyForClient =>
+        _localParts.Count == 0 ? CapturedReply.Written : WithLocalParts(CapturedReply.Written);
+
     private bool RunsAtHardLimit => context.Version >= GroupVersion.TokensAtHardLimit;
 
     // Earlier versions have checked the space before they ran the request.
@@ -202,7 +205,7 @@ internal sealed class OnceExecutor(CommandContext context)
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
         context.Reply = CapturedReply;
         // Like a reply to a script, this reply is built on every node.
-        context.Request = context.Request with { RepliesToScript = true };
+        context.Request.RepliesToScript = true;
         _changedKeysAtBegin = context.Databases.ChangedKeys;
         _hasScriptWritten = false;
         _hadSpaceAtBegin = HasSpaceForAnyReply;
@@ -231,7 +234,7 @@ internal sealed class OnceExecutor(CommandContext context)
         RespWriter reply = _clientReply!;
         context.Reply = reply;
         _clientReply = null;
-        context.Request = context.Request with { RepliesToScript = false };
+        context.Request.RepliesToScript = false;
         if (!_hadSpaceAtBegin)
             context.Budget.UpdateUsedBytes(); // the request may have made space for its reply
 
@@ -240,7 +243,7 @@ internal sealed class OnceExecutor(CommandContext context)
             // An empty reply records that the request has run, but that its reply was too long to store.
             Store(request, [], _hadSpaceAtBegin);
             if (RunsAtHardLimit && !CapturedReply.IsDropped)
-                Send(WithLocalParts(), request.Version, reply);
+                Send(ReplyForClient, request.Version, reply);
             else
                 reply.Error(TooLongError);
         }
@@ -254,7 +257,7 @@ internal sealed class OnceExecutor(CommandContext context)
         else
         {
             StoreNowOrOnClaim(request);
-            Send(WithLocalParts(), request.Version, reply);
+            Send(ReplyForClient, request.Version, reply);
         }
 
         CapturedReply.Clear();
@@ -335,12 +338,10 @@ internal sealed class OnceExecutor(CommandContext context)
             ReplyTranslation.Write(answer, reply);
     }
 
-    private ReadOnlySpan<byte> WithLocalParts()
+    private ReadOnlySpan<byte> WithLocalParts(ReadOnlySpan<byte> captured)
     {
-        ReadOnlySpan<byte> captured = CapturedReply.Written;
-
         // A fault in a later command replaces the whole transaction's reply with an error.
-        if (_localParts.Count == 0 || !captured.StartsWith("*"u8))
+        if (!captured.StartsWith("*"u8))
             return captured;
 
         ByteBuilder reply = new();

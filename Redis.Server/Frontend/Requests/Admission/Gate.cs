@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
@@ -50,6 +51,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     // The user's rights if AllowsFastPath was true, and otherwise null. Valid only while _hasCachedChecks is set.
     private AclRights? _fastPathRights;
     private bool _hasCachedChecks;
+
+    // Whether the fast path takes tokens; null until one has needed the check. Valid like _fastPathRights.
+    private bool? _takesTokens;
 
     // Makes a request wait until this node has applied the leader's read index, so that its checks see current state.
     public RequestBarrier Barrier { get; } = new(node.Options, node.Group, node.ReadBarrier);
@@ -117,16 +121,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     public bool TryStagePlain(Command? command, in CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Affinity.Require(ThreadRole.Network);
-        if (command is null || !command.IsPlain || !command.Accepts(args.Count))
-            return false;
-
-        if (!_hasCachedChecks)
-        {
-            _fastPathRights = AllowsFastPath ? client.Info.User.Rights : null;
-            _hasCachedChecks = true;
-        }
-
-        if (_fastPathRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
+        if (OnceCommand.WrapsCommand(command, args))
+            return TryStagePlainWithToken(args, frame);
+        if (!PassesFastChecks(command, args))
             return false;
 
         client.Info.LastCommand = command.FullName;
@@ -139,6 +136,39 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             staged.Classify(policy);
 
         return true;
+    }
+
+    /// <summary>A proxy gives every write a token, so "RAFT.ONCE token SET key value" takes the fast path too.</summary>
+    private bool TryStagePlainWithToken(in CommandArgs args, ReadOnlyMemory<byte> frame)
+    {
+        CommandArgs innerArgs = args.From(OnceCommand.PrefixArgumentCount);
+        Command? inner = client.Commands.Lookup(innerArgs);
+        if (!PassesFastChecks(inner, innerArgs) || !inner.IsWrite || OnceRules.Refusal(client, args, inner) is not null)
+            return false;
+
+        // Otherwise the request needs a header with limits, or must not run.
+        _takesTokens ??= !node.Capacity.RefusesBeforeLog && !pipeline.MayPrecedeFreeze;
+        if (_takesTokens == false)
+            return false;
+
+        client.Info.LastCommand = inner.FullName;
+        pipeline.Stage(RequestKind.Write, inner, OnceRules.ToPayload(client, args, inner, frame)).HasToken = true;
+        return true;
+    }
+
+    private bool PassesFastChecks([NotNullWhen(true)] Command? command, in CommandArgs args)
+    {
+        if (command is null || !command.IsPlain || !command.Accepts(args.Count))
+            return false;
+
+        if (!_hasCachedChecks)
+        {
+            _fastPathRights = AllowsFastPath ? client.Info.User.Rights : null;
+            _takesTokens = null;
+            _hasCachedChecks = true;
+        }
+
+        return _fastPathRights is { } rights && (rights.IsUnrestricted || !rights.Check(command, args).IsDenied);
     }
 
     /// <summary>Stages a request or the error reply that refuses it, or else returns why it must wait.</summary>

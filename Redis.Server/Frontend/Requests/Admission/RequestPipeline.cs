@@ -136,7 +136,7 @@ internal sealed class RequestPipeline
     private bool AwaitsSubscription => _lastSubscription > _requests.LastAnswered;
 
     /// <summary>Whether the next request may have been sent before a freeze (<see cref="FreezeDetector"/>).</summary>
-    private bool MayPrecedeFreeze => _node.Group.Is(NodeCondition.Waking) || _bytesParsed < _client.OutdatedInputEnd;
+    public bool MayPrecedeFreeze => _node.Group.Is(NodeCondition.Waking) || _bytesParsed < _client.OutdatedInputEnd;
 
     /// <summary>
     /// Stages and submits the next batch. Returns true if it has run out of complete requests, and false if the batch
