@@ -40,6 +40,29 @@ internal sealed class SimulatedTokenTests
         Assert.That(cluster[1].Call("GET runs"), Is.EqualTo("1"));
     }
 
+    // The prefix RAFT keeps a request from the fast path.
+    [Test]
+    public void APlainWriteWithAToken_GetsTheRepliesOfTheFullChecks([Values(2, 3)] int protocol)
+    {
+        string[] requests =
+        [
+            "a INCR own", "a INCR own", "b INCR other", "c DEL own", "d SET own", "e ZINCRBY own:z 1.5 m",
+            "f GET own", "g INCR own", "f GET own", $"{new string('t', 256)} INCR own", "a DECR own", "h GET own",
+        ];
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster[1].Call("ACL SETUSER guest on nopass ~own* +@all -del");
+        cluster.Converge();
+        string Run(string prefix)
+        {
+            cluster[1].Connect().Pipeline("FLUSHALL", "RAFT.RELEASE a b c d e f g h");
+            SimulatedClient client = cluster[2].Connect();
+            client.Call($"HELLO {protocol} AUTH guest x");
+            return string.Join('|', client.Pipeline([.. requests.Select(request => $"{prefix}RAFT.ONCE {request}")]));
+        }
+
+        Assert.That(Run(""), Is.EqualTo(Run("RAFT ")).And.StartsWith("1|1|-NOPERM").And.EndsWith("|2"));
+    }
+
     [TestCase("INCR n", "DECR n")]
     [TestCase("INCR n", "INCR m")]
     [TestCase("INCRBY n 1", "INCRBY n 2")]
