@@ -31,6 +31,27 @@ internal sealed class NodeSelectionTests : ProxySimulation
         }
     }
 
+    /// <summary>A client that has sent nothing gets the notice of a stop on its link, and must not see it.</summary>
+    [Test]
+    public void AMove_IsCountedOnce_WithItsReason(
+        [Values("Stopping", "Lost", "Silent")] string reason, [Values(1, 2)] int first, [Values] bool isBusy)
+    {
+        Proxy = new SimulatedProxy(Cluster, null, first, 3);
+        SimulatedClient client = Proxy.Connect();
+        Cluster.RunFor(100);
+        if (reason == "Stopping")
+            Node.Stop();
+        else
+            Fail(reason == "Lost" ? "crash" : "freeze", Node);
+
+        Cluster.RunFor(isBusy ? 1 : 5000);
+
+        Assert.That(client.Call("INCR n"), Is.EqualTo("1"));
+        IEnumerable<string> moves = Enum.GetValues<MoveReason>()
+            .SelectMany(one => Enumerable.Repeat($"{one}", (int)Proxy.Core.Statistics.MovesFor(one)));
+        Assert.That(moves, Is.EqualTo(new[] { reason }));
+    }
+
     [Test]
     public void BehindABalancerThatPrefersFewConnections_AFailureIsAShortPause(
         [Values(1, 2)] int node, [Values("freeze", "partition")] string fault)

@@ -54,6 +54,9 @@ internal static class ProxyProtocol
     /// <summary>Precedes a close that is meant for the client, as after CLIENT KILL. No reply looks like it.</summary>
     public static ReadOnlySpan<byte> KillNotice => ">1\r\n+killed\r\n"u8;
 
+    /// <summary>Tells a link that has only asked for the status that its node has begun to shut down.</summary>
+    public static ReadOnlySpan<byte> StopNotice => ">1\r\n+stopping\r\n"u8;
+
     /// <summary>
     /// Followed by a position and CRLF, this push says that a subscriber has exactly the messages before that position.
     /// It precedes the confirmation of a subscription, and follows messages before any other reply does.

@@ -231,6 +231,7 @@ internal sealed class FenceTests : LinkSimulation
         SimulatedClient[] used = [writer, paused, watcher, blocked, subscriber];
         Cluster.RunUntil(() => used.All(link => link.IsClosed), TimeSpan.FromMilliseconds(40));
 
+        Assert.That(new[] { probe.Read(), paused.Read() }, Is.All.EqualTo("[stopping]"), "links that were unused");
         Assert.That(probe.Call("RAFT.PROXY 2"), Does.EndWith(" stopping"));
         Assert.That((writer.Read(), paused.Available, blocked.Available), Is.EqualTo(("1", 0, 0)));
         Cluster.RunUntil(() => !node.IsUp);

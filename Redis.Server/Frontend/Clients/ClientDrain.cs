@@ -13,6 +13,8 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
+    private bool _hasToldProbes;
+
     /// <summary>
     /// Whether stopping now could lose a popped element whose reply has not been sent. It is true until
     /// <see cref="StopAsync"/> has checked, and each of its checks updates it.
@@ -44,6 +46,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         PauseClients(PauseKind.All, milliseconds: int.MaxValue);
         EndUsedConnections();
         WithdrawBlockedCommands();
+        TellProbes();
         EndProxyLinks();
         MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || LocalAndRelayedQueues.Any(MayHavePopInFlight);
 
@@ -106,16 +109,29 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
         }
     }
 
+    /// <summary>A stop is often over before a proxy asks again, which would then take it for a crash.</summary>
+    private void TellProbes()
+    {
+        if (_hasToldProbes)
+            return;
+
+        _hasToldProbes = true;
+        foreach (ClientConnection client in clients.All.Where(static one => one.Lifecycle.IsMovable && !IsUsed(one)))
+        {
+            client.Output.Append(ProxyProtocol.StopNotice);
+            client.Output.Flush();
+        }
+    }
+
     /// <summary>
     /// Ends a proxy's link once it has its replies, even if it is paused or subscribes, because the proxy continues at
-    /// another node. A link that only probes stays, and learns that this node is stopping.
+    /// another node. A link that only probes stays.
     /// </summary>
     private void EndProxyLinks()
     {
         foreach (ClientConnection client in clients.All.Where(static client => client.Lifecycle.IsMovable))
         {
-            bool isUsed = client.Requests.LastPublished > 0 || client.IsPaused;
-            if (!isUsed || client.Lifecycle.State >= ConnectionState.Stopping || !IsDrained(client.Requests))
+            if (!IsUsed(client) || client.Lifecycle.State >= ConnectionState.Stopping || !IsDrained(client.Requests))
                 continue;
 
             applyLoop.Responder.Positions.Send(client.Requests);
@@ -134,6 +150,8 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
                 hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
         }
     }
+
+    private static bool IsUsed(ClientConnection link) => link.Requests.LastPublished > 0 || link.IsPaused;
 
     // An ordinary client is neither a Redis replica, nor a subscriber, nor a monitor.
     private static bool IsOrdinary(ClientConnection client) => !client.IsReplica && !client.ApplySide.ReceivesPushes;
