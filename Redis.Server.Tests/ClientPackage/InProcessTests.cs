@@ -59,6 +59,41 @@ internal sealed class InProcessTests : IDisposable
         Assert.That(samples["client_proxy.node"], Is.EqualTo(new[] { 1 }));
     }
 
+    /// <summary>In an outage, the proxy ends with the library's connections, and each attempt starts another.</summary>
+    [Test]
+    public async Task Metrics_OutlastTheProxy_AndShowAnOutage()
+    {
+        string nodes = $"127.0.0.1:{_port},127.0.0.1:{LoopbackPorts.Next()}";
+        ConfigurationOptions options = Options(nodes);
+        ConcurrentQueue<Socket> sockets = new();
+        bool isCutOff = false;
+        options.BeforeSocketConnect = (_, _, socket) =>
+            sockets.Enqueue(isCutOff ? throw new SocketException((int)SocketError.HostUnreachable) : socket);
+        await using (ConnectionMultiplexer first = await ConnectAsync(options))
+        {
+            await using ConnectionMultiplexer other = await ConnectAsync(Options($"localhost:{_port},allowAdmin=true"));
+            Task<RedisResult> pop = first.GetDatabase().ExecuteAsync("BLPOP", "jobs", 0);
+            await Eventually.TrueAsync("the pop to block", async () =>
+                (await other.GetServers()[0].InfoRawAsync())!.Contains("blocked_clients:1", StringComparison.Ordinal));
+            Array.ForEach([.. sockets], socket => socket.Dispose());
+            await other.GetDatabase().ListRightPushAsync("jobs", "job");
+            await pop;
+        }
+
+        await Eventually.TrueAsync(
+            "the proxy to stop", () => Task.FromResult(!Scrape(nodes).Contains("client_proxy.ready")));
+        long resent = Scrape(nodes)["client_proxy.resent.calls"].Single();
+        isCutOff = true;
+        options.AbortOnConnectFail = false;
+        options.ConnectTimeout = 300;
+        await using ConnectionMultiplexer second = await ConnectAsync(options);
+
+        ILookup<string, long> samples = Scrape(nodes);
+        Assert.That(samples["client_proxy.ready"], Is.EqualTo(new[] { 0 }));
+        Assert.That(samples["client_proxy.node"], Is.Empty);
+        Assert.That(samples["client_proxy.resent.calls"].Single(), Is.EqualTo(resent).And.Positive);
+    }
+
     /// <summary>The second multiplexer must not ride on the first one's connections.</summary>
     [Test]
     public async Task TheApplicationsCheckOfACertificate_Decides_EvenBesideAMultiplexerThatAcceptsIt()
@@ -96,7 +131,8 @@ internal sealed class InProcessTests : IDisposable
 
         await log.SeenAsync($"Cannot use 127.0.0.1:{port}");
         await first.DisposeAsync();
-        await Eventually.TrueAsync("the proxy to stop", () => Task.FromResult(Scrape(nodes).Count == 0));
+        await Eventually.TrueAsync(
+            "the proxy to stop", () => Task.FromResult(!Scrape(nodes).Contains("client_proxy.node")));
         options.ConnectTimeout = 1500;
 
         await Assert.ThatAsync(

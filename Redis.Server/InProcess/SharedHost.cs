@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Proxy;
 
@@ -16,9 +15,9 @@ internal sealed class SharedHost : ILogger
 
     private static readonly Lock ListLock = new();
     private static readonly List<SharedHost> Running = [];
+    private static readonly ProxyMetrics Metrics = new();
 
     private readonly HashSet<NodeName> _nodes;
-    private readonly Meter _metrics;
     private volatile User[] _users;
     private volatile DialSettings _agreed;
     private volatile ILogger _logger;
@@ -35,7 +34,7 @@ internal sealed class SharedHost : ILogger
         _logger = first.Logger;
         ProxyOptions options = new(nodes) { Dialer = DialSettings.CreateDialer(Agree), Lost = first.Settings.Lost };
         Host = new ProxyHost(options, this);
-        _metrics = ProxyMetrics.Publish(Host);
+        Metrics.Add(Host);
     }
 
     public ProxyHost Host { get; }
@@ -75,7 +74,7 @@ internal sealed class SharedHost : ILogger
                 return;
         }
 
-        _metrics.Dispose();
+        Metrics.Remove(Host);
         await Host.StopAsync().WaitAsync(StopTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Host.Dispose();
         lock (ListLock)

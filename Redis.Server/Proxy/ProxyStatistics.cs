@@ -31,4 +31,12 @@ internal sealed class ProxyStatistics
     public void CountMove(MoveReason reason) => _moves[(int)reason]++;
 
     public void CountPause(long milliseconds) => Paused?.Invoke(milliseconds);
+
+    public void Add(ProxyStatistics other)
+    {
+        ResentCalls += other.ResentCalls;
+        FailedCalls += other.FailedCalls;
+        for (int reason = 0; reason < _moves.Length; reason++)
+            _moves[reason] += other._moves[reason];
+    }
 }

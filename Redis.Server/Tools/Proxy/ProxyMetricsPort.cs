@@ -1,4 +1,3 @@
-using System.Diagnostics.Metrics;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Proxy;
@@ -10,22 +9,22 @@ namespace Redis.Server.Tools.Proxy;
 internal sealed class ProxyMetricsPort : HttpEndpoint
 {
     private readonly ProxyHost _host;
-    private readonly Meter _meter;
-    private readonly PrometheusText _metrics;
+    private readonly ProxyMetrics _metrics = new();
+    private readonly PrometheusText _text;
 
     public ProxyMetricsPort(ProxyHost host, ILogger logger)
         : base(logger)
     {
         _host = host;
-        _meter = ProxyMetrics.Publish(host);
-        _metrics = new PrometheusText(_meter);
+        _metrics.Add(host);
+        _text = new PrometheusText(_metrics.Meter);
     }
 
     public override void Dispose()
     {
         base.Dispose();
+        _text.Dispose();
         _metrics.Dispose();
-        _meter.Dispose();
     }
 
     protected override string Describe(EndPoint? address) => $"Metrics at http://{address}/metrics";
@@ -33,7 +32,7 @@ internal sealed class ProxyMetricsPort : HttpEndpoint
     protected override ValueTask<(string Status, HttpResource Answer)> GetAsync(string path, EndPoint? client) =>
         new(path switch
         {
-            "/metrics" => (Ok, _metrics.ToResource()),
+            "/metrics" => (Ok, _text.ToResource()),
             "/ready" when _host.Read(static core => core.IsReady) => (Ok, Text("ready\n")),
             "/ready" => (Unavailable, Text("no node serves, or the proxy is stopping\n")),
             _ => (NotFound, Text("Metrics are at /metrics, and readiness is at /ready\n")),
