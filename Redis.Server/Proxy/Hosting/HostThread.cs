@@ -9,6 +9,9 @@ namespace Redis.Server.Proxy;
 internal sealed class HostThread(TimeSpan interval, Action tick) : ICriticalNotifyCompletion
 {
     private readonly Queue<Action> _work = new();
+    private TaskCompletionSource? _ticked;
+    private long _tickAt;
+    private bool _isTickWanted;
     private bool _isStopped;
 
     public bool IsCompleted => false;
@@ -38,6 +41,23 @@ internal sealed class HostThread(TimeSpan interval, Action tick) : ICriticalNoti
         }
     }
 
+    /// <summary>Adds a tick as soon as the posted work is done.</summary>
+    public void TickSoon()
+    {
+        lock (_work)
+        {
+            _isTickWanted = true;
+            Monitor.Pulse(_work);
+        }
+    }
+
+    /// <summary>Completes at the end of a tick, and so never after <see cref="Stop"/>.</summary>
+    public Task NextTickAsync()
+    {
+        lock (_work)
+            return (_ticked ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+    }
+
     public HostThread GetAwaiter() => this;
 
     public void GetResult()
@@ -50,28 +70,43 @@ internal sealed class HostThread(TimeSpan interval, Action tick) : ICriticalNoti
 
     private void Run()
     {
-        for (long tickAt = 0; Next(ref tickAt) is { } work;)
+        while (Next() is { } work)
+        {
             work();
+            if (ReferenceEquals(work, tick))
+                EndTick();
+        }
+    }
+
+    /// <summary>The interval counts from a tick's end, or slow ticks would leave no time for the other work.</summary>
+    private void EndTick()
+    {
+        _tickAt = Environment.TickCount64 + (long)interval.TotalMilliseconds;
+        TaskCompletionSource? ticked;
+        lock (_work)
+            (ticked, _ticked) = (_ticked, null);
+
+        ticked?.SetResult();
     }
 
     /// <summary>Waits for a tick or for work; null at the end.</summary>
-    private Action? Next(ref long tickAt)
+    private Action? Next()
     {
         lock (_work)
         {
             while (!_isStopped)
             {
-                long now = Environment.TickCount64;
-                if (now >= tickAt)
+                long wait = _tickAt - Environment.TickCount64;
+                if (wait <= 0 || (_isTickWanted && _work.Count == 0))
                 {
-                    tickAt = now + (long)interval.TotalMilliseconds;
+                    _isTickWanted = false;
                     return tick;
                 }
 
                 if (_work.Count > 0)
                     break;
 
-                Monitor.Wait(_work, (int)(tickAt - now));
+                Monitor.Wait(_work, (int)wait);
             }
 
             return _work.TryDequeue(out Action? work) ? work : null;
