@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Reflection;
+using System.Security.Authentication;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 using StackExchange.Redis.Configuration;
@@ -56,7 +57,7 @@ internal sealed record CertificateCallbacks(
     private static T? OneOf<T>(T? first, T? second)
         where T : Delegate =>
         first is null || second is null || first.Equals(second) ? first ?? second
-            : throw new InvalidOperationException(
+            : throw new AuthenticationException(
                 "A TLS callback is set both in SslClientAuthenticationOptions and in the ConfigurationOptions.");
 
     /// <summary>

@@ -14,16 +14,29 @@ internal sealed record DialSettings(NodeTls? Tls, Action<EndPoint, ConnectionTyp
     /// <summary>Returns a dialer that reads the settings for each connection.</summary>
     public static NodeDialer CreateDialer(Func<DialSettings> current) => new Dialer(current);
 
-    private sealed class Dialer(Func<DialSettings> current) : NodeDialer(tls: null)
+    private sealed class Dialer(Func<DialSettings> current) : NodeDialer
     {
         protected override SslClientAuthenticationOptions? TlsOptionsFor(string host) =>
             current().Tls?.OptionsFor(host);
 
-        protected override ValueTask<Stream> ConnectAsync(
+        protected override async ValueTask<Stream> ConnectAsync(
             Socket socket, IPEndPoint address, CancellationToken cancellation)
         {
             current().BeforeConnect?.Invoke(address, ConnectionType.Interactive, socket);
-            return NodeStream.ConnectAsync(socket, address, cancellation);
+            NodeStream stream = new(socket);
+            try
+            {
+                if (!TryConnect(socket, address))
+                    await stream.WaitForConnectionAsync(cancellation).ConfigureAwait(false);
+
+                ThrowIfFailed(socket);
+                return stream;
+            }
+            catch
+            {
+                await stream.DisposeAsync().ConfigureAwait(false);
+                throw;
+            }
         }
     }
 }

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using Raft.Storage.LowLevel;
@@ -16,26 +15,11 @@ internal sealed class NodeStream(Socket socket) : StreamBase
 
     public override bool CanWrite => true;
 
-    /// <summary>Returns a stream that owns the socket.</summary>
-    public static async ValueTask<Stream> ConnectAsync(
-        Socket socket, IPEndPoint address, CancellationToken cancellation)
+    /// <summary>Waits until a connection that is under way has succeeded or failed.</summary>
+    public async ValueTask WaitForConnectionAsync(CancellationToken cancellation)
     {
-        NodeStream stream = new(socket);
-        try
-        {
-            using CancellationTokenRegistration closing = stream.CloseAt(cancellation);
-            if (!TryConnect(socket, address))
-                await stream._writable;
-            if (socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error) is int error and not 0)
-                throw new SocketException(error);
-
-            return stream;
-        }
-        catch
-        {
-            await stream.DisposeAsync().ConfigureAwait(false);
-            throw;
-        }
+        using CancellationTokenRegistration closing = CloseAt(cancellation);
+        await _writable;
     }
 
     /// <summary>An empty buffer waits for input. A cancellation closes the connection.</summary>
@@ -80,20 +64,6 @@ internal sealed class NodeStream(Socket socket) : StreamBase
         _readable.End();
         _writable.End();
         base.Dispose(disposing);
-    }
-
-    private static bool TryConnect(Socket socket, IPEndPoint address)
-    {
-        try
-        {
-            socket.Blocking = false;
-            socket.Connect(address);
-            return true;
-        }
-        catch (SocketException exception) when (exception.SocketErrorCode == SocketError.WouldBlock)
-        {
-            return false;
-        }
     }
 
     private static bool MustWait(SocketError error) => error switch

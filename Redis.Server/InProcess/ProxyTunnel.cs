@@ -15,9 +15,6 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    // Words in the failures that waiting does not cure.
-    private static readonly string[] Mistakes = ["TLS", "not a node", "group version"];
-
     public NodeSettings Settings => settings;
 
     public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
@@ -63,7 +60,7 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
             }
             else if (host.Read(static core => core.Nodes.DescribeFailures()) is { } failures)
             {
-                if (Array.Exists(Mistakes, mistake => failures.Contains(mistake, StringComparison.Ordinal)))
+                if (host.Read(static core => core.Nodes.HasMistakenAddress))
                     await RefuseAsync(connection, failures).ConfigureAwait(false);
 
                 return;

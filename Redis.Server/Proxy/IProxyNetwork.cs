@@ -49,4 +49,7 @@ internal interface ILinkHandler
     /// Why the connection has failed. Null if the peer has ended its stream; the link can then still send, and fail.
     /// </param>
     void OnEnded(string? failure);
+
+    /// <summary>The connection has ended, because one side has refused the other's TLS.</summary>
+    void OnTlsFailed(string failure) => OnEnded(failure);
 }

@@ -162,11 +162,13 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         EndOutput();
     }
 
-    private static string Describe(Exception failure) => failure switch
+    private void ReportEnd(Exception? failure)
     {
-        AuthenticationException => $"TLS failed: {failure.GetBaseException().Message}",
-        _ => failure.GetBaseException().Message,
-    };
+        if (failure is AuthenticationException)
+            Handler?.OnTlsFailed($"TLS failed: {failure.GetBaseException().Message}");
+        else
+            Handler?.OnEnded(failure?.GetBaseException().Message);
+    }
 
     private void DisposeIfDone()
     {
@@ -245,7 +247,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         {
             _hasInputEnded = true;
             _hasSentAll |= _stream is null;
-            Handler?.OnEnded(failure is null ? null : Describe(failure));
+            ReportEnd(failure);
             DisposeIfDone();
         }
     }
@@ -280,7 +282,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 
             // An input that is still open reports the failure, after the replies that have arrived.
             if (failure is not null && _hasInputEnded)
-                Handler?.OnEnded(Describe(failure));
+                ReportEnd(failure);
             else
                 Handler?.OnSent();
 

@@ -16,8 +16,7 @@ internal sealed record ProxyOptions(IReadOnlyList<NodeName> Nodes)
 }
 
 /// <summary>Opens the connections to nodes.</summary>
-/// <param name="tls">Gives the TLS options for each connection to a host; null for plain TCP.</param>
-internal abstract class NodeDialer(Func<string, SslClientAuthenticationOptions>? tls)
+internal abstract class NodeDialer
 {
     // TCP_USER_TIMEOUT, tcp(7). Without it, a link that the network has dropped is retransmitted for many minutes.
     private const int UserTimeout = 18;
@@ -57,8 +56,32 @@ internal abstract class NodeDialer(Func<string, SslClientAuthenticationOptions>?
         }
     }
 
+    /// <summary>
+    /// Connects without waiting, and returns false if that is still under way. Socket.ConnectAsync would add the socket
+    /// to the runtime's epoll, whose thread would then wake for every reply.
+    /// </summary>
+    protected static bool TryConnect(Socket socket, IPEndPoint address)
+    {
+        try
+        {
+            socket.Blocking = false;
+            socket.Connect(address);
+            return true;
+        }
+        catch (SocketException exception) when (exception.SocketErrorCode == SocketError.WouldBlock)
+        {
+            return false;
+        }
+    }
+
+    protected static void ThrowIfFailed(Socket socket)
+    {
+        if (socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error) is int error and not 0)
+            throw new SocketException(error);
+    }
+
     /// <summary>Null for plain TCP.</summary>
-    protected virtual SslClientAuthenticationOptions? TlsOptionsFor(string host) => tls?.Invoke(host);
+    protected abstract SslClientAuthenticationOptions? TlsOptionsFor(string host);
 
     protected abstract ValueTask<Stream> ConnectAsync(
         Socket socket, IPEndPoint address, CancellationToken cancellation);

@@ -42,6 +42,9 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     /// <summary>Why the last connection has failed; null if it has not.</summary>
     public string? Failure => _loggedFailure;
 
+    /// <summary>Whether the last connection has failed with a <see cref="LinkLoss.IsMistake"/>.</summary>
+    public bool IsMistaken { get; private set; }
+
     public bool Serves => Probes.Exists(static probe => probe.Serves);
 
     public bool IsSuspect => Probes.Count == 0 || Probes.Exists(static probe => probe.IsSuspect);
@@ -99,6 +102,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
         probe.Adopt(link);
         _loggedFailure = null;
+        IsMistaken = false;
         return null;
     }
 
@@ -179,6 +183,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     public void OnLost(LinkLoss loss)
     {
         _dial = null;
+        IsMistaken = loss.IsMistake;
         LogFailure(loss.Reason);
     }
 
