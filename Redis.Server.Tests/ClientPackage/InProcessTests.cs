@@ -96,12 +96,13 @@ internal sealed class InProcessTests : IDisposable
 
     /// <summary>The second multiplexer must not ride on the first one's connections.</summary>
     [Test]
-    public async Task TheApplicationsCheckOfACertificate_Decides_EvenBesideAMultiplexerThatAcceptsIt()
+    public async Task TheApplicationsCheckOfACertificate_Decides_EvenBesideAMultiplexerThatAcceptsIt(
+        [Values] bool isEvent)
     {
-        await using ConnectionMultiplexer trusting = await ConnectAsync(TlsOptions(accepts: true));
-        Assert.That(await trusting.GetDatabase().StringIncrementAsync("secure"), Is.EqualTo(1));
+        await using ConnectionMultiplexer trusting = await ConnectAsync(TlsOptions(accepts: true, isEvent));
+        Assert.That(await trusting.GetDatabase().StringIncrementAsync($"secure{isEvent}"), Is.EqualTo(1));
 
-        await Assert.ThatAsync(() => ConnectAsync(TlsOptions(accepts: false)),
+        await Assert.ThatAsync(() => ConnectAsync(TlsOptions(accepts: false, isEvent)),
             Throws.InstanceOf<RedisConnectionException>());
     }
 
@@ -183,14 +184,16 @@ internal sealed class InProcessTests : IDisposable
         return samples.ToLookup(sample => sample.Name, sample => sample.Value);
     }
 
-    private ConfigurationOptions TlsOptions(bool accepts)
+    private ConfigurationOptions TlsOptions(bool accepts, bool isEvent)
     {
         ConfigurationOptions options = Options($"127.0.0.1:{_tlsPort},ssl=true");
         options.ConnectTimeout = accepts ? options.ConnectTimeout : 500; // the library can miss a quick failure
-        options.SslClientAuthenticationOptions = _ => new SslClientAuthenticationOptions
-        {
-            RemoteCertificateValidationCallback = (_, _, _, _) => accepts,
-        };
+        RemoteCertificateValidationCallback check = (_, _, _, _) => accepts;
+        if (isEvent)
+            options.CertificateValidation += check;
+        else
+            options.SslClientAuthenticationOptions = _ => new() { RemoteCertificateValidationCallback = check };
+
         return options;
     }
 

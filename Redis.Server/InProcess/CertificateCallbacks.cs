@@ -1,51 +1,35 @@
-using System.Net;
 using System.Net.Security;
-using System.Net.Sockets;
 using System.Reflection;
 using System.Security.Authentication;
-using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
-using StackExchange.Redis.Configuration;
 
 namespace Redis.Server.InProcess;
 
 /// <summary>
 /// The callbacks that TrustIssuer, SetUserPemCertificate, the events CertificateValidation and CertificateSelection,
-/// and the library's environment variables set. Only later releases of version 3 let others read them.
+/// and the library's environment variables set.
 /// </summary>
+/// <remarks>
+/// Later releases of version 3 publish them. Those from 2.8.16 until then all have the same internal members, and
+/// cannot change any more. With a release that has neither, the package refuses TLS.
+/// </remarks>
 internal sealed record CertificateCallbacks(
     RemoteCertificateValidationCallback? Validate, LocalCertificateSelectionCallback? Select)
 {
-    // These members are public. They are found by name, because this assembly is compiled against version 2.8.
+    private const string Validation = "CertificateValidationCallback";
+    private const string Selection = "CertificateSelectionCallback";
+
+    // The public view is found by name too, because this assembly is compiled against version 2.8.
     private static readonly Type? View =
         Type.GetType("StackExchange.Redis.Configuration.TlsOptions, StackExchange.Redis");
 
-    private static readonly ConstructorInfo? CreateView = View?.GetConstructor([typeof(ConfigurationOptions)]);
-    private static readonly PropertyInfo? Validation = View?.GetProperty("CertificateValidationCallback");
-    private static readonly PropertyInfo? Selection = View?.GetProperty("CertificateSelectionCallback");
+    private static readonly Type? Connection =
+        Type.GetType("StackExchange.Redis.PhysicalConnection, StackExchange.Redis");
 
-    private static bool AreReadable => CreateView is not null && Validation is not null && Selection is not null;
-
-    /// <exception cref="NotSupportedException">The options have a callback that cannot be read.</exception>
-    public static void RequireReadable(ConfigurationOptions options)
-    {
-        if (!AreReadable && HasAny(options))
-        {
-            throw new NotSupportedException(
-                "UseRedisOnRaft cannot read TrustIssuer or the certificate callbacks in this version of "
-                + "StackExchange.Redis. Use SslClientAuthenticationOptions instead, or version 3.4 or later.");
-        }
-    }
-
-    public static CertificateCallbacks Of(ConfigurationOptions options)
-    {
-        if (!AreReadable)
-            return new CertificateCallbacks(Validate: null, Select: null);
-
-        object view = CreateView!.Invoke([options]);
-        return new CertificateCallbacks((RemoteCertificateValidationCallback?)Validation!.GetValue(view),
-            (LocalCertificateSelectionCallback?)Selection!.GetValue(view));
-    }
+    /// <exception cref="NotSupportedException">The callbacks cannot be read.</exception>
+    public static CertificateCallbacks Of(ConfigurationOptions options) => new(
+        (RemoteCertificateValidationCallback?)Read(options, Validation, "GetAmbientIssuerCertificateCallback"),
+        (LocalCertificateSelectionCallback?)Read(options, Selection, "GetAmbientClientCertificateCallback"));
 
     public void AddTo(SslClientAuthenticationOptions tls)
     {
@@ -60,51 +44,20 @@ internal sealed record CertificateCallbacks(
             : throw new AuthenticationException(
                 "A TLS callback is set both in SslClientAuthenticationOptions and in the ConfigurationOptions.");
 
-    /// <summary>
-    /// Lets the library begin a handshake in memory, with both callbacks in its SslClientAuthenticationOptions. If it
-    /// has one of its own too, SslStream refuses the conflict before it sends anything. All that happens before
-    /// ConnectAsync returns, and a library that behaved otherwise would count as having a callback.
-    /// </summary>
-    private static bool HasAny(ConfigurationOptions options)
+    private static object? Read(ConfigurationOptions options, string property, string environmentReader)
     {
-        SilentTunnel tunnel = new();
-        ConfigurationOptions trial = options.Clone();
-        trial.EndPoints.Clear();
-        trial.EndPoints.Add(new ClusterEndPoint([]));
-        trial.Tunnel = tunnel;
-        trial.Ssl = true;
-        trial.SslClientAuthenticationOptions = static host => new SslClientAuthenticationOptions
+        if (View?.GetConstructor([typeof(ConfigurationOptions)]) is { } view && View.GetProperty(property) is { } shown)
+            return shown.GetValue(view.Invoke([options]));
+
+        PropertyInfo? own =
+            typeof(ConfigurationOptions).GetProperty(property, BindingFlags.Instance | BindingFlags.NonPublic);
+        MethodInfo? ambient = Connection?.GetMethod(environmentReader, BindingFlags.Static | BindingFlags.NonPublic);
+        if (own is null || ambient is null)
         {
-            TargetHost = host,
-            RemoteCertificateValidationCallback = static (_, _, _, _) => false,
-            LocalCertificateSelectionCallback = static (_, _, _, _, _) => null!,
-        };
-        trial.ServiceName = null;
-        trial.ResolveDns = false;
-        trial.AbortOnConnectFail = true;
-        trial.ConnectRetry = 1;
-        trial.ConnectTimeout = 1;
-        trial.LoggerFactory = NullLoggerFactory.Instance;
-        _ = ConnectionMultiplexer.ConnectAsync(trial).ContinueWith(static failed => failed.Exception,
-            CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-        return !tunnel.WasWritten;
-    }
-
-    private sealed class SilentTunnel : Tunnel
-    {
-        public bool WasWritten { get; private set; }
-
-        public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
-            EndPoint endpoint, CancellationToken cancellationToken) => default;
-
-        public override ValueTask<Stream?> BeforeAuthenticateAsync(
-            EndPoint endpoint, ConnectionType connectionType, Socket? socket, CancellationToken cancellationToken) =>
-            new(new Sink(this));
-
-        private sealed class Sink(SilentTunnel tunnel) : MemoryStream
-        {
-            // A class that is derived from MemoryStream gets all its writes here.
-            public override void Write(byte[] buffer, int offset, int count) => tunnel.WasWritten = true;
+            throw new NotSupportedException("UseRedisOnRaft cannot read the certificate callbacks in this version of "
+                + "StackExchange.Redis, and so does not use TLS with it. Use version 3.4 or later.");
         }
+
+        return own.GetValue(options) ?? ambient.Invoke(obj: null, parameters: null);
     }
 }

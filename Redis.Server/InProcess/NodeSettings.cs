@@ -41,9 +41,6 @@ internal sealed class NodeSettings(ConfigurationOptions options)
     {
         EndPoint[] nodes = [.. options.EndPoints.SelectMany(NodesOf)];
         Array.ForEach(nodes, static node => NameOf(node, DefaultPort));
-        if (_usesTls || options.Ssl)
-            CertificateCallbacks.RequireReadable(options);
-
         _loggerFactory = loggerFactory ?? _loggerFactory;
         Lost = null; // the nodes may be others
         TakeSocketSettings();
@@ -80,15 +77,11 @@ internal sealed class NodeSettings(ConfigurationOptions options)
     /// <exception cref="NotSupportedException">A setting cannot be honoured.</exception>
     public NodeName[] RouteTo(EndPoint endpoint)
     {
-        bool usesTls = _usesTls;
-        if (usesTls)
-            CertificateCallbacks.RequireReadable(options);
-
         // Endpoints that were added later are further nodes. Those that only a clone has may be of another cluster.
         EndPoint[] listed = [.. options.EndPoints];
         IEnumerable<EndPoint> nodes = Array.Exists(listed, one => IsSame(one, endpoint)) ? listed.SelectMany(NodesOf)
             : (endpoint as ClusterEndPoint)?.Nodes ?? throw CloneDiffers($"the endpoint {endpoint}");
-        return [.. nodes.Select(node => NameOf(node, usesTls ? DefaultTlsPort : DefaultPort))];
+        return [.. nodes.Select(node => NameOf(node, _usesTls ? DefaultTlsPort : DefaultPort))];
     }
 
     public DialSettings ReadDialSettings() => new(_usesTls ? NodeTls.Of(options) : null, _beforeConnect);

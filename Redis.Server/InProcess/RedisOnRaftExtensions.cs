@@ -24,10 +24,7 @@ public static class RedisOnRaftExtensions
     /// <param name="options">The options, whose endpoints are the nodes or a balancer.</param>
     /// <param name="loggerFactory">Logs each move to another node. The default is that of the options.</param>
     /// <returns>The same options.</returns>
-    /// <exception cref="NotSupportedException">
-    /// The options have another tunnel, a Unix socket, or a certificate callback that this version of
-    /// StackExchange.Redis does not expose.
-    /// </exception>
+    /// <exception cref="NotSupportedException">The options have another tunnel, or a Unix socket.</exception>
     public static ConfigurationOptions UseRedisOnRaft(
         this ConfigurationOptions options, ILoggerFactory? loggerFactory = null)
     {

@@ -27,7 +27,6 @@ internal sealed class PackageUser : IDisposable
             applies = line switch
             {
                 "#if VERSION_3" => version == Version3,
-                "#else" => !applies,
                 "#endif" => true,
                 _ => applies,
             };

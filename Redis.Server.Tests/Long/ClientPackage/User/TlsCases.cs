@@ -71,7 +71,6 @@ public static class TlsCases
         Assert.That(relay.Requests, Is.Not.Empty.And.Not.Contains("RAFT.").And.Not.Contains(clone.Password));
     }
 
-#if VERSION_3
     public static async Task TheLibrarysCallbacks_Apply()
     {
         ConfigurationOptions options = ConfigurationOptions.Parse(Nodes).UseRedisOnRaft().Apply(LogIn);
@@ -91,23 +90,25 @@ public static class TlsCases
         pinned.CertificateValidation += (_, _, _, _) => false;
         AssertRefused(pinned, "RemoteCertificateValidationCallback");
     }
-#else
-    public static void TheLibrarysCallbacks_AreRefused_BeforeAndAfterTheLine()
+
+    public static async Task TheIssuerInTheLibrarysEnvironment_Applies()
     {
-        Action<ConfigurationOptions>[] settings =
-        [
-            options => options.TrustIssuer(CaFile!),
-            options => options.CertificateValidation += (_, _, _, _) => false,
-            options => options.CertificateSelection += (_, _, _, _, _) => Certificate(),
-        ];
-        foreach (Action<ConfigurationOptions> setting in settings)
-        {
-            Assert.That(() => ConfigurationOptions.Parse($"{Nodes},ssl=true").Apply(setting).UseRedisOnRaft(),
-                Throws.TypeOf<NotSupportedException>().With.Message.Contains("SslClientAuthenticationOptions"));
-            AssertRefused(Secured(Nodes).Apply(setting), "SslClientAuthenticationOptions");
-        }
+        ConfigurationOptions options = ConfigurationOptions.Parse($"{Nodes},ssl=true").Apply(LogIn);
+        options.CertificateSelection += (_, _, _, _, _) => Certificate();
+        AssertRefused(options.UseRedisOnRaft(), "certificate chain");
+
+        Environment.SetEnvironmentVariable("SERedis_IssuerCertPath", CaFile);
+        await AssertServesAsync(options);
     }
-#endif
+
+    public static void ACallbackInBothPlaces_IsRefused()
+    {
+        ConfigurationOptions options = Secured(Nodes);
+        options.SslClientAuthenticationOptions =
+            _ => new() { RemoteCertificateValidationCallback = (_, _, _, _) => true };
+        options.CertificateValidation += (_, _, _, _) => false;
+        AssertRefused(options, "is set both");
+    }
 
     internal static void Secure(ConfigurationOptions options)
     {
