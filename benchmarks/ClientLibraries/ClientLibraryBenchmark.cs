@@ -14,7 +14,7 @@ internal static class ClientLibraryBenchmark
 {
     private const int Callers = 100;
     private const double Goal = 0.5;
-    private const double ProtectedGoal = 0.8;
+    private const double ProtectedGoal = 0.85;
     private const int WarmUpRounds = 3;
 
     private static readonly string[] NodeJsRows =

@@ -23,37 +23,52 @@ internal static class StackExchangeCallers
             (long)await redis.ScriptEvaluateAsync("return redis.call('INCR', KEYS[1])", [key]) > 0,
     };
 
-    /// <summary>Returns the calls a second.</summary>
-    /// <exception cref="IOException">A call has failed.</exception>
+    /// <inheritdoc cref="Repeat"/>
     public static double Run(string row, string host, int port, int callers, TimeSpan duration, bool hasPackage)
+    {
+        using ConnectionMultiplexer connection = Connect(ConfigurationOptions.Parse($"{host}:{port}"), hasPackage);
+        IDatabase redis = connection.GetDatabase();
+        return Repeat(row, callers, duration, key => Rows[row](redis, key));
+    }
+
+    /// <exception cref="IOException">No connection was made.</exception>
+    public static ConnectionMultiplexer Connect(ConfigurationOptions options, bool hasPackage)
     {
         try
         {
-            ConfigurationOptions options = ConfigurationOptions.Parse($"{host}:{port}");
-            if (hasPackage)
-                options.UseRedisOnRaft();
+            return ConnectionMultiplexer.Connect(hasPackage ? options.UseRedisOnRaft() : options);
+        }
+        catch (RedisException exception)
+        {
+            throw new IOException(exception.Message, exception);
+        }
+    }
 
-            using ConnectionMultiplexer connection = ConnectionMultiplexer.Connect(options);
-            IDatabase redis = connection.GetDatabase();
-            Stopwatch clock = Stopwatch.StartNew();
+    /// <summary>Returns the calls a second.</summary>
+    /// <exception cref="IOException">A call has failed.</exception>
+    public static double Repeat(string row, int callers, TimeSpan duration, Func<RedisKey, Task<bool>> call)
+    {
+        Stopwatch clock = Stopwatch.StartNew();
+        try
+        {
             int[] calls = Task.WhenAll(Enumerable.Range(0, callers).Select(RepeatAsync)).GetAwaiter().GetResult();
             return calls.Sum() / clock.Elapsed.TotalSeconds;
-
-            async Task<int> RepeatAsync(int caller)
-            {
-                int count = 0;
-                for (RedisKey key = $"key{caller}"; clock.Elapsed < duration; count++)
-                {
-                    if (!await Rows[row](redis, key))
-                        throw new IOException($"{row} has failed at port {port}");
-                }
-
-                return count;
-            }
         }
         catch (Exception exception) when (exception is RedisException or TimeoutException)
         {
-            throw new IOException($"{row} has failed at port {port}: {exception.Message}", exception);
+            throw new IOException($"{row} has failed: {exception.Message}", exception);
+        }
+
+        async Task<int> RepeatAsync(int caller)
+        {
+            int count = 0;
+            for (RedisKey key = $"key{caller}"; clock.Elapsed < duration; count++)
+            {
+                if (!await call(key))
+                    throw new IOException($"{row} has failed");
+            }
+
+            return count;
         }
     }
 

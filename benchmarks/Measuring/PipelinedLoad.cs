@@ -54,6 +54,13 @@ internal sealed class PipelinedLoad : IDisposable
         return sent / Finish(started);
     }
 
+    /// <summary>Waits until each client has got this many lines of messages.</summary>
+    public void AwaitPushes(int lines)
+    {
+        Array.Fill(_awaited, lines);
+        _ = Finish(Stopwatch.GetTimestamp());
+    }
+
     public void Dispose()
     {
         foreach (Socket client in _clients)

@@ -31,7 +31,7 @@ internal static class ProxyBenchmark
             [("failures", CountFailedCalls), ("rates", MeasureRates), ("pauses", MeasurePauses)];
         return Scratch.Use("proxy", directory => parts
             .Where(part => part.Name.Contains(plan.Only, StringComparison.OrdinalIgnoreCase))
-            .Select(part => part.Run(plan, directory)).DefaultIfEmpty().Max());
+            .Select(part => part.Run(plan, directory)).Append(OtherLoads.Run(plan, directory)).Max());
     }
 
     private static int CountFailedCalls(BenchmarkPlan plan, string directory)
@@ -73,7 +73,7 @@ internal static class ProxyBenchmark
         using MeasuredCluster cluster =
             MeasuredCluster.Start(plan.Server, 3, Path.Combine(directory, "rates"), plan.NodeOptions);
         int[] nodes = PortsOf(cluster, isLeaderFirst: false);
-        using Forwarder proxy = Forwarder.StartProxy(plan.Server, nodes[0]);
+        using Forwarder proxy = Forwarder.StartProxy(plan.Server, [nodes[0]]);
         using Forwarder haproxy = Forwarder.StartHaproxy(directory, nodes);
         GoalTable memory = new("the proxy's memory", "without the program's file, MB", "resident, MB");
         using (PipelinedLoad crowd = new(proxy.Port, Connections, pipeline: 1))
@@ -163,7 +163,7 @@ internal static class ProxyBenchmark
         }
     }
 
-    private static int[] PortsOf(MeasuredCluster cluster, bool isLeaderFirst)
+    public static int[] PortsOf(MeasuredCluster cluster, bool isLeaderFirst)
     {
         int leader = cluster.Leader.Port;
         return [.. cluster.Nodes.Select(node => node.Port).OrderBy(port => port == leader != isLeaderFirst)];
