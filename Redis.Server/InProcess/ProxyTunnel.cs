@@ -13,8 +13,6 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
 {
     private const byte TlsHandshake = 0x16;
 
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
-
     public NodeSettings Settings => settings;
 
     public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
@@ -53,6 +51,7 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
     {
         while (!connection.Closed.IsCompleted && !host.IsDown)
         {
+            Task ticked = host.Thread.NextTickAsync();
             if (host.Read(static core => core.Nodes.HasReachedNode))
             {
                 host.Accept(connection.OpenProxyEnd(), socket: null);
@@ -67,7 +66,7 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
             }
             else
             {
-                await Task.Delay(PollInterval).ConfigureAwait(false);
+                await ticked.ConfigureAwait(false);
             }
         }
     }

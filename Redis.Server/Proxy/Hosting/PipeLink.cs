@@ -237,6 +237,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
                 throw;
             }
 
+            host.HastenStartup();
             return _resumed?.Task;
         }
     }
@@ -248,6 +249,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
             _hasInputEnded = true;
             _hasSentAll |= _stream is null;
             ReportEnd(failure);
+            host.HastenStartup();
             DisposeIfDone();
         }
     }

@@ -7,6 +7,8 @@ namespace Redis.Server.Proxy;
 /// <summary>Runs a <see cref="ProxyCore"/> with real time and sockets. One lock gives it one input at a time.</summary>
 internal sealed class ProxyHost : IProxyNetwork, IDisposable
 {
+    private const long StartupTime = 1000;
+
     // How long a stop waits for clients to take their last replies.
     private static readonly TimeSpan LastRepliesTimeout = TimeSpan.FromSeconds(2);
 
@@ -83,6 +85,16 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
         return scope;
     }
 
+    /// <summary>
+    /// Called within the core after an input. Each step towards the first node is taken at a tick, and a new
+    /// multiplexer of the package waits for all of them.
+    /// </summary>
+    public void HastenStartup()
+    {
+        if (_core.Now < StartupTime && _core.Nodes.Current is null)
+            Thread.TickSoon();
+    }
+
     /// <summary>Counts the links whose output has not ended.</summary>
     public void CountSendingLink(int change) => Interlocked.Add(ref _sendingLinks, change);
 
@@ -112,7 +124,11 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
             failure = exception.Message;
         }
 
-        Run(() => onResolved(ips, failure));
+        Run(() =>
+        {
+            onResolved(ips, failure);
+            HastenStartup();
+        });
     }
 
     /// <summary>
