@@ -45,6 +45,19 @@ internal sealed class InProcessTests : IDisposable
         Assert.That((string?)message.Message, Is.EqualTo("hello"));
     }
 
+    /// <summary>Both directions exceed what the proxy takes before it pauses the connection.</summary>
+    [Test]
+    public async Task APipelineOfLargeValues_PassesInOrder()
+    {
+        await using ConnectionMultiplexer redis = await ConnectAsync(Options($"127.0.0.1:{_port}"));
+        string[] values = [.. Enumerable.Range(0, 60).Select(number => new string((char)('A' + number), 300_000))];
+
+        RedisValue[] replaced =
+            await Task.WhenAll(values.Select(value => redis.GetDatabase().StringGetSetAsync("pipeline", value)));
+
+        Assert.That(replaced.Skip(1).Select(value => $"{value}").SequenceEqual(values[..^1]));
+    }
+
     [Test]
     public async Task MultiplexersOfTheSameNodes_ShareOneProxy_WhoseMetricsArePublished()
     {

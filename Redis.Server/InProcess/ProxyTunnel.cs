@@ -36,15 +36,12 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
     private static async Task CloseWithAsync(Socket socket, MemoryConnection connection)
     {
         await Lifeline.WaitForCloseAsync(socket).ConfigureAwait(false);
-        connection.Close();
+        connection.OnLibraryClosed();
     }
 
     /// <summary>WRONGPASS is the only reply whose text the library puts into the exception of Connect.</summary>
-    private static async Task RefuseAsync(MemoryConnection connection, string reason)
-    {
-        byte[] reply = Encoding.UTF8.GetBytes($"-WRONGPASS or wrong settings: {reason.ReplaceLineEndings(" ")}\r\n");
-        await connection.OpenProxyEnd().WriteAsync(reply).ConfigureAwait(false);
-    }
+    private static void Refuse(MemoryConnection connection, string reason) =>
+        connection.Send(Encoding.UTF8.GetBytes($"-WRONGPASS or wrong settings: {reason.ReplaceLineEndings(" ")}\r\n"));
 
     /// <summary>A connection fails if no node can be reached, as it would without the proxy.</summary>
     private static async Task AcceptAsync(ProxyHost host, MemoryConnection connection)
@@ -54,13 +51,13 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
             Task ticked = host.Thread.NextTickAsync();
             if (host.Read(static core => core.Nodes.HasReachedNode))
             {
-                host.Accept(connection.OpenProxyEnd(), socket: null);
+                connection.Attach(host);
                 await connection.Closed.ConfigureAwait(false);
             }
             else if (host.Read(static core => core.Nodes.DescribeFailures()) is { } failures)
             {
                 if (host.Read(static core => core.Nodes.HasMistakenAddress))
-                    await RefuseAsync(connection, failures).ConfigureAwait(false);
+                    Refuse(connection, failures);
 
                 return;
             }
@@ -78,10 +75,10 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
         {
             // A tunnel cannot see a clone of its options. Only the first byte shows whether that clone wants TLS, so no
             // node is contacted before it.
-            byte? first = await connection.PeekAsync().ConfigureAwait(false);
+            byte? first = await connection.FirstByte.ConfigureAwait(false);
             if (first == TlsHandshake)
             {
-                connection.Close(NodeSettings.CloneDiffers("Ssl"));
+                connection.End(NodeSettings.CloneDiffers("Ssl"));
             }
             else if (first is not null)
             {
@@ -91,12 +88,12 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
         }
         catch (Exception exception)
         {
-            await RefuseAsync(connection, exception.Message).ConfigureAwait(false);
+            Refuse(connection, exception.Message);
             settings.CreateLogger().LogError(exception, "Cannot connect to the cluster");
         }
         finally
         {
-            connection.Close();
+            connection.End();
             if (shared is not null)
                 await shared.ReleaseAsync(settings).ConfigureAwait(false);
         }

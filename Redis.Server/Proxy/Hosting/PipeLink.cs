@@ -175,8 +175,7 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
         if (Handler is not null || !_hasSentAll)
             return;
 
-        // A stream without a socket cannot end only its output.
-        if (_hasInputEnded || _socket is null)
+        if (_hasInputEnded)
             _disposal.Cancel();
         else
             _disposal.CancelAfter(Linger);

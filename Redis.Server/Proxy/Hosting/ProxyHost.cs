@@ -50,9 +50,9 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
 
     /// <summary>Serves a client, and takes ownership of its stream.</summary>
     /// <param name="stream">The connection.</param>
-    /// <param name="socket">The socket that the stream owns; null if it has none.</param>
+    /// <param name="socket">The socket that the stream owns.</param>
     /// <param name="rejection">An error that the client gets instead of being served.</param>
-    public void Accept(Stream stream, Socket? socket, byte[]? rejection = null)
+    public void Accept(Stream stream, Socket socket, byte[]? rejection)
     {
         PipeLink link = new(this, socket);
         using (Enter())
@@ -60,6 +60,9 @@ internal sealed class ProxyHost : IProxyNetwork, IDisposable
 
         link.Start(stream);
     }
+
+    /// <summary>Called within the core. See <see cref="ProxyCore.Accept"/>.</summary>
+    public ILinkHandler? Accept(ILink client) => _core.Accept(client);
 
     /// <summary>Settles the calls in flight, for at most the outage timeout, and closes all connections.</summary>
     public async Task StopAsync()
