@@ -10,12 +10,13 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Proxy;
 
 /// <summary>
-/// A link over a stream, with a pipe in each direction. An idle link holds no buffer. The host's lock guards its state.
+/// A link over a stream, with a pipe for its output. An idle link holds no buffer. The host's lock guards its state.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "Cancelling frees the timer of its token source.")]
 internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 {
-    private const int InputSegmentSize = 32 * 1024;
+    private const int ShortRead = 32 * 1024;
+    private const int LongRead = 256 * 1024;
     private const int MinSegmentSize = 4 * 1024;
     private const int MaxSegmentSize = 64 * 1024;
 
@@ -26,8 +27,6 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
     // input resets the connection, which can discard the last replies.
     private static readonly TimeSpan SendTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Linger = TimeSpan.FromSeconds(5);
-
-    private static readonly StreamPipeReaderOptions InputOptions = new(bufferSize: InputSegmentSize, leaveOpen: true);
 
     // The client bounds the output. With the inline scheduler, a flush sends on the calling thread.
     private static readonly PipeOptions OutputOptions = new(readerScheduler: PipeScheduler.Inline,
@@ -183,22 +182,24 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 
     private async Task ReceiveAsync(Stream stream)
     {
-        PipeReader input = PipeReader.Create(stream, InputOptions);
+        int size = ShortRead;
         Exception? failure = null;
         try
         {
             for (int readsInARow = 0; ; readsInARow++)
             {
-                // Waiting here takes no buffer. The pipe's own wait would also allocate for each read.
+                // Waiting here takes no buffer.
                 ValueTask<int> wait = stream.ReadAsync(Memory<byte>.Empty);
                 readsInARow = wait.IsCompleted ? readsInARow : 0;
                 _ = await wait.ConfigureAwait(false);
-                ReadResult result = await input.ReadAsync().ConfigureAwait(false);
-                Task? resumed = Report(result.Buffer);
-                input.AdvanceTo(result.Buffer.End);
-                if (result.IsCompleted)
+                byte[] buffer = ArrayPool<byte>.Shared.Rent(size);
+                int count = await stream.ReadAsync(buffer).ConfigureAwait(false);
+                Task? resumed = count == 0 ? null : Report(buffer.AsSpan(0, count));
+                ArrayPool<byte>.Shared.Return(buffer);
+                if (count == 0)
                     break;
 
+                size = count < ShortRead ? ShortRead : LongRead;
                 if (resumed is not null)
                     await resumed.ConfigureAwait(false);
                 else if (readsInARow % MaxReadsInARow == MaxReadsInARow - 1)
@@ -210,7 +211,6 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
             failure = exception;
         }
 
-        await input.CompleteAsync().ConfigureAwait(false);
         if (host.IsInCore)
             await host.Thread;
 
@@ -218,17 +218,13 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
     }
 
     /// <summary>Gives bytes to the handler, and returns the end of the pause if it has begun one.</summary>
-    private Task? Report(in ReadOnlySequence<byte> bytes)
+    private Task? Report(ReadOnlySpan<byte> bytes)
     {
         using (host.Enter())
         {
             try
             {
-                foreach (ReadOnlyMemory<byte> segment in bytes)
-                {
-                    if (!segment.IsEmpty)
-                        Handler?.OnReceived(segment.Span);
-                }
+                Handler?.OnReceived(bytes);
             }
             catch (Exception exception)
             {
