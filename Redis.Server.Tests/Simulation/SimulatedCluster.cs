@@ -134,7 +134,7 @@ internal sealed class SimulatedCluster : SimulatedWorld
         Stepped = null;
         try
         {
-            if (ComparesStatesAtEnd)
+            if (ComparesStatesAtEnd && !Scheduler.IsStuck)
                 CompareStates();
         }
         finally

@@ -7,6 +7,35 @@ namespace Redis.Server.Tests.Simulation;
 public sealed class SimulatedClusterTests
 {
     [Test]
+    public void EventsThatLetNoTimePass_FailTheRun()
+    {
+        using SimulatedCluster cluster = new(new ClusterSettings());
+        cluster.Scheduler.After(TimeSpan.Zero, null, Repeat);
+
+        Assert.That(() => cluster.RunFor(1),
+            Throws.TypeOf<SimulationException>().With.Message.StartWith("spin").And.Message.Contain(nameof(Repeat)));
+
+        void Repeat() => cluster.Scheduler.After(TimeSpan.Zero, null, Repeat);
+    }
+
+    [Test]
+    public void AnEventThatDoesNotEnd_FailsTheRun()
+    {
+        TaskCompletionSource end = new();
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Scheduler.After(TimeSpan.Zero, cluster[2].Process, thread: "apply", work: () =>
+        {
+            cluster.Scheduler.StepLimit = TimeSpan.Zero;
+            end.Task.Wait();
+        });
+
+        Assert.That(() => cluster.RunFor(1), Throws.TypeOf<SimulationException>()
+            .With.Message.StartWith("spin").And.Message.Contain("machine 2 on the thread 'apply'"));
+        Assert.That(cluster.Dispose, Throws.Nothing);
+        end.SetResult();
+    }
+
+    [Test]
     public void EveryNodeAnswersAndAllHaveTheSameData()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

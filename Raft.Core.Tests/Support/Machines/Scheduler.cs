@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.ExceptionServices;
@@ -15,6 +16,9 @@ namespace Raft.Core.Tests.Harness.Machines;
 internal sealed class Scheduler : IDisposable
 {
     private const int StackBytes = 8 << 20;
+    private const int MaxStepsAtOneTime = 1_000_000;
+
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromMilliseconds(100);
 
     // Flows into every continuation, so one that reaches the thread pool is noticed there.
     private static readonly AsyncLocal<Scheduler?> Owner = new(static change =>
@@ -34,7 +38,10 @@ internal sealed class Scheduler : IDisposable
     private Func<bool> _isDone = static () => true;
     private long _deadline;
     private long _number;
+    private long _steps;
+    private long _stepsWhenTimePassed;
     private Exception? _failure;
+    private SimulationException? _stuck;
     private volatile bool _hasEscape;
     private bool _isDisposed;
 
@@ -42,7 +49,13 @@ internal sealed class Scheduler : IDisposable
     public TimeSpan Now { get; private set; }
 
     /// <summary>The name of the node's thread that the current event stands for.</summary>
-    public string CurrentThread => _running?.Name ?? "";
+    public string CurrentThread => _running?.Event.Thread ?? "";
+
+    /// <summary>The real time after which an event that neither ends nor blocks fails the run.</summary>
+    public TimeSpan StepLimit { get; set; } = TimeSpan.FromSeconds(90);
+
+    /// <summary>Whether an event has exceeded that limit. It still runs, so no node's state may be touched.</summary>
+    public bool IsStuck => _stuck is not null;
 
     /// <summary>Runs work after a delay.</summary>
     /// <param name="delay">From now.</param>
@@ -56,12 +69,15 @@ internal sealed class Scheduler : IDisposable
     /// <exception cref="SimulationException">A rule was broken.</exception>
     public bool RunUntil(Func<bool> isDone, TimeSpan limit)
     {
+        if (_stuck is not null)
+            throw _stuck;
         if (_running is not null)
             throw new InvalidOperationException("An event cannot run the simulation.");
 
         (_isDone, _deadline) = (isDone, (Now + limit).Ticks);
+        _stepsWhenTimePassed = _steps;
         SwitchTo(SpareRunner());
-        _returned.WaitOne();
+        WaitForReturn();
         if (_hasEscape)
         {
             _hasEscape = false;
@@ -115,6 +131,27 @@ internal sealed class Scheduler : IDisposable
         _returned.Dispose();
     }
 
+    /// <summary>It counts intervals and reads no clock, so that a pause of the whole process does not count.</summary>
+    private void WaitForReturn()
+    {
+        (long seen, TimeSpan waited) = (-1, TimeSpan.Zero);
+        while (!_returned.WaitOne(WatchInterval))
+        {
+            long steps = Volatile.Read(ref _steps);
+            (seen, waited) = (steps, steps == seen ? waited + WatchInterval : TimeSpan.Zero);
+            if (waited > StepLimit && !Debugger.IsAttached)
+            {
+                _stuck = Spin(_running?.Event, $"has not ended within {StepLimit.TotalSeconds} s of real time");
+                Fail(_stuck); // no further event runs if this one does end
+                throw _stuck;
+            }
+        }
+    }
+
+    private SimulationException Spin(Event? last, string how) => new("spin",
+        $"at {Now.TotalMilliseconds:0.000} ms, the event {last?.Work?.Method.Name} of machine "
+        + $"{last?.Process?.Machine.Id} on the thread '{last?.Thread}' {how}");
+
     private Runner SpareRunner()
     {
         if (_idle.TryPop(out Runner? idle))
@@ -151,6 +188,9 @@ internal sealed class Scheduler : IDisposable
         {
             try
             {
+                if (++_steps - _stepsWhenTimePassed > MaxStepsAtOneTime)
+                    throw Spin(self.Event, $"is the last of {MaxStepsAtOneTime} between which no time has passed");
+
                 if (TakeUnblocked() is { } unblocked)
                     return unblocked;
 
@@ -164,8 +204,11 @@ internal sealed class Scheduler : IDisposable
                 }
 
                 _events.Dequeue();
+                if (at.Time > Now.Ticks)
+                    _stepsWhenTimePassed = _steps;
+
                 Now = new TimeSpan(at.Time);
-                self.Name = next.Thread;
+                self.Event = next;
                 if (next.Process is { } process)
                     process.Run(next.Work, next.Thread);
                 else
@@ -213,6 +256,6 @@ internal sealed class Scheduler : IDisposable
     {
         public AutoResetEvent Resumed { get; } = new(false);
 
-        public string Name { get; set; } = "";
+        public Event Event { get; set; }
     }
 }

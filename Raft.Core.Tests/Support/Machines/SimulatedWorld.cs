@@ -73,6 +73,9 @@ internal abstract class SimulatedWorld : IDisposable
 
     public virtual void Dispose()
     {
+        if (Scheduler.IsStuck)
+            return;
+
         foreach (SimulatedMachine machine in AllMachines)
             machine.Crash();
 
