@@ -55,6 +55,8 @@ internal sealed class Refusal
     public static readonly Refusal Ask =
         new("ASK ", RefusalTraits.Transient | RefusalTraits.Retryable | RefusalTraits.Redirects);
     public static readonly Refusal KeysMigrating = new("TRYAGAIN\r", Temporary | RefusalTraits.Retryable);
+    public static readonly Refusal Rerouted =
+        new("TRYAGAIN The slots have changed since the request was sent\r", Temporary | RefusalTraits.Retryable);
     public static readonly Refusal Transferring =
         new("TRYAGAIN Leadership ", Temporary | Resend, "is being transferred");
     public static readonly Refusal Overloaded = new("TRYAGAIN ", Temporary, "Too many writes wait to be committed");
@@ -82,8 +84,8 @@ internal sealed class Refusal
     // one for the code alone, which a script can return.
     private static readonly Refusal[] Table =
     [
-        Moved, Ask, KeysMigrating, Transferring, Overloaded, NoLeader, NoCoordinator, SlotNotServed, NotRelayed,
-        NotLeader, Loading, Held, NoCluster, InDoubt,
+        Moved, Ask, KeysMigrating, Rerouted, Transferring, Overloaded, NoLeader, NoCoordinator, SlotNotServed,
+        NotRelayed, NotLeader, Loading, Held, NoCluster, InDoubt,
         .. new[]
         {
             "MOVED", "ASK", "CLUSTERDOWN", "CROSSSLOT", "OOM", "READONLY", "NOPERM", "NOAUTH", "BUSY", "LOADING",
@@ -113,6 +115,9 @@ internal sealed class Refusal
 
     /// <summary>Whether the cause is the state of the node, so that the same request may succeed later.</summary>
     public bool IsAboutNode => Has(RefusalTraits.WholeNode) || Is(Overloaded) || Is(InDoubt);
+
+    /// <summary>Whether the cause may be a slot that is moving, or has moved.</summary>
+    public bool IsAboutSlot => Has(RefusalTraits.Redirects) || this == KeysMigrating || this == Rerouted;
 
     /// <summary>A refusal that nobody retries.</summary>
     public static Refusal Final(string text) => new(text, RefusalTraits.None);

@@ -250,7 +250,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         else
         {
             _failedLinks += IsLinked && _conversation.HasUndelivered ? 1 : 0;
-            if (IsLinked)
+            if (IsLinked && Calls.HeldRefusal is null)
                 CountLoss(loss);
 
             Unlink();

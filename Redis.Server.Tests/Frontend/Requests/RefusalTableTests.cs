@@ -14,6 +14,7 @@ internal sealed class RefusalTableTests
     [TestCase("MOVED 7 host:1", Retryable | WholeNode | NotLeader | Transient | Redirects)]
     [TestCase("ASK 7 host:1", Retryable | Transient | Redirects)]
     [TestCase("TRYAGAIN", Retryable | NotLeader | Transient)]
+    [TestCase("TRYAGAIN The slots have changed since the request was sent", Retryable | NotLeader | Transient)]
     [TestCase("TRYAGAIN Leadership is being transferred", Retryable | WholeNode | NotLeader | Transient)]
     [TestCase("TRYAGAIN Too many writes wait to be committed", NotLeader | Transient)]
     [TestCase("CLUSTERDOWN No raft leader", Unavailable | NotLeader | Transient)]

@@ -25,6 +25,9 @@ internal readonly record struct ScriptLimits(long Instructions, long Memory, boo
 
     public const long DefaultMemory = 256L << 20;
 
+    /// <summary>The <see cref="SlotRevision"/> of a request that follows one for a moving or moved slot.</summary>
+    public const long NoSlotRevision = -1;
+
     /// <summary>The limits of an entry that states none.</summary>
     public static ScriptLimits Default { get; } = new(DefaultInstructions, DefaultMemory, false);
 
@@ -42,6 +45,12 @@ internal readonly record struct ScriptLimits(long Instructions, long Memory, boo
 
     /// <summary>Whether the node was full, and the sender will release the token, as the proxy does.</summary>
     public bool ReleasesToken { get; init; }
+
+    /// <summary>
+    /// For a request that follows unanswered ones, the revision of the slots by which all were routed; else 0. If a
+    /// slot has begun to move since, an earlier request may have been refused, and this one must not overtake it.
+    /// </summary>
+    public long SlotRevision { get; init; }
 
     /// <summary>The limits to enforce in a group version, as in the table above.</summary>
     public ScriptLimits In(int version) =>

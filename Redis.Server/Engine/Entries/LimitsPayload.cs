@@ -5,7 +5,8 @@ namespace Redis.Server.Engine.Entries;
 
 /// <summary>
 /// Prefixes a log entry's payload with non-default script limits. Layout: the tag <see cref="EntryPayload.Limits"/> (1
-/// byte), flags (1 byte), instruction limit and memory limit (8 bytes each, little-endian), inner payload.
+/// byte), flags (1 byte), instruction limit and memory limit (8 bytes each, little-endian), the revision of the slots
+/// (8 bytes, only with its flag), inner payload.
 /// The limits are in the entry so that all nodes enforce the same limits, even if their options differ.
 /// </summary>
 /// <remarks>
@@ -16,7 +17,7 @@ namespace Redis.Server.Engine.Entries;
 internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
-    private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4, ReleasesToken = 8;
+    private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4, ReleasesToken = 8, HasSlotRevision = 16;
 
     /// <summary>Wraps the payload, or returns it unchanged if the limits are the defaults.</summary>
     public static ReadOnlyMemory<byte> Wrap(in ScriptLimits limits, ReadOnlyMemory<byte> payload)
@@ -24,11 +25,17 @@ internal static class LimitsPayload
         if (limits == ScriptLimits.Default)
             return payload;
 
-        byte[] wrapped = new byte[HeaderSize + payload.Length];
+        bool hasRevision = limits.SlotRevision != 0;
+        byte[] wrapped = new byte[HeaderSize + (hasRevision ? sizeof(long) : 0) + payload.Length];
         int flags = (limits.IsOutOfMemory ? OutOfMemory : 0) | (limits.SpansGroups ? SpansGroups : 0)
-            | (limits.LacksReplicas ? LacksReplicas : 0) | (limits.ReleasesToken ? ReleasesToken : 0);
-        new ByteWriter(wrapped).Put(EntryPayload.Limits).Put((byte)flags)
-            .Put(limits.Instructions).Put(limits.Memory).Put(payload.Span);
+            | (limits.LacksReplicas ? LacksReplicas : 0) | (limits.ReleasesToken ? ReleasesToken : 0)
+            | (hasRevision ? HasSlotRevision : 0);
+        ByteWriter writer = new ByteWriter(wrapped).Put(EntryPayload.Limits).Put((byte)flags)
+            .Put(limits.Instructions).Put(limits.Memory);
+        if (hasRevision)
+            writer = writer.Put(limits.SlotRevision);
+
+        writer.Put(payload.Span);
         return wrapped;
     }
 
@@ -42,13 +49,15 @@ internal static class LimitsPayload
 
         ByteReader reader = new(payload, 2);
         int flags = payload[1];
+        bool hasRevision = (flags & HasSlotRevision) != 0;
         ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long(), (flags & OutOfMemory) != 0)
         {
             SpansGroups = (flags & SpansGroups) != 0,
             LacksReplicas = (flags & LacksReplicas) != 0,
             ReleasesToken = (flags & ReleasesToken) != 0,
+            SlotRevision = hasRevision ? reader.Long() : 0,
         };
-        payload = payload[HeaderSize..];
+        payload = payload[(HeaderSize + (hasRevision ? sizeof(long) : 0))..];
 
         // A header can hold exactly the default values if a release with other defaults wrote it. It must not be
         // mistaken for a missing header, which gets fewer instructions in older group versions (ScriptLimits.In).

@@ -130,7 +130,8 @@ internal static class OnceRules
     public static ReadOnlyMemory<byte> WithLimits(in ScriptLimits limits, Command command, ReadOnlyMemory<byte> payload)
     {
         bool obeysFlag = (limits.IsOutOfMemory && command.Has(CommandFlags.DenyOom))
-            || (limits.LacksReplicas && command.ChangesKeys) || (limits.ReleasesToken && command.MayWrite);
+            || (limits.LacksReplicas && command.ChangesKeys) || (limits.ReleasesToken && command.MayWrite)
+            || (limits.SlotRevision != 0 && command.EntersLog);
         return obeysFlag && command is not ScriptCommand ? LimitsPayload.Wrap(limits, payload) : payload;
     }
 }

@@ -106,6 +106,8 @@ internal sealed class RequestPipeline
         {
             SpansGroups = _node.Hooks.Router?.SpansGroups(_requests) == true,
             ReleasesToken = _client.Lifecycle.IsBehindProxy && _node.Capacity.IsOutOfMemory,
+            SlotRevision = _route is not null && _client.Lifecycle.IsMovable && _arrival.AwaitsRemoteReply
+                ? _route.SlotRevision : 0,
         };
 
     /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>

@@ -159,6 +159,9 @@ internal sealed class Responder
     /// <summary>Finishes a request with what was written since <see cref="BeginReply"/>.</summary>
     public void EndReply(RequestQueue queue, ClientRequest request)
     {
+        if (_context.State.Slots is not null && queue.Lifecycle.IsMovable)
+            StopAtRefusalForSlot(queue, request);
+
         Finish(queue, request, _reply);
         if (Invalidations.HasPending)
             Invalidations.FlushOwnChanges(); // CLIENT TRACKING: those for the running client follow its reply
@@ -308,6 +311,19 @@ internal sealed class Responder
 
         // ACL SETUSER is logged as an internal command, whose Form names the command that the client sent.
         return write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
+    }
+
+    /// <summary>
+    /// The proxy can resend a refused request only if no later write has run. Those in flight are refused as well
+    /// (<see cref="ScriptLimits.SlotRevision"/>), and the link ends before the next one.
+    /// </summary>
+    private void StopAtRefusalForSlot(RequestQueue queue, ClientRequest request)
+    {
+        // AdvanceTo gives NoReply to a request whose redirection has begun too early.
+        bool isRefused = Refusal.Parse(_reply.Head) is { IsAboutSlot: true }
+            || _reply.Head.SequenceEqual(Refusal.NoReply.Reply);
+        if (isRefused && queue.HasReadOrWrite(request.Number + 1, queue.LastPublished))
+            queue.Lifecycle.LeaveToProxy();
     }
 
     /// <summary>Answers the request at the head; false if it has to wait.</summary>

@@ -68,6 +68,9 @@ internal sealed class ConnectionLifecycle(SendQueue output)
     /// </summary>
     public bool IsMovable { get; set; }
 
+    /// <summary>Whether the proxy will resend a refused request, and all later ones. Apply thread only.</summary>
+    public bool IsLeftToProxy { get; private set; }
+
     public bool MayBeginRequest => State < ConnectionState.Quiescing;
 
     /// <summary>False if a blocking command could pop an element that nobody receives. Network thread only.</summary>
@@ -118,6 +121,13 @@ internal sealed class ConnectionLifecycle(SendQueue output)
     {
         _isGivenUp = true;
         EndStream(ConnectionState.Muted);
+    }
+
+    /// <summary>Ends the connection once the requests in flight are answered. None of them is redirected.</summary>
+    public void LeaveToProxy()
+    {
+        IsLeftToProxy = true;
+        TryBecome(ConnectionState.Closing);
     }
 
     public void OnInputEnded() => _hasInputEnded = true;

@@ -31,6 +31,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     /// </summary>
     public bool IsCrossShard { get; private set; }
 
+    public long SlotRevision { get; private set; }
+
     private bool IsWatching => client.Requests.Watches is not null;
 
     /// <summary>
@@ -51,6 +53,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
         if (!isIdle && IsRedirectUnanswered())
             return false;
+
+        long revision = shards.Revision; // read before the table, so that it is not the newer one
 
         // Without a table, this group is alone and has all slots.
         if (shards.Table is not { } table)
@@ -88,6 +92,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         MustDrainAfter = isMoving || command.Has(CommandTraits.Watches) || (isExec && link is not null);
         Link = link;
         _table = table;
+        SlotRevision = link is null ? revision : 0;
         client.IsAsking |= needsAsking;
         if (link is not null && keySlot is not null)
             client.Requests.Routing.HasRelayedKeys = true;

@@ -27,8 +27,13 @@ internal sealed class CrossGroupRequests(
     /// </summary>
     public bool IsSenderMember => _group is null ? shards.HasOthers : shards.Table?.Find(_group) is not null;
 
+    public long SlotRevision => shards.Revision;
+
     /// <summary>The address in a relaying node's handshake: "group-id@host:port". Earlier releases ignore it.</summary>
     public static string AddressOf(PeerIdentity node) => $"{node.ClusterId}{Separator}{node.Address}";
+
+    public bool MayBeRedirected(ReadOnlySpan<byte> payload) =>
+        shards.Table is { } table && _commands.FirstSlot(payload) is { } slot && table.PlaceOf(slot) != SlotPlace.Here;
 
     public bool ChangesMetadata(ReadOnlySpan<byte> payload) =>
         _commands.Any(payload, static command => command.IsForAllGroups);
@@ -38,7 +43,7 @@ internal sealed class CrossGroupRequests(
     /// flags, which scripts and requests with a token obey, to this node's state. The flags travel in the log entry, so
     /// that all nodes decide alike when they apply it.
     /// </summary>
-    public byte[]? Admit(ref ReadOnlyMemory<byte> payload, bool releasesToken = false)
+    public byte[]? Admit(ref ReadOnlyMemory<byte> payload, bool releasesToken = false, long slotRevision = 0)
     {
         bool isOutOfMemory = lacksHeap();
         bool lacksMemory = isOutOfMemory
@@ -59,7 +64,7 @@ internal sealed class CrossGroupRequests(
 
         // An existing header holds the sender's flags, and is corrected. One is added only if a command obeys a flag.
         bool needsFlags = sent != ScriptLimits.Default || lacksMemory || lacksReplicas || releasesToken
-            || _commands.Any(rest, static command => command is ScriptCommand);
+            || slotRevision != 0 || _commands.Any(rest, static command => command is ScriptCommand);
         bool knowsFlags = context.Version >= GroupVersion.RequestFlags;
         ScriptLimits limits = sent with
         {
@@ -67,6 +72,7 @@ internal sealed class CrossGroupRequests(
             SpansGroups = knowsFlags,
             LacksReplicas = knowsFlags && isShortOfReplicas,
             ReleasesToken = knowsFlags && releasesToken,
+            SlotRevision = knowsFlags ? slotRevision : 0,
         };
         if (!needsFlags || limits == sent)
             return null;

@@ -81,6 +81,7 @@ internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identi
                 {
                     byte[]? token = payloads.Prepare(request, queue.ProtocolVersion);
                     _candidates.Add(RelayCandidate.Create(queue, request) with { Token = token });
+                    queue.Routing.LastRelayed = number;
                 }
 
                 queue.Publish(request);

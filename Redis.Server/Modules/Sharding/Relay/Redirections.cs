@@ -10,6 +10,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <code>
 /// one of the first three redirects in a row          resend at once
 /// the first refusal of a change for the coordinator  resend at once, to the coordinator
+/// Rerouted, which has kept it behind earlier ones    resend at once
 /// any refusal before the request's deadline          resend after a delay, which doubles each time
 /// any refusal after the deadline                     the client gets an error
 /// </code>
@@ -39,7 +40,7 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
         if (queue.Client.IsRelayed)
             return false;
 
-        if (queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
+        if (queue.Lifecycle is not { SendsReplies: true, MayPropose: true, IsLeftToProxy: false })
             return false;
         if (Refusal.ParseRelayed(reply) is not { } refusal || queue.Head is not { } head)
             return false;
@@ -83,7 +84,7 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
         bool isEarlyHop = state.Hops is > 0 and <= ImmediateHops;
         bool isFirstAttemptAtCoordinator = state.IsForCoordinator && isFirstRefusal;
         bool isAsk = refusal.Is(Refusal.Ask);
-        if (isEarlyHop || isFirstAttemptAtCoordinator)
+        if (isEarlyHop || isFirstAttemptAtCoordinator || (isFirstRefusal && refusal == Refusal.Rerouted))
         {
             AwaitAnotherReply(head, payload, isAsk);
             Send(queue, state, address);

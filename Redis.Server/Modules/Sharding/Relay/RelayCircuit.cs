@@ -20,6 +20,8 @@ internal readonly record struct RelayCandidate(
     public static RelayCandidate Create(RequestQueue queue, ClientRequest request)
     {
         RelayTraits traits = request.Kind == RequestKind.Write ? RelayTraits.Writes : RelayTraits.None;
+        bool followsUnanswered = queue.Routing.LastRelayed > queue.LastAnswered;
+        traits |= followsUnanswered ? RelayTraits.ContinuesPipeline : RelayTraits.BeginsPipeline;
         return new RelayCandidate(
             request.Watches is null ? traits : traits | RelayTraits.EndsWatch,
             Envelope.AsMemory(Envelope.WithoutLogHeaders(request.Payload.Span), request.Payload),

@@ -47,6 +47,12 @@ internal enum RelayTraits : byte
 
     /// <summary>Its token, if it has one, will be released. Earlier releases ignore this bit.</summary>
     ReleasesToken = 32,
+
+    /// <summary>Its client's earlier requests are all answered. Earlier releases ignore this bit.</summary>
+    BeginsPipeline = 64,
+
+    /// <summary>It follows unanswered requests, which it must not overtake. A retry has neither bit.</summary>
+    ContinuesPipeline = 128,
 }
 
 /// <summary>The kinds of frame on a relay connection. The values are part of the wire format.</summary>

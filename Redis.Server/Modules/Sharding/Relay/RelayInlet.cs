@@ -77,7 +77,7 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
             if (loginError is not null)
                 client.Requests.Stage(RequestKind.Reply, command: null, loginError);
             else if (client.TryAdmit(request))
-                Stage(client.Requests, request);
+                Stage(client.Requests, request, client.NextSlotRevision(request));
             else
                 client.Requests.Stage(RequestKind.Reply, command: null, Refusal.NoCoordinator.Reply);
         }
@@ -128,7 +128,7 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
     /// Adds a request to its client's next batch. The kind Reply stands for a refused request, whose payload is the
     /// error to send.
     /// </summary>
-    private void Stage(RequestQueue queue, RelayedRequest request)
+    private void Stage(RequestQueue queue, RelayedRequest request, long slotRevision)
     {
         WatchSet? execWatches = null;
         if ((request.Traits & RelayTraits.BeginsWatch) != 0)
@@ -146,7 +146,7 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
         ReadOnlyMemory<byte> payload = request.Bytes;
 
         bool releasesToken = (request.Traits & RelayTraits.ReleasesToken) != 0 && node.Capacity.IsOutOfMemory;
-        if (_crossGroup.Admit(ref payload, releasesToken) is { } error)
+        if (_crossGroup.Admit(ref payload, releasesToken, slotRevision) is { } error)
         {
             kind = RequestKind.Reply;
             payload = error;

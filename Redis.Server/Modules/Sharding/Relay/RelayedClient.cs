@@ -15,6 +15,9 @@ internal sealed class RelayedClient : IRequester
     // The sequence number of the last request that changes metadata.
     private long _lastChange;
 
+    // For the rest of the present pipeline. One that began in another circuit may have been refused there.
+    private long _slotRevision = ScriptLimits.NoSlotRevision;
+
     // The last probe: the blocked command's entry, the tick count of its timeout, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
 
@@ -56,6 +59,25 @@ internal sealed class RelayedClient : IRequester
 
         Volatile.Write(ref _lastChange, Requests.LastStaged + 1);
         return _crossGroup.IsSenderMember;
+    }
+
+    /// <summary>
+    /// Returns the <see cref="ScriptLimits.SlotRevision"/> for the client's next request. Its node repeats refused
+    /// requests one at a time, so after a refusal for a slot, the rest of the pipeline must be refused too.
+    /// </summary>
+    public long NextSlotRevision(in RelayedRequest request)
+    {
+        bool begins = (request.Traits & RelayTraits.BeginsPipeline) != 0;
+        if (!begins && (request.Traits & RelayTraits.ContinuesPipeline) == 0)
+            return 0;
+
+        long own = begins ? 0 : _slotRevision;
+        if (begins)
+            _slotRevision = _crossGroup.SlotRevision;
+        if (_crossGroup.MayBeRedirected(request.Bytes.Span))
+            _slotRevision = ScriptLimits.NoSlotRevision;
+
+        return own;
     }
 
     public void Respond(RespWriter reply)

@@ -12,6 +12,9 @@ internal sealed class RoutingState
     /// <summary>The tick count at which the latest batch was relayed.</summary>
     public long RelayedAt { get; set; }
 
+    /// <summary>The number of the latest request that was routed to another group. Network thread only.</summary>
+    public long LastRelayed { get; set; }
+
     /// <summary>Whether a request with keys has gone to another group, which a cluster client would avoid.</summary>
     public bool HasRelayedKeys { get; set; }
 

@@ -57,8 +57,8 @@ internal sealed class DepartingKeys(CommandContext context, ShardState state)
         // Keys left behind when a slot was given away are outdated once the slot is imported again.
         RemoveKeysOf(slot => before?.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
 
-        // The journal lacks what happens to a slot's keys in another group.
-        if (before is null || !next.Own.Ranges.SequenceEqual(before.Own.Ranges))
+        // The journal lacks what has happened to a slot's keys in another group. It does have those that leave.
+        if (Enumerable.Range(0, KeySlot.Count).Any(Arrives))
             context.Databases.Journal.Clear();
 
         // Invalidate client-side caches if any slot departs, and end shard subscriptions in slots that are elsewhere.
@@ -68,6 +68,12 @@ internal sealed class DepartingKeys(CommandContext context, ShardState state)
         // Put back the elements of migrating slots that are reserved for blocked clients. Later their key may already
         // have moved to the target group.
         context.State.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
+
+        bool Arrives(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot)) switch
+        {
+            (_, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Migrating) => false,
+            var (from, to) => from != to,
+        };
 
         // Whether the slot's keys have left this group, or begin to leave it.
         bool Departs(int slot)

@@ -89,8 +89,16 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>
     /// Increases with each change of the slots. REPLACEIF carries the revision that its sender has read, and is refused
     /// if the revision has changed since. A delayed request therefore cannot overwrite a newer table.
+    /// Thread-safe: a <see cref="Table"/> that is read afterwards is no older.
     /// </summary>
-    public long Revision { get; private set; }
+    public long Revision
+    {
+        get => Volatile.Read(ref field);
+        private set => Volatile.Write(ref field, value);
+    }
+
+    /// <summary>Whether any slot is moving from this group to another.</summary>
+    public bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
 
     /// <summary>Why this group currently refuses requests for its slots, if it does.</summary>
     public Fence Fence { get; private set; }
@@ -127,8 +135,6 @@ internal sealed class ShardState : ISnapshotPart
 
     /// <summary>A sharded cluster has only database 0, like Redis Cluster.</summary>
     private Keyspace Keyspace => _context.Databases[0];
-
-    private bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
 
     private bool MustStayAlone => _table is null && _context.Options.ChangeStream is not null
         && _context.Version >= GroupVersion.ChangeStreamWithSharding;
@@ -205,8 +211,9 @@ internal sealed class ShardState : ISnapshotPart
 
     public void Restore(RdbExtras extras)
     {
-        (Revision, ShardTable? table, Fence) = LoadSnapshotField(extras);
+        (long revision, ShardTable? table, Fence) = LoadSnapshotField(extras);
         InstallTable(table);
+        Revision = revision;
     }
 
     /// <summary>
@@ -460,10 +467,10 @@ internal sealed class ShardState : ISnapshotPart
             return refusal;
 
         bool concernsOnlyOtherGroups = isRemote && next.Own.Ranges.SequenceEqual(before!.Own.Ranges);
+        InstallTable(next.IsSingleGroupWithAllSlots ? null : next);
         if (!concernsOnlyOtherGroups)
             RaiseRevision();
 
-        InstallTable(next.IsSingleGroupWithAllSlots ? null : next);
         Moving.RetainMigrating(next);
         _imports.RetainImporting(next);
         Coordination.OnTableChanged(before, next, isRemote);

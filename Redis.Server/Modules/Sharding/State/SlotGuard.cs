@@ -35,6 +35,14 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private ShardTable Table => state.Table!;
 
+    /// <summary>Whether an earlier request of the same pipeline may have been refused for its slot.</summary>
+    private bool MayOvertakeRefusal => context.Request.ScriptLimits.SlotRevision switch
+    {
+        0 => false,
+        ScriptLimits.NoSlotRevision => true,
+        long revision => revision != state.Revision && state.IsMigrating,
+    };
+
     public bool IsMigrating(ReadOnlySpan<byte> key) => Table.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating;
 
     public bool IsSettled(ReadOnlySpan<byte> key) =>
@@ -52,7 +60,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public bool Admits(Command command, CommandArgs args)
     {
         // The fast path: one key, in a stable slot of this group.
-        if (command.SingleKeyPosition > 0 && state.Fence == Fence.None
+        if (command.SingleKeyPosition > 0 && state.Fence == Fence.None && !MayOvertakeRefusal
             && Table.PlaceOf(KeySlot.Of(args[command.SingleKeyPosition])) == SlotPlace.Here)
         {
             AdvanceSlotIndex();
@@ -186,7 +194,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private bool AdmitOrRefuse()
     {
         AdvanceSlotIndex();
-        if (FindRefusal() is not { } refusal)
+        string? refusal = FindRefusal() ?? (MayOvertakeRefusal ? Refusal.Rerouted.Text : null);
+        if (refusal is null)
         {
             HasChangedMetadata = _request.HasAny(CommandKinds.Metadata) && state.Coordination.AcceptsChanges;
             return true;

@@ -217,7 +217,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
         if (queue.NeedsCallerRights)
             payload = AccessCheck.WithCallerRights(client, node.Group, node.DisabledCommands, payload);
-        if (queue.HasScript || (queue.HasIdempotencyToken && queue.ChangesKeys))
+        bool obeysFlags = queue.HasIdempotencyToken && (queue.ChangesKeys || pipeline.ScriptLimits.SlotRevision != 0);
+        if (queue.HasScript || obeysFlags)
             payload = LimitsPayload.Wrap(pipeline.ScriptLimits, payload);
 
         return payload;

@@ -75,6 +75,9 @@ internal interface IConnectionRoute
     /// </summary>
     bool IsCrossShard { get; }
 
+    /// <summary>The revision of the slots by which the latest request stays in this group; 0 if it does not.</summary>
+    long SlotRevision { get; }
+
     /// <summary>Routes a request. Returns false if it must wait until all earlier requests are answered.</summary>
     bool TryEnter(CommandArgs args, bool isIdle);
 
