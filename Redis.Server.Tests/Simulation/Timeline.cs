@@ -53,6 +53,9 @@ internal enum Condition
 
     /// <summary>Of a proxy: it is stalled, or reaches no node of a healthy majority.</summary>
     NoUsableNode = 1 << 21,
+
+    /// <summary>Its group has just begun or ceased to import slots.</summary>
+    NewSlots = 1 << 22,
 }
 
 /// <summary>When a node was in which condition.</summary>
@@ -89,6 +92,22 @@ internal sealed class Timeline(SimulatedCluster cluster)
     /// <summary>When the first period of a condition began that lasted until a moment or later.</summary>
     public TimeSpan StartOf(Condition condition, TimeSpan until) =>
         _periods[condition].First(period => period.To >= until).From;
+
+    /// <summary>The longest time within a period during which one of its own conditions did not hold.</summary>
+    public TimeSpan LongestBreak(Condition condition, TimeSpan from, TimeSpan to)
+    {
+        TimeSpan longest = TimeSpan.Zero;
+        foreach ((TimeSpan start, TimeSpan end) in _periods.GetValueOrDefault(condition, []).Append((to, to)))
+        {
+            if (end < from || start > to)
+                continue;
+
+            longest = start - from > longest ? start - from : longest;
+            from = end;
+        }
+
+        return longest;
+    }
 
     /// <summary>Whether one condition has held without a break from a moment until now.</summary>
     public bool HasHeldSince(Condition condition, TimeSpan from) =>

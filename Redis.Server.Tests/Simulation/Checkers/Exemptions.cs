@@ -22,6 +22,7 @@ internal static class Exemptions
     // Compaction keeps a quarter of the log's limit, which includes the headers of the entries.
     private const int KeptLogShare = 5, LeastKeptLogBytes = 10 * 1024;
     private const int KernelBuffers = 16 << 20;
+    private const int MostFailedLinks = 12;
     private const int LongestJournalValue = 2048 - RecordHeader.Size;
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
 
@@ -331,14 +332,23 @@ internal static class Exemptions
     // Clients behind a proxy.
 
     /// <summary>After its outage timeout without a node that serves, a proxy is like a Redis that is down.</summary>
-    /// <remarks>As the manual says, it also gives up a connection after twelve links that have failed.</remarks>
+    /// <remarks>
+    /// That time has begun with a fault, and the proxy has never since reached a healthy majority for as long as a
+    /// pause may take. As the manual says, it also gives up after twelve links in a row have served no call.
+    /// </remarks>
     public static bool ProxyGaveUp(ClientHistory client, TimeSpan at)
     {
         TimeSpan began = at - TimeSpan.FromMilliseconds(client.Proxy!.Core.OutageTimeout);
         TimeSpan nextProbe = began + TimeSpan.FromSeconds(1); // it counts from the last answer of a node
-        return Use((client.Node.Past.Was(Condition.Fault, began, nextProbe)
-                || client.Proxy.MovesOf(client.Connection).Count(move => move > began && move <= at) > 12)
-            && client.Node.Past.Was(Condition.NoUsableNode, at - ProxyChecker.LongestPause, at));
+        TimeSpan served = client.Operations.FindLast(one => one.Reply is { Kind: not ('-' or '+') }
+            && one.EndedAt <= at)?.Sent.Time ?? TimeSpan.Zero;
+        TimeSpan[] failedLinks = [.. client.Proxy.MovesOf(client.Connection).Where(end => end > served && end <= at)];
+        Timeline past = client.Node.Past;
+        return Use((past.Was(Condition.Fault, began, nextProbe) && IsOutageSince(began))
+            || (failedLinks.Length >= MostFailedLinks && IsOutageSince(failedLinks[^MostFailedLinks])));
+
+        bool IsOutageSince(TimeSpan from) => past.Was(Condition.NoUsableNode, from, at)
+            && past.LongestBreak(Condition.NoUsableNode, from, at) <= ProxyChecker.LongestPause;
     }
 
     /// <summary>A proxy's client takes all groups for one server, so a command for only one is refused.</summary>
@@ -489,6 +499,7 @@ internal static class Exemptions
     private static bool MayHaveForgotten(Moment since, Operation call, RunHistory history) =>
         since.HasSnapshotUntil(call.Answered) || call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
         || HasMovedToRestartedNode(call.Client, since.Time, call.EndedAt, history)
+        || call.Client.Node.Past.Was(Condition.NewSlots, since.Time, call.EndedAt)
         || history.Operations.Any(one => one.Name is "flushall" or "flushdb" or "swapdb"
             && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
 

@@ -96,7 +96,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser, ProxyTokens tokens)
     {
         byte[]? token = ProxyTokens.Take(envelope, out ReadOnlySpan<byte> request);
-        if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, hasToken: token is not null)
+        if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, token)
             || EntryKeys.OfEntry(request, parser) is not { } key)
         {
             return null;
@@ -180,11 +180,11 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
 
     private bool IsExplainedAsRead(Operation operation)
     {
-        if ((Writes(operation) && operation.Outcomes.Count > 0) || !(operation.Queued ?? [operation]).All(MayBeRead)
-            || !IsAllowed(operation))
-        {
+        // A proxy may resend a refused script, whose second copy can run as a read.
+        bool hasEntry = Writes(operation) && operation.Outcomes
+            .Exists(one => !(one.Reply is { } reply && Replies.IsRefusal(reply) && operation.WasMoved));
+        if (hasEntry || !(operation.Queued ?? [operation]).All(MayBeRead) || !IsAllowed(operation))
             return false;
-        }
 
         // A read directly before a write of its pipeline runs at the time of that write's entry.
         long index = engine.Last.Index;

@@ -6,12 +6,12 @@ namespace Redis.Server.Tests.Simulation;
 internal static class Replies
 {
     private static readonly byte[][] Unavailable = Prefixes("CLUSTERDOWN", "LOADING", "TRYAGAIN Leader",
-        "TRYAGAIN Too many", "TIMEOUT", "MISCONF", "HELD", "TRYAGAIN the node");
+        "TRYAGAIN Too many", "TIMEOUT", "MISCONF", "HELD", "TRYAGAIN the node", "TRYAGAIN The slots");
 
     private static readonly byte[][] Refusals = Prefixes(
         "CLUSTERDOWN", "LOADING", "TRYAGAIN Leader", "TRYAGAIN Too many", "TIMEOUT no quorum", "MISCONF", "OOM command",
         "NOPERM", "NOAUTH", "NOSCRIPT", "BUSY ", "EXECABORT", "NOCLUSTER", "NOTLEADER", "ERR the token belongs",
-        "READONLY", "CROSSSLOT", "TRYAGAIN\r", "HELD", "UNBLOCKED", "TRYAGAIN the node");
+        "READONLY", "CROSSSLOT", "TRYAGAIN\r", "HELD", "UNBLOCKED", "TRYAGAIN the node", "TRYAGAIN The slots");
 
     private static readonly byte[][] Unknown = Prefixes(
         "TIMEOUT not committed", "TIMEOUT no reply", "ERR done in this shard group", "TIMEOUT outcome unknown");

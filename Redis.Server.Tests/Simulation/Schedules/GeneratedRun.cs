@@ -5,6 +5,7 @@ using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.PubSub;
 using Redis.Server.Frontend.Cluster;
+using Redis.Server.Modules.Sharding;
 using Redis.Server.Replica;
 
 namespace Redis.Server.Tests.Simulation;
@@ -52,6 +53,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly ElectionChecker _elections;
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
+    private readonly Dictionary<SimulatedNode, SlotRange[]> _imports = [];
     private readonly HashSet<SnapshotId> _seenSnapshots = [];
 
     // The current or last period of faults and elections.
@@ -131,6 +133,9 @@ internal sealed class GeneratedRun : IDisposable
 
     public void Dispose()
     {
+        if (_cluster.Scheduler.IsStuck)
+            return;
+
         _history.Clients.ForEach(client => client.Close());
         _data.Dispose();
         _cluster.Dispose();
@@ -290,6 +295,9 @@ internal sealed class GeneratedRun : IDisposable
         if (node.IsLeader && _history.FirstFullDiskAt is not null)
             NoteSpaceForData(node.Server.Host.Replica.Disk.SpaceForData);
 
+        if (_history.Features.HasFlag(Features.Groups))
+            NoteImports(node);
+
         GroupView group = node.Server.Host.Consensus.Group;
         node.Past.Note(Condition.Waking, node.Process!.Inspect(() => group.Is(NodeCondition.Waking)));
         bool isStarting = !node.IsLoaded || !group.IsVersionRaised;
@@ -307,6 +315,14 @@ internal sealed class GeneratedRun : IDisposable
         {
             throw new SimulationException("outage", $"n{node.Id} sends its clients away too early");
         }
+    }
+
+    private void NoteImports(SimulatedNode node)
+    {
+        ShardTable? table = ShardState.Of(node.Server.Context).Table;
+        SlotRange[] imports = [.. table?.Own.Ranges.Where(range => range.Role == SlotRole.Importing) ?? []];
+        node.Past.Note(Condition.NewSlots, !imports.SequenceEqual(_imports.GetValueOrDefault(node, [])));
+        _imports[node] = imports;
     }
 
     private void NoteSpaceForData(long bytes)

@@ -71,7 +71,11 @@ internal sealed class ProxySteps(SimulatedCluster cluster)
             int self = proxy.Machine.Id;
             bool reachesMajority = cluster.Members.Any(node => !node.Past.Was(unusable, cluster.Now, cluster.Now)
                 && !cluster.Network.FaultyLinks.Any(link => link == (self, node.Id) || link == (node.Id, self)));
-            proxy.Machine.Past.Note(Condition.NoUsableNode, proxy.IsStalled || !reachesMajority, interval);
+            bool isExcused = proxy.IsStalled || !reachesMajority;
+            if (isExcused != proxy.Machine.Past.HasHeldSince(Condition.NoUsableNode, cluster.Now))
+                cluster.Trace($"proxy{self} {(isExcused ? "need not serve" : "has to serve")}");
+
+            proxy.Machine.Past.Note(Condition.NoUsableNode, isExcused, interval);
         }
     }
 }
