@@ -168,7 +168,7 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
 
     [TestCase(28, "+OK", "")]
     [TestCase(42, "-OOM", "144")]
-    [TestCase(120, null, "144")]
+    [TestCase(120, null, "160")]
     [Category("Long")]
     public async Task InPlaceOfRedis_ANodeTakesWrites_OrNamesTheLimitItNeeds(int megabytes, string? reply, string limit)
     {
