@@ -80,13 +80,7 @@ internal static class OnceRules
         if (!queue.HasIdempotencyToken || queue.AcceptsAnyToken)
             return null;
 
-        Command? local = queue.Frames.FirstOrDefault(static queued => HasLocalReply(queued.Command)).Command;
-        return local is null ? null : TokenNotAllowedError(local);
-
-        // Handler is the code that every node runs. A local command without one, such as INFO, runs only on the
-        // client's node. SELECT is local but has one, so it is allowed.
-        static bool HasLocalReply(Command command) =>
-            command is LocalCommand { Handler: null } || command.Has(CommandTraits.NodeLocalReply);
+        return queue.FindLocalReply() is { } local ? TokenNotAllowedError(local) : null;
     }
 
     private static byte[] TokenNotAllowedError(Command command) =>
