@@ -81,6 +81,25 @@ internal sealed class KeylessRequestTests
     }
 
     [Test]
+    public void AClientThatKnowsAllGroups_GetsItsGroupsAnswer_AlsoAfterARelayedKey(
+        [Values("NODES", "SLOTS", "SHARDS")] string topology) => Assert.That(
+        Start().Pipeline($"CLUSTER {topology}", "GET {b}", "DBSIZE", "EVAL \"return redis.call('keys', '*')\" 0")[1..],
+        Is.EqualTo(["2", "1", "[{a}]"]));
+
+    [Test]
+    public void AClusterClientThatHasMissedAGroup_GetsTheErrorUntilItAsksAgain()
+    {
+        _shards = new(Settings(relays: true), "0:8000", "8001:16383");
+        SimulatedClient client = _shards[1].Leader!.Connect();
+        client.Call("CLUSTER NODES");
+        _shards.LinkAll();
+
+        Assert.That(client.Pipeline("GET {b}", "DBSIZE")[1], Does.Contain(Partial));
+        client.Call("CLUSTER NODES");
+        Assert.That(client.Call("DBSIZE"), Is.EqualTo("0"));
+    }
+
+    [Test]
     public void BesideAGroupWithoutSlots_TheProxyGetsItsAnswer()
     {
         _shards = new(new ClusterSettings { Nodes = 1, Options = "--raft.follower-proxy yes" }, "0:16383", "");

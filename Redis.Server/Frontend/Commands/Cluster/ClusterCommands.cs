@@ -103,6 +103,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
         // From now on, a follower must not present itself to this client as a master.
         client.Info.KnowsTopology = true;
+        client.Requests.KnownGroups = hooks.Topology?.Groups.Count ?? 1;
         handler(client, members, args, reply);
     };
 

@@ -47,6 +47,9 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// </summary>
     public bool StopsAtRefusal { get; init; }
 
+    /// <summary>The number of shard groups when the client last asked for CLUSTER NODES, SLOTS or SHARDS.</summary>
+    public int KnownGroups { get; set; }
+
     /// <summary>
     /// With <see cref="StopsAtRefusal"/>, the first refusal, which all later requests also get. Guarded by the
     /// consensus lock.

@@ -15,8 +15,18 @@ internal static class KeylessRequests
     public const int TokenSlot = OnceCommand.KeylessSlot;
 
     /// <summary>Whether the client uses the keys of all groups, and another group may have some.</summary>
-    public static bool SpansGroups(RequestQueue queue, ShardTable? table) => table is { Groups.Count: > 1 }
-        && (queue.Lifecycle.IsBehindProxy || queue.Routing.HasRelayedKeys) && table.HasSlotsElsewhere;
+    /// <remarks>
+    /// A cluster client that knows all groups asks each of them. Its keys are relayed too: those of a slot that has
+    /// moved, and the tie-breaker that StackExchange.Redis reads at every node.
+    /// </remarks>
+    public static bool SpansGroups(RequestQueue queue, ShardTable? table)
+    {
+        if (table is not { Groups.Count: > 1 })
+            return false;
+
+        bool seesOneServer = queue.Routing.HasRelayedKeys && queue.KnownGroups < table.Groups.Count;
+        return (queue.Lifecycle.IsBehindProxy || seesOneServer) && table.HasSlotsElsewhere;
+    }
 
     /// <inheritdoc cref="IShardRouter.RefusalOf"/>
     public static byte[]? RefusalOf(ClientConnection client, Command command, CommandArgs args, bool hasToken,
