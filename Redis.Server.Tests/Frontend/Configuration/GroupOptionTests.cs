@@ -310,6 +310,22 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    public void ClientsThatSetAnOptionAtTheSameTime_AllGetOk([Values(1, 2)] int node)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient[] clients = [.. Enumerable.Range(0, 4).Select(_ => cluster[node].Connect())];
+        string[] lines = [.. Enumerable.Range(0, 10).Select(i => $"CONFIG SET notify-keyspace-events E{"xg"[i % 2]}")];
+
+        foreach (SimulatedClient client in clients)
+        {
+            client.Send(lines);
+            cluster.RunFor(1);
+        }
+
+        Assert.That(clients.SelectMany(client => lines.Select(_ => client.Read())).ToArray(), Has.All.EqualTo("OK"));
+    }
+
+    [Test]
     public void AValueSetWithoutAMajority_AppliesAtOnce_AndSpreadsLater()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
