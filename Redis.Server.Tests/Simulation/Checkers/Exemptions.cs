@@ -495,11 +495,15 @@ internal static class Exemptions
     private static bool HasLaterWrite(Operation call) =>
         call.Later.Any(one => one.Outcomes.Count > 0 || one.SharesEntries || one.Got("TIMEOUT outcome unknown"));
 
-    /// <summary>Whether a journal may have been emptied since a moment, or a later write could not be fenced.</summary>
+    /// <summary>
+    /// Whether a journal may have been emptied since a moment, a later write could not be fenced, or the user may have
+    /// gained a right, which does not extend to the past.
+    /// </summary>
     private static bool MayHaveForgotten(Moment since, Operation call, RunHistory history) =>
         since.HasSnapshotUntil(call.Answered) || call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
         || HasMovedToRestartedNode(call.Client, since.Time, call.EndedAt, history)
         || call.Client.Node.Past.Was(Condition.NewSlots, since.Time, call.EndedAt)
+        || MetChangeOfUser(call.Watches.FirstOrDefault(call), "acl|setuser", history, call.EndedAt)
         || history.Operations.Any(one => one.Name is "flushall" or "flushdb" or "swapdb"
             && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
 

@@ -248,8 +248,11 @@ internal sealed class HistoryChecker
         Operation[] watches = [.. exec.Watches.Where(watch => watch is { Reply.Kind: '+', Session: not null })];
         KeyChanges.Probe[] early = [.. watches.Select(
             watch => Probe(watch, Exemptions.WatchAtBusyNode(watch) ? watch.Sent.Applied : watch.Sent.Committed))];
-        KeyChanges.Probe[] late =
-            [.. watches.Select(watch => Probe(watch, Math.Min(watch.Answered.Committed, firstEntry - 1)))];
+
+        // A proxy sends an unanswered WATCH again, and with it an EXEC whose first copy was aborted.
+        long lastEntry = firstEntry == long.MaxValue ? firstEntry : exec.Outcomes[^1].Index;
+        KeyChanges.Probe[] late = [.. watches.Select(watch =>
+            Probe(watch, Math.Min(watch.Answered.Committed, (watch.WasMoved ? lastEntry : firstEntry) - 1)))];
         return () =>
         {
             bool MayAbort() => watches.Length < exec.Watches.Count || exec.IsConditional

@@ -83,8 +83,14 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             for (int ordinal = 0, offset = 0; ordinal < carried.Length; ordinal++)
             {
                 Envelope envelope = new(payload[PipelinePayload.Next(payload, ref offset)]);
+                bool isRepeat = repeats.Contains((entry.Index, ordinal));
+
+                // A first copy that meets its fence runs nothing. It would be taken for a later, equal request.
+                if (isRepeat && ProxyTokens.Take(envelope, out _) is { } token && !tokens.IsBound(token))
+                    continue;
+
                 Operation? request = FindRequest(history, entry, envelope, parser, tokens);
-                carried[ordinal] = repeats.Contains((entry.Index, ordinal)) ? null : request;
+                carried[ordinal] = isRepeat ? null : request;
                 carried[ordinal]?.Outcomes.Add(new Outcome(entry.Index, ordinal));
             }
         }
@@ -96,7 +102,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser, ProxyTokens tokens)
     {
         byte[]? token = ProxyTokens.Take(envelope, out ReadOnlySpan<byte> request);
-        if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, token)
+        if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, hasToken: token is not null)
             || EntryKeys.OfEntry(request, parser) is not { } key)
         {
             return null;

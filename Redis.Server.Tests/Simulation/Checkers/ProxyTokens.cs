@@ -20,11 +20,9 @@ internal sealed class ProxyTokens
 
     private readonly Dictionary<string, Operation> _requests = [];
     private readonly HashSet<string> _released = [];
-    private readonly HashSet<string> _fenced = [];
 
-    /// <summary>A fenced token must stay. Its late copy may be bound to a later request with the same bytes.</summary>
-    public IEnumerable<Operation> Unreleased => _requests.Keys.Except(_released).Except(_fenced)
-        .Select(token => _requests[token]);
+    public IEnumerable<Operation> Unreleased =>
+        _requests.Where(pair => !_released.Contains(pair.Key)).Select(pair => pair.Value);
 
     /// <summary>Removes a proxy's token from a request, and returns it; null if it has none.</summary>
     public static byte[]? Take(Envelope envelope, out ReadOnlySpan<byte> request)
@@ -121,23 +119,20 @@ internal sealed class ProxyTokens
     }
 
     /// <summary>Whether a proxy has made the request itself: a release or a fence.</summary>
-    public bool TakeRelease(ReadOnlySpan<byte> request, byte[]? token)
+    public bool TakeRelease(ReadOnlySpan<byte> request, bool hasToken)
     {
-        if (Begins(request, "RAFT.RELEASE", out List<byte[]> words))
-        {
-            _released.UnionWith(words.Select(Encoding.Latin1.GetString));
-            return true;
-        }
-
-        if (token is not null && words is [var fence, ..] && FenceCommands.Rows.Any(row => IsNamed(row, fence)))
-        {
-            _fenced.Add(Encoding.Latin1.GetString(token));
-            return true;
-        }
-
         // A node that passes a release on to other groups writes its name in lower case.
-        return words is [var name, ..] && Ascii.Equals(name, "raft.release"u8);
+        if (!Begins(request, "RAFT.RELEASE", out List<byte[]> words))
+        {
+            return words is [var name, ..] && (Ascii.Equals(name, "raft.release"u8)
+                || (hasToken && FenceCommands.Rows.Any(row => IsNamed(row, name))));
+        }
+
+        _released.UnionWith(words.Select(Encoding.Latin1.GetString));
+        return true;
     }
+
+    public bool IsBound(byte[] token) => _requests.ContainsKey(Encoding.Latin1.GetString(token));
 
     /// <summary>A late copy belongs to the same request, even if its client has sent the same bytes again.</summary>
     public Operation Bind(byte[] token, Operation candidate)
