@@ -340,9 +340,7 @@ internal static class Exemptions
     {
         TimeSpan began = at - TimeSpan.FromMilliseconds(client.Proxy!.Core.OutageTimeout);
         TimeSpan nextProbe = began + TimeSpan.FromSeconds(1); // it counts from the last answer of a node
-        TimeSpan served = client.Operations.FindLast(one => one.Reply is { Kind: not ('-' or '+') }
-            && one.EndedAt <= at)?.Sent.Time ?? TimeSpan.Zero;
-        TimeSpan[] failedLinks = [.. client.Proxy.MovesOf(client.Connection).Where(end => end > served && end <= at)];
+        TimeSpan[] failedLinks = FailedLinks(client, at);
         Timeline past = client.Node.Past;
         return Use((past.Was(Condition.Fault, began, nextProbe) && IsOutageSince(began))
             || (failedLinks.Length >= MostFailedLinks && IsOutageSince(failedLinks[^MostFailedLinks])));
@@ -350,6 +348,14 @@ internal static class Exemptions
         bool IsOutageSince(TimeSpan from) => past.Was(Condition.NoUsableNode, from, at)
             && past.LongestBreak(Condition.NoUsableNode, from, at) <= ProxyChecker.LongestPause;
     }
+
+    /// <summary>A node would close this subscriber too. Its proxy has first tried twelve links.</summary>
+    public static bool OutputLimitBehindProxy(ClientHistory client, RunHistory history) =>
+        Use(client.Name[0] == Workload.Subscriber && history.Features.HasFlag(Features.FullQueues)
+            && FailedLinks(client, client.EndedAt).Length >= MostFailedLinks
+            && history.Nodes.SelectMany(node => node.Warnings).Count(line =>
+                line.Contains("output-buffer-limit", StringComparison.Ordinal)
+                && line.Contains($" {client.Proxy!.Machine.Host}:", StringComparison.Ordinal)) >= MostFailedLinks);
 
     /// <summary>A proxy's client takes all groups for one server, so a command for only one is refused.</summary>
     public static bool OneGroupBehindProxy(Operation call, RunHistory history) =>
@@ -464,6 +470,14 @@ internal static class Exemptions
     private static bool MetFailure(Operation call, RunHistory history) => call.WasMoved
         && (call.Met(Condition.Fault | Condition.Busy) || call.MetSnapshot
             || MetChangeOfUser(call, "acl|deluser", history));
+
+    /// <summary>When the links have ended that the proxy has had since the client's last call with a result.</summary>
+    private static TimeSpan[] FailedLinks(ClientHistory client, TimeSpan until)
+    {
+        TimeSpan served = client.Operations.FindLast(one => one.Reply is { Kind: not ('-' or '+') }
+            && one.EndedAt <= until)?.Sent.Time ?? TimeSpan.Zero;
+        return [.. client.Proxy!.MovesOf(client.Connection).Where(end => end > served && end <= until)];
+    }
 
     /// <summary>A leader refuses new data long before its disk is full, to keep space for the next snapshot.</summary>
     private static bool LackedDiskSpace(Operation write, RunHistory history)

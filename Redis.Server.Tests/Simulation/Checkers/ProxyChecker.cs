@@ -26,7 +26,7 @@ internal static class ProxyChecker
     {
         if (!(Exemptions.ProxyGaveUp(client, client.EndedAt) || Exemptions.MessagesForgottenAtMove(client, history)
             || Exemptions.ClosedWithUser(client, history) || Exemptions.OldPasswordAtMove(client, history)
-            || Exemptions.SettingLostAtMove(client)))
+            || Exemptions.SettingLostAtMove(client) || Exemptions.OutputLimitBehindProxy(client, history)))
         {
             throw new SimulationException("connection closed",
                 $"the proxy closed {client.Name} at {client.EndedAt.TotalMilliseconds:0.000} ms, after "
