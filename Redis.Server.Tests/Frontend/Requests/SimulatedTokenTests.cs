@@ -63,6 +63,21 @@ internal sealed class SimulatedTokenTests
         Assert.That(Run(""), Is.EqualTo(Run("RAFT ")).And.StartsWith("1|1|-NOPERM").And.EndsWith("|2"));
     }
 
+    [Test]
+    public void AWriteWithAToken_InResp3_ArrivesWhole([Values(0, 3)] int database, [Values(1, 2_000_000)] int length)
+    {
+        string value = new('v', length);
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[2].Connect();
+        client.Pipeline("HELLO 3", $"SELECT {database}");
+        string[] writes = [$"RAFT.ONCE a APPEND k {value}", "RAFT.ONCE b ZINCRBY z 1.5 m"];
+        string[] replies = [.. client.Pipeline(writes)];
+
+        Assert.That(client.Pipeline(writes), Is.EqualTo(replies));
+        Assert.That(client.Call("ZSCORE z m"), Is.EqualTo(replies[1]));
+        Assert.That(cluster[3].Connect().Pipeline($"SELECT {database}", "GET k")[1], Is.EqualTo(value));
+    }
+
     [TestCase("INCR n", "DECR n")]
     [TestCase("INCR n", "INCR m")]
     [TestCase("INCRBY n 1", "INCRBY n 2")]

@@ -38,16 +38,19 @@ internal static class DatabasePayload
             return payload;
 
         byte[] wrapped = GC.AllocateUninitializedArray<byte>(LengthOf(payload.Length));
-        Write(wrapped, database, payload.Span);
+        payload.Span.CopyTo(Reserve(wrapped, database, payload.Length));
         return wrapped;
     }
 
-    /// <summary>Writes the wrapped payload. The database must not be 0.</summary>
-    public static void Write(Span<byte> to, int database, ReadOnlySpan<byte> payload)
+    /// <summary>Writes the wrapper, and returns the place of its payload. The database must not be 0.</summary>
+    public static Span<byte> Reserve(Span<byte> to, int database, int payload)
     {
-        int digits = Numbers.FormatInteger(payload.Length, to[LengthAt..]);
+        int lengthEnd = LengthAt + Numbers.FormatInteger(payload, to[LengthAt..]);
         new ByteWriter(to).Put(Begin).Put(database).Put(Middle);
-        new ByteWriter(to[(LengthAt + digits)..]).Put(End).Put(payload).Put(End);
+        End.CopyTo(to[lengthEnd..]);
+        Span<byte> rest = to[(lengthEnd + End.Length)..];
+        End.CopyTo(rest[payload..]);
+        return rest[..payload];
     }
 
     /// <summary>Strips the wrapper and returns the database number; 0 if there is no wrapper.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Entries;
 
@@ -21,15 +22,21 @@ internal static class OncePayload
     // The token follows the one-digit version.
     private static int TokenOffset => Prefix.Length + "2\r\n".Length;
 
+    public static int LengthOf(int token, int payload) => TokenOffset + BulkLength(token) + BulkLength(payload);
+
     public static byte[] Wrap(int version, byte[] token, ReadOnlySpan<byte> payload)
     {
-        using RespWriter head = new();
-        head.Raw(Prefix);
-        head.Raw([(byte)('0' + version), (byte)'\r', (byte)'\n']);
-        head.BulkString(token);
-        Span<byte> length = stackalloc byte[Numbers.MaxIntegerLength];
-        length = length[..Numbers.FormatInteger(payload.Length, length)];
-        return [.. head.Written, (byte)'$', .. length, .. "\r\n"u8, .. payload, .. "\r\n"u8];
+        byte[] wrapped = GC.AllocateUninitializedArray<byte>(LengthOf(token.Length, payload.Length));
+        payload.CopyTo(Reserve(wrapped, version, token, payload.Length));
+        return wrapped;
+    }
+
+    /// <summary>Writes the wrapper, and returns the place of its payload.</summary>
+    public static Span<byte> Reserve(Span<byte> to, int version, ReadOnlySpan<byte> token, int payload)
+    {
+        new ByteWriter(to).Put(Prefix).Put((byte)('0' + version)).Put("\r\n"u8);
+        token.CopyTo(ReserveBulk(to[TokenOffset..], token.Length));
+        return ReserveBulk(to[(TokenOffset + BulkLength(token.Length))..], payload);
     }
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Prefix);
@@ -46,6 +53,19 @@ internal static class OncePayload
         token = payload[tokenRange];
         payload = payload[BulkAt(payload, tokenRange.End.Value + "\r\n".Length)];
         return version;
+    }
+
+    private static int BulkLength(int length) =>
+        "$\r\n\r\n".Length + Numbers.FormatInteger(length, stackalloc byte[Numbers.MaxIntegerLength]) + length;
+
+    private static Span<byte> ReserveBulk(Span<byte> to, int length)
+    {
+        to[0] = (byte)'$';
+        Span<byte> rest = to[(1 + Numbers.FormatInteger(length, to[1..]))..];
+        "\r\n"u8.CopyTo(rest);
+        rest = rest["\r\n".Length..];
+        "\r\n"u8.CopyTo(rest[length..]);
+        return rest[..length];
     }
 
     /// <summary>The range of the contents of the bulk string that starts at <paramref name="at"/>.</summary>

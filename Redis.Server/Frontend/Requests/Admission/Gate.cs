@@ -146,13 +146,15 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (!PassesFastChecks(inner, innerArgs) || !inner.IsWrite || OnceRules.Refusal(client, args, inner) is not null)
             return false;
 
-        // Otherwise the request needs a header with limits, or must not run.
+        // In these cases, the request needs further headers, or must not run.
         _takesTokens ??= !node.Capacity.RefusesBeforeLog && !pipeline.MayPrecedeFreeze;
-        if (_takesTokens == false)
+        if (_takesTokens == false || client.IsAsking)
             return false;
 
         client.Info.LastCommand = inner.FullName;
-        pipeline.Stage(RequestKind.Write, inner, OnceRules.ToPayload(client, args, inner, frame)).HasToken = true;
+        ClientRequest staged = pipeline.Stage(RequestKind.Write, inner, frame);
+        staged.HasToken = true;
+        staged.NeedsResp3Header = client.Requests.ProtocolVersion == 3;
         return true;
     }
 

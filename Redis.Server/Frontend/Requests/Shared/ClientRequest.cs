@@ -119,6 +119,9 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     /// <summary>The database of a staged write.</summary>
     public int Database { get; private set; }
 
+    /// <summary>Whether a staged write has a token, and still lacks the header for a reply in RESP3.</summary>
+    public bool NeedsResp3Header { get; set; }
+
     /// <summary>The reply, once the request is <see cref="RequestState.Resolved"/>.</summary>
     public ReadOnlyMemory<byte> Reply { get; private set; }
 
@@ -175,10 +178,19 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     public ReadOnlySpan<ArgRange> Arguments => _parsed.Ranges;
 
     /// <summary>The number of bytes that <see cref="CopyTo"/> writes.</summary>
-    public int Length => LengthOf(Header, Database, Payload.Length);
+    public int Length => LengthOf(Header, Database, InnerLength);
+
+    private int InnerLength => NeedsResp3Header ? OncePayload.LengthOf(token: 0, Payload.Length) : Payload.Length;
 
     /// <summary>Writes the payload with its headers.</summary>
-    public void CopyTo(Span<byte> destination) => Write(destination, Header, Database, Payload.Span);
+    public void CopyTo(Span<byte> destination)
+    {
+        destination = WriteHeaders(destination, Header, Database, InnerLength);
+        if (NeedsResp3Header)
+            destination = OncePayload.Reserve(destination, version: 3, token: [], Payload.Length);
+
+        Payload.Span.CopyTo(destination);
+    }
 
     /// <summary>
     /// Fills a free slot. The bytes of a read or a local command are copied. The bytes of a write are not, so they must
@@ -220,7 +232,11 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
         Action = Action == OutageAction.Wait ? OutageRules.Decide(what, Policy, mayCommit: false) : Action;
 
     /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
-    public void ReplacePayload(ReadOnlyMemory<byte> copy) => (Payload, Header, Database) = (copy, null, 0);
+    public void ReplacePayload(ReadOnlyMemory<byte> copy)
+    {
+        (Payload, Header, Database) = (copy, null, 0);
+        NeedsResp3Header = false;
+    }
 
     /// <summary>Submits a local command or a known reply, which need nothing from Raft.</summary>
     public void Accept() => Become(Kind == RequestKind.Reply ? RequestState.Resolved : RequestState.Ready);
@@ -258,6 +274,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     {
         if (State == RequestState.Staged && Kind == RequestKind.Write)
         {
+            Assert(!NeedsResp3Header, "a connection with a route does not use the fast path");
             CopyIntoSlot(Header, Database, Payload.Span);
             (Header, Database) = (null, 0);
         }
@@ -320,6 +337,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
         (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
         (Policy, Action, Refusal) = (OutagePolicy.Plain, OutageAction.Wait, null);
         MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = IsFollowedByDrain = false;
+        NeedsResp3Header = false;
         WatchesToExtend = null;
         OriginalCommands = null;
         Barrier = BarrierInFlight.None;
@@ -395,14 +413,15 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
             _rented = buffer;
         }
 
-        Write(buffer, header, database, bytes);
+        bytes.CopyTo(WriteHeaders(buffer, header, database, bytes.Length));
         Payload = new ReadOnlyMemory<byte>(buffer, 0, length);
     }
 
     private static int LengthOf(byte[]? header, int database, int bytes) =>
         (header?.Length ?? 0) + (database == 0 ? bytes : DatabasePayload.LengthOf(bytes));
 
-    private static void Write(Span<byte> destination, byte[]? header, int database, ReadOnlySpan<byte> bytes)
+    /// <summary>Returns the place for a payload of this many bytes.</summary>
+    private static Span<byte> WriteHeaders(Span<byte> destination, byte[]? header, int database, int bytes)
     {
         if (header is not null)
         {
@@ -414,9 +433,6 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
             destination = destination[header.Length..];
         }
 
-        if (database == 0)
-            bytes.CopyTo(destination);
-        else
-            DatabasePayload.Write(destination, database, bytes);
+        return database == 0 ? destination : DatabasePayload.Reserve(destination, database, bytes);
     }
 }
