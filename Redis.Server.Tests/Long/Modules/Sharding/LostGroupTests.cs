@@ -156,7 +156,8 @@ internal sealed class LostGroupTests
         await Tool.RunAsync(ExitCode.Success, "backup", One.Address, "--to", Backups);
         Assert.That(await One.AskAsync("ACL", "SETUSER", "bob", "on"), Is.EqualTo("+OK"));
         byte[] snapshot = await BackUpAsync(Other);
-        await Tool.RunAsync(ExitCode.Success, "restore", One.Address, "--from", Backups, "--replace");
+        await Tool.RunAsync(
+            ExitCode.Success, "restore", One.Address, "--from", Backups, "--replace", "--restore-users");
         Assert.That(await Other.TerminateAsync(), Is.Zero);
 
         TestNode restored = await RestoreAsync(1, snapshot, Other.Port);
