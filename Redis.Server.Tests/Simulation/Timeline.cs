@@ -56,6 +56,9 @@ internal enum Condition
 
     /// <summary>Its group has just begun or ceased to import slots.</summary>
     NewSlots = 1 << 22,
+
+    /// <summary>It holds back its clients' writes, as before its removal.</summary>
+    WritesPaused = 1 << 23,
 }
 
 /// <summary>When a node was in which condition.</summary>

@@ -43,7 +43,11 @@ internal static class SubscriptionOrderChecker
         bool hasHadTime = after is { Subscribes: false }
             || (history.OpenWhenSettled.Contains(client) && publish.Answered.Committed <= history.SettledIndex);
         bool isReceived = client.OtherMessages.Contains(Encoding.Latin1.GetString(publish.Inner.Args[2]));
-        if (isReceived ? !isDue : isDue && hasHadTime)
+        bool isOutOfOrder = isReceived ? !isDue : isDue && hasHadTime;
+
+        // A paused write can only fall behind, so it needs a change that has arrived while it waited.
+        bool mayBeOvertaken = after?.ArrivedAt < publish.Answered.Time;
+        if (isOutOfOrder && !(mayBeOvertaken && Exemptions.PausedWrite(publish)))
         {
             throw new SimulationException("order of arrival",
                 $"{client.Name} has {(isReceived ? "received" : "missed")} {publish}, between {before} and {after}");

@@ -4,6 +4,7 @@ using Raft.Core;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.PubSub;
+using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Sharding;
 using Redis.Server.Replica;
@@ -300,6 +301,7 @@ internal sealed class GeneratedRun : IDisposable
 
         GroupView group = node.Server.Host.Consensus.Group;
         node.Past.Note(Condition.Waking, node.Process!.Inspect(() => group.Is(NodeCondition.Waking)));
+        node.Past.Note(Condition.WritesPaused, node.Server.Parts.Clients.Pause.Kind == PauseKind.Write);
         bool isStarting = !node.IsLoaded || !group.IsVersionRaised;
         TimeSpan timeoutAgo = _cluster.Now - ResponseTimeout + TimeSpan.FromMilliseconds(1); // the node's clock rounds
         node.Past.Note(Condition.OverdueAtStart, isStarting && node.Process!.StartedAt <= timeoutAgo
