@@ -131,7 +131,7 @@ internal sealed class SoleMemberStartTests : FreshSimulation
 
     /// <summary>Release 0.10.0 leaves no raft.peers.</summary>
     [Test]
-    public void AJoinThatOnlyAVoteShows_IsRefused()
+    public void AJoinThatOnlyAVoteShows_IsRefused([Values("no log", "older log")] string fault)
     {
         Prepare(beforeStop: () =>
         {
@@ -140,7 +140,7 @@ internal sealed class SoleMemberStartTests : FreshSimulation
         });
         Cluster[2].Crash();
         Node.Disk.Put(Node.Disk.Paths.Single(path => Path.GetFileName(path) == "raft.peers"), null);
-        Inflict("no log");
+        Inflict(fault);
 
         AssertRefused(Standalone, "is missing");
     }
