@@ -72,10 +72,12 @@ public sealed class FollowerBacklogTests
         using SimulatedCluster cluster = SimulatedCluster.Start(Settings);
         SimulatedNode leader = cluster[1], follower = cluster[3];
         follower.SyncDelay = TimeSpan.FromMilliseconds(800);
-        follower.StallApply();
+        follower.WithholdEntries();
 
+        // After this time, the follower knows that its entries are committed, but has not begun to write them.
         Append(leader, count: 8, bytes: 100_000);
-        follower.StallApply(false);
+        cluster.RunFor(300);
+        follower.WithholdEntries(false);
 
         cluster.RunUntil(() => follower.AppliedIndex == leader.LastIndex);
         Assert.That(follower.Digest, Is.EqualTo(leader.Digest));
