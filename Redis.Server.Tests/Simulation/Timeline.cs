@@ -57,7 +57,7 @@ internal enum Condition
     /// <summary>Its group has just begun or ceased to import slots.</summary>
     NewSlots = 1 << 22,
 
-    /// <summary>It holds back its clients' writes, as before its removal.</summary>
+    /// <summary>It holds back its clients' writes, before its removal or by backpressure.</summary>
     WritesPaused = 1 << 23,
 }
 

@@ -267,7 +267,7 @@ internal static class Exemptions
     /// <summary>Known limit: a subscription that the log has no space for loses its place among the writes.</summary>
     public static bool SubscriptionOnFullDisk(Operation subscribe) => Use(subscribe.Met(Condition.FullDisk));
 
-    /// <summary>As in Redis, changes of subscriptions go on while writes are paused, and so overtake them.</summary>
+    /// <summary>Changes of subscriptions go on while writes are paused, as in Redis, or wait for capacity.</summary>
     public static bool PausedWrite(Operation publish) => Use(publish.Met(Condition.WritesPaused));
 
     /// <summary>Unsubscribing succeeds without an entry once no leader is expected, or a snapshot hides that.</summary>

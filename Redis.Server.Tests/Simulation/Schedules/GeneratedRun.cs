@@ -301,7 +301,8 @@ internal sealed class GeneratedRun : IDisposable
 
         GroupView group = node.Server.Host.Consensus.Group;
         node.Past.Note(Condition.Waking, node.Process!.Inspect(() => group.Is(NodeCondition.Waking)));
-        node.Past.Note(Condition.WritesPaused, node.Server.Parts.Clients.Pause.Kind == PauseKind.Write);
+        node.Past.Note(Condition.WritesPaused, node.Server.Parts.Clients.Pause.Kind == PauseKind.Write
+            || !node.Server.Host.Consensus.Backpressure.WaitForCapacityAsync().IsCompleted);
         bool isStarting = !node.IsLoaded || !group.IsVersionRaised;
         TimeSpan timeoutAgo = _cluster.Now - ResponseTimeout + TimeSpan.FromMilliseconds(1); // the node's clock rounds
         node.Past.Note(Condition.OverdueAtStart, isStarting && node.Process!.StartedAt <= timeoutAgo
