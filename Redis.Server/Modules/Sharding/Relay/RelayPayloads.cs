@@ -40,8 +40,13 @@ internal sealed class RelayPayloads(CommandContext context)
         bool needsToken = token is null && MayHaveToken(request);
 
         // These flags describe this group, and the other one may be too old to know them.
-        ScriptLimits limits = envelope.Limits
-            with { SpansGroups = false, LacksReplicas = false, ReleasesToken = false, SlotRevision = 0 };
+        ScriptLimits limits = envelope.Limits with
+        {
+            SpansGroups = false,
+            LacksReplicas = false,
+            ReleasesToken = false,
+            SlotRevision = 0,
+        };
         if (!needsToken && limits == envelope.Limits)
             return token;
 
