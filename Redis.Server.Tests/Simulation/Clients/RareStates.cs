@@ -1,5 +1,6 @@
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.PubSub;
 using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Values;
 using static Redis.Server.Tests.Engine.Rdb.EngineGroup;
@@ -29,6 +30,10 @@ internal static class RareStates
             yield return DatabasePayload.Wrap(database, FrameOf($"RAFT.ONCE pop{database} BLPOP jobs 0")).ToArray();
             yield return DatabasePayload.Wrap(database, FrameOf("RPUSH jobs job")).ToArray();
         }
+
+        Topic news = new(SubscriptionKind.Channel, [.. "news"u8]);
+        yield return SubscribersPayload.Build(
+            ReportKind.Complete, new ReportId(1, 1, 1), [(news, 1)], servesProxy: true);
 
         // The clause of this transaction is too old to decide, so it leaves a replicated watch.
         byte[] keys = new ByteBuilder().Put(0).PutFlag(true).PutWord("changes"u8).ToArray();
