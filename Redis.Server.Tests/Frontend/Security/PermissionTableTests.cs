@@ -42,7 +42,7 @@ internal sealed class PermissionTableTests() : FreshSimulation("--enable-debug-c
 
     private static IEnumerable<string> RevocationsOf(Command row)
     {
-        yield return $"-{row.FullName}";
+        yield return $"-{(row.PermittedAs ?? row).FullName}";
         if (row.Keys.Any(key => key.Begin == BeginSearch.Index && !key.Flags.HasFlag(KeyFlags.NotKey)))
             yield return "resetkeys ~w";
         if (row.Has(CommandTraits.TakesChannel) || row.Has(CommandTraits.TakesChannels))
