@@ -16,20 +16,12 @@ internal static class DatabasePayload
 {
     private static ReadOnlySpan<byte> Begin => "*3\r\n$6\r\nSELECT\r\n$4\r\n"u8;
 
-    private static ReadOnlySpan<byte> Middle => "\r\n$"u8;
-
-    private static ReadOnlySpan<byte> End => "\r\n"u8;
-
-    // The offset of the inner payload's length, which is written in decimal digits.
-    private static int LengthAt => Begin.Length + sizeof(int) + Middle.Length;
+    // The inner payload's bulk string follows the number.
+    private static int BulkOffset => Begin.Length + sizeof(int) + "\r\n".Length;
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Begin);
 
-    public static int LengthOf(int payload)
-    {
-        Span<byte> digits = stackalloc byte[Numbers.MaxIntegerLength];
-        return LengthAt + Numbers.FormatInteger(payload, digits) + End.Length + payload + End.Length;
-    }
+    public static int LengthOf(int payload) => BulkOffset + PayloadBulk.LengthOf(payload);
 
     /// <summary>Wraps the payload, or returns it unchanged for database 0.</summary>
     public static ReadOnlyMemory<byte> Wrap(int database, ReadOnlyMemory<byte> payload)
@@ -45,12 +37,8 @@ internal static class DatabasePayload
     /// <summary>Writes the wrapper, and returns the place of its payload. The database must not be 0.</summary>
     public static Span<byte> Reserve(Span<byte> to, int database, int payload)
     {
-        int lengthEnd = LengthAt + Numbers.FormatInteger(payload, to[LengthAt..]);
-        new ByteWriter(to).Put(Begin).Put(database).Put(Middle);
-        End.CopyTo(to[lengthEnd..]);
-        Span<byte> rest = to[(lengthEnd + End.Length)..];
-        End.CopyTo(rest[payload..]);
-        return rest[..payload];
+        new ByteWriter(to).Put(Begin).Put(database).Put("\r\n"u8);
+        return PayloadBulk.Reserve(to[BulkOffset..], payload);
     }
 
     /// <summary>Strips the wrapper and returns the database number; 0 if there is no wrapper.</summary>
@@ -60,9 +48,7 @@ internal static class DatabasePayload
             return 0;
 
         int database = new ByteReader(payload, Begin.Length).Int();
-
-        // The inner payload lies between the CRLF that ends its length and the final CRLF.
-        payload = payload[(LengthAt + payload[LengthAt..].IndexOf(End) + End.Length)..^End.Length];
+        payload = payload[PayloadBulk.ContentsAt(payload, BulkOffset)];
         return database;
     }
 }

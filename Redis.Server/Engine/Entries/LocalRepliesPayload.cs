@@ -14,10 +14,10 @@ internal static class LocalRepliesPayload
 
     public static byte[] Wrap(ReadOnlySpan<byte> transaction)
     {
-        using RespWriter wrapped = new();
-        wrapped.Raw(Prefix);
-        wrapped.BulkString(transaction);
-        return wrapped.Written.ToArray();
+        byte[] wrapped = new byte[Prefix.Length + PayloadBulk.LengthOf(transaction.Length)];
+        Prefix.CopyTo(wrapped);
+        transaction.CopyTo(PayloadBulk.Reserve(wrapped.AsSpan(Prefix.Length), transaction.Length));
+        return wrapped;
     }
 
     /// <summary>Strips the wrapper, and returns whether there was one.</summary>
@@ -26,8 +26,7 @@ internal static class LocalRepliesPayload
         if (!payload.StartsWith(Prefix))
             return false;
 
-        ReadOnlySpan<byte> bulk = payload[Prefix.Length..];
-        payload = bulk[(bulk.IndexOf((byte)'\n') + 1)..^"\r\n".Length];
+        payload = payload[PayloadBulk.ContentsAt(payload, Prefix.Length)];
         return true;
     }
 }

@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Entries;
@@ -22,7 +21,8 @@ internal static class OncePayload
     // The token follows the one-digit version.
     private static int TokenOffset => Prefix.Length + "2\r\n".Length;
 
-    public static int LengthOf(int token, int payload) => TokenOffset + BulkLength(token) + BulkLength(payload);
+    public static int LengthOf(int token, int payload) =>
+        TokenOffset + PayloadBulk.LengthOf(token) + PayloadBulk.LengthOf(payload);
 
     public static byte[] Wrap(int version, byte[] token, ReadOnlySpan<byte> payload)
     {
@@ -35,8 +35,8 @@ internal static class OncePayload
     public static Span<byte> Reserve(Span<byte> to, int version, ReadOnlySpan<byte> token, int payload)
     {
         new ByteWriter(to).Put(Prefix).Put((byte)('0' + version)).Put("\r\n"u8);
-        token.CopyTo(ReserveBulk(to[TokenOffset..], token.Length));
-        return ReserveBulk(to[(TokenOffset + BulkLength(token.Length))..], payload);
+        token.CopyTo(PayloadBulk.Reserve(to[TokenOffset..], token.Length));
+        return PayloadBulk.Reserve(to[(TokenOffset + PayloadBulk.LengthOf(token.Length))..], payload);
     }
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Prefix);
@@ -49,30 +49,9 @@ internal static class OncePayload
             return 0;
 
         int version = payload[Prefix.Length] - '0';
-        Range tokenRange = BulkAt(payload, TokenOffset);
+        Range tokenRange = PayloadBulk.ContentsAt(payload, TokenOffset);
         token = payload[tokenRange];
-        payload = payload[BulkAt(payload, tokenRange.End.Value + "\r\n".Length)];
+        payload = payload[PayloadBulk.ContentsAt(payload, tokenRange.End.Value + "\r\n".Length)];
         return version;
-    }
-
-    private static int BulkLength(int length) =>
-        "$\r\n\r\n".Length + Numbers.FormatInteger(length, stackalloc byte[Numbers.MaxIntegerLength]) + length;
-
-    private static Span<byte> ReserveBulk(Span<byte> to, int length)
-    {
-        to[0] = (byte)'$';
-        Span<byte> rest = to[(1 + Numbers.FormatInteger(length, to[1..]))..];
-        "\r\n"u8.CopyTo(rest);
-        rest = rest["\r\n".Length..];
-        "\r\n"u8.CopyTo(rest[length..]);
-        return rest[..length];
-    }
-
-    /// <summary>The range of the contents of the bulk string that starts at <paramref name="at"/>.</summary>
-    private static Range BulkAt(ReadOnlySpan<byte> payload, int at)
-    {
-        _ = Utf8Parser.TryParse(payload[(at + 1)..], out int length, out int digits);
-        int start = at + 1 + digits + "\r\n".Length;
-        return start..(start + length);
     }
 }
