@@ -326,6 +326,52 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    public void AValueSetDuringAChangeOfLeader_WaitsForTheElection([Values(0, 900, 1050)] int delay)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        cluster.Network.Partition(1);
+        cluster.RunFor(delay);
+
+        Assert.That(
+            cluster[2].Connect().Pipeline("CONFIG SET hash-max-ziplist-entries 0", "HSET h f v", "OBJECT ENCODING h"),
+            Is.EqualTo(["OK", "1", "hashtable"]));
+        Assert.That(cluster[3].Call("CONFIG GET hash-max-listpack-e*"), Is.EqualTo("[hash-max-listpack-entries, 0]"));
+    }
+
+    [Test]
+    public void AValueSetAtANodeWithoutALeader_IsConfirmedOnceThereIsOne()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[3].Connect();
+        cluster.Network.Partition(3);
+        cluster.RunUntil(() => !cluster[3].KnowsLeader);
+
+        client.Send("CONFIG SET timeout 70");
+        cluster.RunFor(500);
+        Assert.That(client.Available, Is.Zero);
+        cluster.Network.Heal();
+
+        Assert.That(client.Read(), Is.EqualTo("OK"));
+        Assert.That(cluster[2].Call("CONFIG GET timeout"), Is.EqualTo("[timeout, 70]"));
+    }
+
+    [Test]
+    public void AValueSetInAnOutage_GetsItsErrorAtOnce()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[3].Connect();
+        cluster.Network.Partition(3);
+        Assert.That(client.Call("GET k"), Does.StartWith("-"));
+        cluster.RunFor(2000);
+
+        client.Send("CONFIG SET timeout 70");
+        cluster.RunFor(10);
+
+        Assert.That(client.Available, Is.EqualTo(1));
+        Assert.That(client.Read(), Does.Contain("no majority has confirmed it"));
+    }
+
+    [Test]
     public void AValueSetWithoutAMajority_AppliesAtOnce_AndSpreadsLater()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

@@ -154,8 +154,8 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     }
 
     /// <summary>
-    /// Replicates the changed options that are group-wide, and replies when that proposal has ended. It replies at once
-    /// if nothing is proposed, or if it may not wait, as inside EXEC. A value that the group has not committed stays in
+    /// Replicates the changed options that are group-wide, and replies when that attempt has ended. It replies at once
+    /// if none is made, or if it may not wait, as inside EXEC. A value that the group has not committed stays in
     /// force at this node, because a repair may need it, but the reply is an error.
     /// </summary>
     private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)
