@@ -66,12 +66,23 @@ internal sealed class UnsafeStartTests
         founder.ConfigureNode = options => options;
         founder.Start();
         Assert.That(founder.Propose(TestCounters.Add(1, 1)), Is.EqualTo(6));
+    }
 
-        static HealthCheckResult HealthOf(SimulatedRaftNode<long> machine) => machine.Call(node =>
-        {
-            RaftHealthCheck<long> check = new(node);
-            return check.CheckHealthAsync(new() { Registration = new("raft", check, null, null) });
-        });
+    [Test]
+    public void TheOnlyVoterWithData_NeedNotListTheOthers(
+        [Values(MemberRole.Learner, MemberRole.Witness)] MemberRole role)
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        SimulatedRaftNode<long> other = cluster.AddNode();
+        other.ConfigureNode = options => options with { Role = role, Members = [options.Members[0]] };
+        cluster[1].ConfigureNode = options => options with { Members = [] };
+        cluster[1].Stop();
+        cluster[1].Start();
+        other.Start();
+        cluster.RunFor(5000);
+
+        Assert.That(cluster[1].Node.Members, Has.Count.EqualTo(2));
+        Assert.That(HealthOf(cluster[1]).Status, Is.EqualTo(HealthStatus.Healthy));
     }
 
     [Test]
@@ -82,4 +93,10 @@ internal sealed class UnsafeStartTests
         cluster[1].Start();
         Assert.That(cluster[1].Propose(TestCounters.Add(1, 5)), Is.EqualTo(5));
     }
+
+    private static HealthCheckResult HealthOf(SimulatedRaftNode<long> machine) => machine.Call(node =>
+    {
+        RaftHealthCheck<long> check = new(node);
+        return check.CheckHealthAsync(new() { Registration = new("raft", check, null, null) });
+    });
 }
