@@ -339,12 +339,15 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
-    public void AValueSetAtANodeWithoutALeader_IsConfirmedOnceThereIsOne()
+    public void AValueSetAtANodeWithoutALeader_IsConfirmedOnceThereIsOne([Values] bool missesASnapshot)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         SimulatedClient client = cluster[3].Connect();
         cluster.Network.Partition(3);
         cluster.RunUntil(() => !cluster[3].KnowsLeader);
+        Assert.That(cluster[2].Call("CONFIG SET timeout 10"), Is.EqualTo("OK"));
+        if (missesASnapshot)
+            cluster.Leader.Compact();
 
         client.Send("CONFIG SET timeout 70");
         cluster.RunFor(500);
@@ -353,6 +356,7 @@ internal sealed class GroupOptionTests
 
         Assert.That(client.Read(), Is.EqualTo("OK"));
         Assert.That(cluster[2].Call("CONFIG GET timeout"), Is.EqualTo("[timeout, 70]"));
+        AssertTimeout(cluster, 70);
     }
 
     [Test]

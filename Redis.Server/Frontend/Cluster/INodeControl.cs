@@ -63,9 +63,10 @@ internal interface INodeControl
     /// <summary>
     /// Replicates those of the changed options that are group-wide, and the values that CONFIG REWRITE has saved.
     /// Returns true if a proposal is in flight. In that case <paramref name="done"/> is called when the proposal ends,
-    /// with true if the group has committed those options. Apply thread only.
+    /// with true if the group has committed those options. If a client awaits that, the proposal outlasts an
+    /// election. Apply thread only.
     /// </summary>
-    bool ShareOptions(IEnumerable<Option> changed, Action<bool> done);
+    bool ShareOptions(IEnumerable<Option> changed, bool isAwaited, Action<bool> done);
 
     /// <summary>Whether the group has yet to commit a value from ShareOptions. Apply thread only.</summary>
     bool IsUncommitted(string option, string value);

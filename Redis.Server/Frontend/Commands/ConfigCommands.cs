@@ -149,7 +149,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         if (snapshot is null || !mayWait)
             return Share(client, reply, [], mayWait);
 
-        bool isProposed = control.ShareOptions([], _ => client.ReplyWhenDone(snapshot));
+        bool isProposed = control.ShareOptions([], isAwaited: true, _ => client.ReplyWhenDone(snapshot));
         return isProposed ? LocalResult.Deferred : client.ReplyWhenDone(snapshot);
     }
 
@@ -162,7 +162,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     {
         List<(string Name, string Value)> values = changed.ConvertAll(option => (option.Name, option.FullText));
         mayWait &= nodeStatus.Held is null; // a held node is stuck at an entry, so the wait would not end
-        bool isProposed = control.ShareOptions(changed, isCommitted =>
+        bool isProposed = control.ShareOptions(changed, isAwaited: mayWait, isCommitted =>
         {
             // After the commit, another client's CONFIG SET may have made the same value uncommitted again.
             if (mayWait)

@@ -195,7 +195,7 @@ internal sealed class DebugCommands
         else
         {
             // No option has changed, but the saved values are replicated too.
-            _node.Control.ShareOptions([], static _ => { });
+            _node.Control.ShareOptions([], isAwaited: false, static _ => { });
             reply.Ok();
         }
     }
