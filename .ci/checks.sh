@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The checks of .ci/run, and the stages that they form.
 : "${work:?the temporary folder of .ci/run}" "${results:?steps.sh comes first}"
-benchmarks=benchmarks/bin/Release/net10.0/benchmarks
+benchmarks=benchmarks/bin/Release/net11.0/benchmarks
 tools=$(realpath -m "${CI_TOOLS:-artifacts/tools}")
 # An image has links into /proc, which a tool that searches the sources would follow. So it is not kept among them.
 images=$(realpath -m "${CI_TOOLS:-$work}/images")
@@ -24,9 +24,9 @@ ensure_built() {
     build
 }
 
-library_harness() { dotnet Raft.Core.Tests/bin/Release/net10.0/Raft.Core.Tests.dll "$@"; }
+library_harness() { dotnet Raft.Core.Tests/bin/Release/net11.0/Raft.Core.Tests.dll "$@"; }
 
-server_harness() { dotnet Redis.Server.Tests/bin/Release/net10.0/Redis.Server.Tests.dll "$@"; }
+server_harness() { dotnet Redis.Server.Tests/bin/Release/net11.0/Redis.Server.Tests.dll "$@"; }
 
 # The build checks the style.
 formatting() { dotnet format whitespace . --folder --verify-no-changes --exclude artifacts '*/bin' '*/obj'; }

@@ -55,7 +55,7 @@ from_npm() {
     rm -rf "${tools:?}/node"
     mkdir -p "$tools/node"
     cp "$here"/node/package*.json "$tools/node"
-    timeout 300 npm ci --no-audit --no-fund --prefix "$tools/node"
+    timeout 300 npm ci --engine-strict --no-audit --no-fund --prefix "$tools/node"
 }
 
 case $1 in

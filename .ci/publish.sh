@@ -134,7 +134,7 @@ tar xzf $name.tar.gz
 $name/redis-raft-server local-cluster
 \`\`\`
 
-With the .NET 10 SDK, the server is also a tool:
+With the .NET 11 SDK, the server is also a tool:
 
 \`\`\`
 dotnet tool install --global redis-raft-server --version $version --source $PUBLISH_FEED

@@ -59,6 +59,8 @@ jobs:
         with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
+      - uses: actions/setup-node@v7
+        with: {node-version: 26}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       # The tests of the manual make machines of user namespaces, and those of full disks mount file systems as root.
@@ -106,6 +108,8 @@ jobs:
         with: {fetch-depth: 0}
       - uses: actions/setup-dotnet@v5
         with: {global-json-file: global.json}
+      - uses: actions/setup-node@v7
+        with: {node-version: 26}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -235,7 +239,7 @@ jobs:
           docker compose down --volumes
       - name: In place of Redis, from source
         run: |
-          docker build -f docs/deploy/Dockerfile --build-arg SDK=mcr.microsoft.com/dotnet/sdk:10.0 \
+          docker build -f docs/deploy/Dockerfile --build-arg SDK=mcr.microsoft.com/dotnet/sdk:11.0 \
             --target standalone -t redis-on-raft:standalone .
           docker compose -p single -f - up --wait <<END
           services:
@@ -384,7 +388,7 @@ jobs:
       - id: measure
         run: |
           PATH="$RUNNER_TEMP/redis8/bin:$PATH" python3 .ci/benchmarks.py history "$(date -u +%F-%H%M)-${GITHUB_SHA::8}" \
-            benchmarks/bin/Release/net10.0/benchmarks "$RUNNER_TEMP/library/bin/LibraryBenchmark/release/LibraryBenchmark" \
+            benchmarks/bin/Release/net11.0/benchmarks "$RUNNER_TEMP/library/bin/LibraryBenchmark/release/LibraryBenchmark" \
             >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/cache/save@v5
         if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}

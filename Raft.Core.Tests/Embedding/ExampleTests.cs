@@ -202,7 +202,7 @@ public sealed class ExampleTests
     });
 
     private static string ProgramOf(string name) =>
-        Path.Combine(Examples, name, "bin", DotNetCli.Configuration, "net10.0", $"{name}.dll");
+        Path.Combine(Examples, name, "bin", DotNetCli.Configuration, "net11.0", $"{name}.dll");
 
     private static void Check(Action<string[], string> scenario)
     {

@@ -95,7 +95,7 @@ public sealed class LibraryPackageTests
         IEnumerable<string> assets = package.Entries.Select(entry => entry.FullName)
             .Where(path => path.Split('/')[0] is "lib" or "build" or "buildTransitive" or "contentFiles");
 
-        Assert.That(assets, Is.Not.Empty.And.All.Contains("/net10.0/"));
+        Assert.That(assets, Is.Not.Empty.And.All.Contains("/net11.0/"));
     }
 
     /// <summary>A project that references an earlier patch than a package demands fails with NU1605.</summary>
@@ -108,7 +108,7 @@ public sealed class LibraryPackageTests
             .Where(element => element.Name.LocalName == "dependency" && element.Attribute("id")!.Value != "Raft.Core")
             .Select(element => element.Attribute("version")!.Value);
 
-        Assert.That(versions, Is.Not.Empty.And.All.EqualTo("10.0.0"));
+        Assert.That(versions, Is.Not.Empty.And.All.EqualTo("11.0.0"));
     }
 
     private void AddNamesake(string name, string version)

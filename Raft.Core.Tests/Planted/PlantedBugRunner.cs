@@ -100,7 +100,7 @@ internal sealed class PlantedBugRunner(IReadOnlyDictionary<string, LibraryCompil
     private void Hunt(Batch batch)
     {
         string folder = Path.Combine(Work, $"tests-{batch.Bugs[0].Number}");
-        CopyFolder(SourceTree.PathOf(batch.List.TestProject, "bin", "Release", "net10.0"), folder);
+        CopyFolder(SourceTree.PathOf(batch.List.TestProject, "bin", "Release", "net11.0"), folder);
         BugChecks checks = new(Path.Combine(folder, $"{batch.List.TestProject}.dll"));
         Func<string?>[] shared = SharedChecksOf(batch, checks);
         Func<string?> allNamedTests = () => checks.RunTestsOf(batch.Bugs);

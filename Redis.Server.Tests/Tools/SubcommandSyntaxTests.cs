@@ -39,7 +39,7 @@ internal sealed class SubcommandSyntaxTests
         }
     }
 
-    [TestCase("status", "Required argument missing")]
+    [TestCase("status", "Required argument 'host:port' missing")]
     [TestCase("status nowhere", "expected host:port")]
     [TestCase("status a:1 b:2", "b:2")]
     [TestCase("status a:1 --can-stop --json", "cannot be combined")]
@@ -66,7 +66,7 @@ internal sealed class SubcommandSyntaxTests
     [TestCase("backup lsit --from .", "Did you mean list?")]
     [TestCase("log shwo .", "Did you mean show?")]
     [TestCase("log", "Required command")]
-    [TestCase("log show", "Required argument missing")]
+    [TestCase("log show", "Required argument 'path' missing")]
     public void InvalidArguments_AreNamed(string line, string reason)
     {
         string[] words = line.Split(' ');

@@ -26,7 +26,7 @@ internal static class ByteText
             bool isCharacter = Rune.DecodeFromUtf8(bytes, out Rune rune, out int length) == OperationStatus.Done;
             if (isCharacter)
             {
-                text.Append(rune.ToString());
+                text.Append(rune);
             }
             else
             {

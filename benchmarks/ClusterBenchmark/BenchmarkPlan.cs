@@ -34,7 +34,7 @@ internal sealed record BenchmarkPlan
 
     /// <summary>The server program that makes up the cluster.</summary>
     public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
+        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
 
     /// <summary>The server program of another build to compare with, or null.</summary>
     public string? Baseline { get; private init; }

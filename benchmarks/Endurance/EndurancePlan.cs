@@ -19,7 +19,7 @@ internal sealed record EndurancePlan
 
     /// <summary>The server program that makes up the cluster.</summary>
     public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
+        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static EndurancePlan Parse(IReadOnlyList<string> arguments) =>

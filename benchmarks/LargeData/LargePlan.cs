@@ -17,7 +17,7 @@ internal sealed record LargePlan
     public int Rounds { get; private init; } = 3;
 
     public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
+        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static LargePlan Parse(string benchmark, IReadOnlyList<string> arguments) =>

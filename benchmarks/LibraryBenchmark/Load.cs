@@ -30,7 +30,9 @@ internal sealed record Load(int Callers, int Bytes)
         long start = Stopwatch.GetTimestamp();
         long end = start + (Stopwatch.Frequency * milliseconds / 1000);
         Task all = Task.WhenAll(Enumerable.Range(0, Callers).Select(_ => Task.Run(CallAsync)));
-        if (await Task.WhenAny(all, Task.Delay(milliseconds + 12_000)) != all)
+        await all.WaitAsync(TimeSpan.FromMilliseconds(milliseconds + 12_000))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!all.IsCompleted)
             (failures, failure) = (failures + 1, "calls were still unanswered 12 s after the last one began");
 
         double seconds = Stopwatch.GetElapsedTime(start).TotalSeconds;

@@ -23,7 +23,9 @@ internal static class RatioLabel
             _ => 0,
         };
 
-        // As a double, 0.29 is a little less than that, and would become 0.28.
-        return Math.Round((decimal)ratio, decimals, direction).ToString($"F{decimals}", CultureInfo.InvariantCulture);
+        // As a double, 0.29 is a little less than that, and would become 0.28. Its first 15 digits are the decimal's.
+        string digits = ratio.ToString("G15", CultureInfo.InvariantCulture);
+        decimal value = decimal.Parse(digits, NumberStyles.Float, CultureInfo.InvariantCulture);
+        return Math.Round(value, decimals, direction).ToString($"F{decimals}", CultureInfo.InvariantCulture);
     }
 }

@@ -16,7 +16,7 @@ internal sealed record MemoryPlan
 
     /// <summary>The server program to measure.</summary>
     public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net10.0", "Redis.Server"));
+        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static MemoryPlan Parse(IReadOnlyList<string> arguments) =>

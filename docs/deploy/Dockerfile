@@ -2,7 +2,7 @@
 # BuildKit. The context is the repository, an unpacked release archive, or a directory with the published program and
 # the two scripts: see docs/containers.md, "Build the image". "--target standalone" takes the place of Redis's image.
 
-# To build from source, pass SDK=mcr.microsoft.com/dotnet/sdk:10.0. A stage that named this image itself would make the
+# To build from source, pass SDK=mcr.microsoft.com/dotnet/sdk:11.0. A stage that named this image itself would make the
 # classic builder download it for a published program too.
 ARG SDK=debian:bookworm-slim
 FROM $SDK AS programs
@@ -23,7 +23,7 @@ RUN set -e; mkdir /programs /notices; \
         cp "${NUGET_PACKAGES:-$HOME/.nuget/packages}"/microsoft.netcore.app.runtime.*/*/THIRD-PARTY-NOTICES.TXT \
             dotnet-notices.txt; \
     else \
-        echo "To build from source, add --build-arg SDK=mcr.microsoft.com/dotnet/sdk:10.0" >&2; exit 1; \
+        echo "To build from source, add --build-arg SDK=mcr.microsoft.com/dotnet/sdk:11.0" >&2; exit 1; \
     fi; \
     for script in entrypoint.sh health-check.sh; do \
         if [ -f "$script" ]; then cp "$script" /programs; else cp "docs/deploy/$script" /programs; fi; \

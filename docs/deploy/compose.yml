@@ -35,7 +35,7 @@ services:
       context: ../..
       dockerfile: docs/deploy/Dockerfile
       args:
-        SDK: mcr.microsoft.com/dotnet/sdk:10.0
+        SDK: mcr.microsoft.com/dotnet/sdk:11.0
     volumes:
       - data1:/data
     environment:

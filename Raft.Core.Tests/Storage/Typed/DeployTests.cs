@@ -58,7 +58,7 @@ public sealed class DeployTests
             while (true)
             {
                 Task<string?> line = Task.Run(Console.ReadLine);
-                while (await Task.WhenAny(line, Task.Delay(5)) != line)
+                while (!await line.EndsWithinAsync(TimeSpan.FromMilliseconds(5)))
                     await ProposeAsync(create(0), Guid.NewGuid());
 
                 if (await line is null)

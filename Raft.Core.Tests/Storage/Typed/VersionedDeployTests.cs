@@ -75,7 +75,7 @@ public sealed class VersionedDeployTests
             while (true)
             {
                 Task<string?> reading = Task.Run(Console.ReadLine);
-                while (await Task.WhenAny(reading, Task.Delay(5)) != reading)
+                while (!await reading.EndsWithinAsync(TimeSpan.FromMilliseconds(5)))
                     await jobs.ProposeAsync(new Command("load", 1), Guid.NewGuid());
 
                 if (await reading is not { } line)

@@ -261,7 +261,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <see cref="Session"/>.
     /// </param>
     /// <param name="waiter">Identifies the proposal.</param>
-    internal void Forward(Memory<byte> payload, in TWaiter waiter)
+    internal void Forward(ReadOnlyMemory<byte> payload, in TWaiter waiter)
     {
         ServerOfStep(); // throws if the replica is not running
         Driver.Counters.Proposals++;

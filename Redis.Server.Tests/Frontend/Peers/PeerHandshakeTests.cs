@@ -43,7 +43,7 @@ internal sealed class PeerHandshakeTests
     {
         PipeTransport silent = new(MemoryTransport.CreatePair().Near);
         Task<int> dialling = DialAsync(silent, TimeSpan.FromMilliseconds(20));
-        Assert.That(await Task.WhenAny(dialling, Task.Delay(TimeSpan.FromSeconds(20))), Is.SameAs(dialling));
+        Assert.That(await dialling.EndsWithinAsync(TimeSpan.FromSeconds(20)), Is.True);
         Assert.That(async () => await dialling,
             Throws.InstanceOf<IOException>().With.Message.EqualTo("no answer within 20 ms"));
     }

@@ -146,7 +146,7 @@ internal sealed class Application(string name) : IDisposable
                 throw _end;
         }
 
-        if (await Task.WhenAny(awaited, Task.Delay(Eventually.Limit)) != awaited)
+        if (!await awaited.EndsWithinAsync(Eventually.Limit))
         {
             throw new TimeoutException(
                 $"{name} did nothing for {Eventually.Limit.TotalSeconds} s. Last it was told: {_lastFailure}");

@@ -11,7 +11,7 @@ namespace Redis.Server.Tests.ClientPackage;
 internal sealed class PackageUser : IDisposable
 {
     public const string Version2 = "2.8.41";
-    public const string Version3 = "3.4.35";
+    public const string Version3 = "3.6.0";
 
     private static readonly string Sources = SourceTree.PathOf("Redis.Server.Tests", "Long", "ClientPackage", "User");
 

@@ -67,7 +67,7 @@ internal sealed class ShopExampleTests : IDisposable
 
     private async Task<ExternalProcess> StartAsync(string url, TestCluster cluster)
     {
-        string program = Path.Combine(Shop, "bin", DotNetCli.Configuration, "net10.0", "Shop.dll");
+        string program = Path.Combine(Shop, "bin", DotNetCli.Configuration, "net11.0", "Shop.dll");
         string nodes = string.Join(',', cluster.Nodes.Select(node => node.Address));
         ExternalProcess shop = ExternalProcess.Start(
             new ProcessStartInfo("dotnet", [program, "--urls", url, "--ConnectionStrings:Redis", nodes])

@@ -20,7 +20,7 @@ internal sealed class FrozenStrings
     /// <summary>
     /// Call before a range of a string is modified in place. Copies the old bytes if a view still needs them.
     /// </summary>
-    public void Save(Span<byte> buffer, int start, int count)
+    public void Save(ReadOnlySpan<byte> buffer, int start, int count)
     {
         foreach (FrozenString frozen in _strings)
         {

@@ -25,7 +25,7 @@ internal sealed class FrozenString(byte[] bytes, int length)
 
     public bool IsFinished => (long)_nextPiece * PieceLength >= length;
 
-    public bool SharesBuffer(Span<byte> buffer) => bytes.AsSpan() == buffer;
+    public bool SharesBuffer(ReadOnlySpan<byte> buffer) => buffer == bytes;
 
     /// <summary>
     /// Copies the pieces of a range that is about to be modified, unless they are already taken or copied.

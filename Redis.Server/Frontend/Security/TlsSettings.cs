@@ -147,12 +147,13 @@ internal sealed class TlsSettings
             CertificateChainPolicy = trust,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
             AllowTlsResume = false,
-            RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
-                trustsAnyone || ThrowIfAny(FindFault(certificate, chain, errors, host)),
+            RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
+            {
+                if (!trustsAnyone && FindFault(certificate, chain, errors, host) is { } fault)
+                    return Reject(stream, fault);
+                return true;
+            },
         };
-
-        // SslStream would only report that a callback has rejected the certificate.
-        static bool ThrowIfAny(string? fault) => fault is null ? true : throw new AuthenticationException(fault);
 
         string? FindFault(X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors, string host)
         {

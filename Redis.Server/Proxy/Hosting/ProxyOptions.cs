@@ -44,9 +44,9 @@ internal abstract class NodeDialer
             if (TlsOptionsFor(host) is not { } options)
                 return stream;
 
-            SslStream secure = new(stream);
+            SslStream secure = CreateTlsStream(stream);
             stream = secure;
-            await secure.AuthenticateAsClientAsync(options, cancellation).ConfigureAwait(false);
+            await AuthenticateAsync(secure, options, cancellation).ConfigureAwait(false);
             return secure;
         }
         catch
@@ -82,6 +82,12 @@ internal abstract class NodeDialer
 
     /// <summary>Null for plain TCP.</summary>
     protected abstract SslClientAuthenticationOptions? TlsOptionsFor(string host);
+
+    protected virtual SslStream CreateTlsStream(Stream plain) => new(plain);
+
+    protected virtual Task AuthenticateAsync(
+        SslStream stream, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
+        stream.AuthenticateAsClientAsync(options, cancellation);
 
     protected abstract ValueTask<Stream> ConnectAsync(
         Socket socket, IPEndPoint address, CancellationToken cancellation);

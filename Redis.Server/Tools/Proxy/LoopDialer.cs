@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using System.Threading.Tasks.Sources;
 using Raft.Storage.Links;
 using Redis.Server.Proxy;
@@ -16,6 +17,21 @@ internal sealed class LoopDialer(Func<string, SslClientAuthenticationOptions>? t
     public static Stream StreamOf(Socket socket) => new TransportStream(SocketLoop.Register(socket));
 
     protected override SslClientAuthenticationOptions? TlsOptionsFor(string host) => tls?.Invoke(host);
+
+    protected override SslStream CreateTlsStream(Stream plain) => new TlsHandshake.TlsStream(plain);
+
+    protected override async Task AuthenticateAsync(
+        SslStream stream, SslClientAuthenticationOptions options, CancellationToken cancellation)
+    {
+        try
+        {
+            await stream.AuthenticateAsClientAsync(options, cancellation).ConfigureAwait(false);
+        }
+        catch (AuthenticationException) when (stream is TlsHandshake.TlsStream { RefusalReason: { } reason })
+        {
+            throw new AuthenticationException(reason); // the proxy reports the innermost exception
+        }
+    }
 
     protected override async ValueTask<Stream> ConnectAsync(
         Socket socket, IPEndPoint address, CancellationToken cancellation)

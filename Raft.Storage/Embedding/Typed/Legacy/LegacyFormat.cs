@@ -54,7 +54,7 @@ internal sealed class LegacyFormat : IRaftSerializer
     private TypeShapes Shapes { get; }
 
     public void Serialize<T>(Stream destination, T value) =>
-        JsonSerializer.Serialize(destination, value, (JsonTypeInfo<T>)_contract.Options.GetTypeInfo(typeof(T)));
+        JsonSerializer.Serialize(destination, value, _contract.Options.GetTypeInfo<T>());
 
     public T Deserialize<T>(Stream source) => (T)_contract.Read(source, typeof(T))!;
 

@@ -74,7 +74,7 @@ internal sealed class FullCacheTests() : FreshCluster(0)
         while (!until.IsCompleted)
         {
             Assert.That(await client.AskAsync("EVAL", script, "0", new('x', 550)), Does.StartWith(":"));
-            await Task.WhenAny(until, Task.Delay(500));
+            await until.EndsWithinAsync(TimeSpan.FromSeconds(0.5));
         }
     }
 

@@ -87,7 +87,7 @@ internal sealed class ReshardTests
         TestNode leader = await TestGroups.LeaderAsync(_groups.Groups[killed]);
         string address = _groups.Groups[0].Nodes.First(node => node != leader).Address;
         Task<string> move = RunAsync(address, "--slots", "0-10921", "--to", TestGroups.IdOf(to));
-        await Task.WhenAny(move, Task.Delay(TimeSpan.FromSeconds(0.5))); // in the middle of it
+        await move.EndsWithinAsync(TimeSpan.FromSeconds(0.5)); // in the middle of it
         leader.Process.Kill();
         Assert.That(await move, Does.Contain("done in "));
         await leader.Process.ExitAsync();

@@ -38,7 +38,7 @@ internal sealed class Reshard
         _output = output;
         _stop = stop;
         _plan = PlanOnceConverged();
-        _hasBegunMoving = _plan.Unfinished.Any();
+        _hasBegunMoving = _plan.Unfinished.Count > 0;
     }
 
     /// <summary>Returns the exit code: 0 once all slots have moved and all groups know it.</summary>

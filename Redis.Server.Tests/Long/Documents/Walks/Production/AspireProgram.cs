@@ -24,7 +24,7 @@ internal static class AspireProgram
               </PropertyGroup>
               <ItemGroup>
                 <PackageReference Include="Aspire.StackExchange.Redis" Version="17.0.0" />
-                <PackageReference Include="StackExchange.Redis" Version="3.4.35" />
+                <PackageReference Include="StackExchange.Redis" Version="3.6.0" />
               </ItemGroup>
             </Project>
             """);
