@@ -46,6 +46,8 @@ internal static partial class Daemon
         IReadOnlyList<string> program = LocalClusterPlan.CurrentProcessCommand();
         ProcessStartInfo start = new(program[0], [.. program.Skip(1), .. arguments])
         {
+            StartDetached = true,
+
             // The child must not inherit the launcher's standard streams: its runtime would keep duplicates of them
             // open even after the child has detached.
             RedirectStandardInput = true,
@@ -73,25 +75,26 @@ internal static partial class Daemon
     }
 
     /// <summary>
-    /// In the child: detaches from the terminal, and returns the stream on which the launcher reads log lines
+    /// In the child: discards the standard streams, and returns the stream on which the launcher reads log lines
     /// until <see cref="LogSink.DetachFromLauncher"/>. Null in any other process.
     /// </summary>
     public static Stream? Detach()
     {
         if (!IsChildProcess)
             return null;
-        Stream launcher = Console.OpenStandardOutput();
-        _ = NewSession();
-        using SafeFileHandle devNull =
-            File.OpenHandle("/dev/null", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
+
+        // The console's own stream would follow its descriptor to /dev/null.
+        using SafeFileHandle output = Console.OpenStandardOutputHandle();
+        FileStream launcher = new(Duplicate(output), FileAccess.Write, bufferSize: 0);
+        using SafeFileHandle devNull = File.OpenNullHandle();
         // Point the descriptors of standard input, output and error at /dev/null.
         for (int standard = 0; standard <= 2; standard++)
             _ = Duplicate(devNull, standard);
         return launcher;
     }
 
-    [LibraryImport("libc", EntryPoint = "setsid")]
-    private static partial int NewSession();
+    [LibraryImport("libc", EntryPoint = "dup")]
+    private static partial SafeFileHandle Duplicate(SafeFileHandle from);
 
     [LibraryImport("libc", EntryPoint = "dup2")]
     private static partial int Duplicate(SafeFileHandle from, int to);

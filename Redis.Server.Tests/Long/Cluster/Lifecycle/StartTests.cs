@@ -140,6 +140,7 @@ internal sealed class StartTests
         {
             Assert.That(node.Output, Is.Empty, "it says something only if it fails");
             Assert.That(await node.AskAsync("PING"), Is.EqualTo("+PONG"));
+            Assert.That(daemon.SessionId, Is.EqualTo(daemon.Id), "the end of the terminal's session must not stop it");
             node.Start(environment);
             Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.DirectoryLocked));
             Assert.That(node.Output, Does.Contain("is in use by another process"));
