@@ -1,3 +1,4 @@
+using System.Formats.Tar;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
@@ -39,6 +40,27 @@ internal sealed class NodeFileTests
         archive.Position = 0;
         restored.Unpack(archive);
         Assert.That(Directory.GetFileSystemEntries(restored.Path), Is.Empty);
+    }
+
+    [Test]
+    public void HardLinkedFiles_AreStoredAsSeparateFiles()
+    {
+        using TemporaryDirectory directory = new();
+        using StagingDirectory saved = new(directory.Path);
+        File.WriteAllText(Path.Combine(saved.Path, "a"), "content");
+        File.CreateHardLink(Path.Combine(saved.Path, "b"), pathToTarget: Path.Combine(saved.Path, "a"));
+        using MemoryStream archive = new();
+
+        saved.Pack(archive);
+
+        archive.Position = 0;
+        using TarReader reader = new(archive);
+        List<(string, TarEntryType, long)> entries = [];
+        while (reader.GetNextEntry() is { } entry)
+            entries.Add((entry.Name, entry.EntryType, entry.Length));
+
+        Assert.That(entries,
+            Is.EquivalentTo([("a", TarEntryType.RegularFile, 7L), ("b", TarEntryType.RegularFile, 7L)]));
     }
 
     [Test]

@@ -6,6 +6,9 @@ namespace Raft.Storage.Node;
 /// <summary>A temporary directory for the files of one snapshot. The snapshot stores them as a tar archive.</summary>
 internal sealed class StagingDirectory : IDisposable
 {
+    // A restored link would let a write to one file change another, and not every file system has links.
+    private static readonly TarWriterOptions SeparateFiles = new() { HardLinkMode = TarHardLinkMode.CopyContents };
+
     /// <param name="parent">The directory in which it is created; null for the system's temporary directory.</param>
     public StagingDirectory(string? parent)
     {
@@ -31,7 +34,8 @@ internal sealed class StagingDirectory : IDisposable
         }
     }
 
-    public void Pack(Stream archive) => TarFile.CreateFromDirectory(Path, archive, includeBaseDirectory: false);
+    public void Pack(Stream archive) =>
+        TarFile.CreateFromDirectory(Path, archive, includeBaseDirectory: false, SeparateFiles);
 
     public void Unpack(Stream archive)
     {
