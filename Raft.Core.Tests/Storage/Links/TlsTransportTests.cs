@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
@@ -126,6 +127,35 @@ internal sealed class TlsTransportTests
         await Task.WhenAll(server.SendAsync(sent).AsTask(), client.ReadExactlyAsync(received).AsTask())
             .WaitAsync(MaxWait);
         Assert.That(received.AsSpan().SequenceEqual(sent));
+    }
+
+    /// <summary>The alert ends the client's handshake in TLS 1.2, and its first read in TLS 1.3.</summary>
+    [Test]
+    public void AClientWhoseCertificateIsRefused_GetsTheAlertAndAdvice(
+        [Values(SslProtocols.Tls12, SslProtocols.Tls13)] SslProtocols protocol)
+    {
+        SslServerAuthenticationOptions server = new()
+        {
+            ServerCertificate = _certificate,
+            ClientCertificateRequired = true,
+        };
+        SslClientAuthenticationOptions client = new()
+        {
+            ClientCertificates = [_certificate],
+            EnabledSslProtocols = protocol,
+            RemoteCertificateValidationCallback = (_, shown, _, _) => _certificate.Equals(shown),
+        };
+        Task<Transport> accepting = TlsHandshake.AcceptAsync(_accepted, server, CancellationToken.None);
+
+        Assert.That(async () => await ConnectAndReadAsync().WaitAsync(MaxWait), Throws.InstanceOf<IOException>()
+            .With.Message.Match("^TLS handshake: .* alert .*; if it has refused a certificate, its log says why$"));
+        Assert.That(async () => await accepting.WaitAsync(MaxWait), Throws.InstanceOf<IOException>());
+
+        async Task ConnectAndReadAsync()
+        {
+            Transport transport = await TlsHandshake.ConnectAsync(new(_client), client, CancellationToken.None);
+            await transport.Input.ReadAsync();
+        }
     }
 
     private SslStream NewClient() =>

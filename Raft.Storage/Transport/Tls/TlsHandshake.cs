@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Raft.Storage.Links;
 
@@ -88,10 +89,7 @@ internal static class TlsHandshake
         {
             socket.Close();
             await stream.DisposeAsync().ConfigureAwait(false);
-            throw stream.RefusalReason is { } reason
-                ? new CertificateRefusedException(reason, exception)
-                : new IOException($"TLS handshake: {exception.InnerException?.Message ?? exception.Message}",
-                    exception);
+            throw stream.Explain(exception);
         }
         catch
         {
@@ -103,7 +101,39 @@ internal static class TlsHandshake
 
     internal sealed class TlsStream(Stream inner) : SslStream(inner)
     {
+        private bool _hasReceived;
+
         public string? RefusalReason { get; set; }
+
+        /// <summary>In TLS 1.3, a client learns only at its first read that its certificate was refused.</summary>
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
+            _hasReceived ? base.ReadAsync(buffer, cancellationToken) : ReadFirstAsync(buffer, cancellationToken);
+
+        /// <summary>Names the cause of a failed handshake. The stream's own message only refers to it.</summary>
+        public IOException Explain(Exception exception)
+        {
+            if (RefusalReason is { } reason)
+                return new CertificateRefusedException(reason, exception);
+
+            // OpenSSL reports the peer's alert as this type, and the alert does not say what the peer has refused.
+            Exception cause = exception.GetBaseException();
+            string advice = cause is CryptographicException ? "; if it has refused a certificate, its log says why" : "";
+            return new IOException($"TLS handshake: {cause.Message}{advice}", exception);
+        }
+
+        private async ValueTask<int> ReadFirstAsync(Memory<byte> buffer, CancellationToken cancellation)
+        {
+            try
+            {
+                int count = await base.ReadAsync(buffer, cancellation).ConfigureAwait(false);
+                _hasReceived = count > 0;
+                return count;
+            }
+            catch (IOException exception) when (exception.GetBaseException() is CryptographicException)
+            {
+                throw Explain(exception);
+            }
+        }
     }
 
     /// <summary>

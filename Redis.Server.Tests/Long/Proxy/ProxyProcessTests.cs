@@ -66,8 +66,10 @@ internal sealed class ProxyProcessTests
             await StartAsync(address, "--tls", "--cacert", other.CaFile, "--cert", certificate, "--key", key);
         await proxy.PrintedAsync("Cannot use", "--cacert");
 
-        (string renewed, string renewedKey) = authority.IssueFiles("proxy");
         File.Copy(authority.CaFile, other.CaFile, overwrite: true);
+        await proxy.PrintedAsync("Cannot use", "TLS failed", "if it has refused a certificate");
+
+        (string renewed, string renewedKey) = authority.IssueFiles("proxy");
         File.Copy(renewed, certificate, overwrite: true);
         File.Copy(renewedKey, key, overwrite: true);
         await proxy.PrintedAsync("Using");

@@ -5,6 +5,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 
 namespace Redis.Server.Proxy;
@@ -163,10 +164,14 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 
     private void ReportEnd(Exception? failure)
     {
-        if (failure is AuthenticationException)
-            Handler?.OnTlsFailed($"TLS failed: {failure.GetBaseException().Message}");
+        // OpenSSL reports a node's alert as a CryptographicException. In TLS 1.3, it arrives after the handshake.
+        Exception? cause = failure?.GetBaseException();
+        if (cause is CryptographicException)
+            Handler?.OnTlsFailed($"TLS failed: {cause.Message}; if it has refused a certificate, its log says why");
+        else if (failure is AuthenticationException)
+            Handler?.OnTlsFailed($"TLS failed: {cause!.Message}");
         else
-            Handler?.OnEnded(failure?.GetBaseException().Message);
+            Handler?.OnEnded(cause?.Message);
     }
 
     private void DisposeIfDone()

@@ -1,4 +1,7 @@
 using System.Collections.Concurrent;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using static User.Given;
 
 namespace User;
@@ -58,6 +61,21 @@ public static class TlsCases
 
     public static void AnUnknownIssuer_IsRefused() =>
         AssertRefused(ConfigurationOptions.Parse($"{Nodes},ssl=true").UseRedisOnRaft(), "certificate chain");
+
+    public static void AClientCertificateThatTheNodesRefuse_IsNamed()
+    {
+        using X509Certificate2 foreign = new CertificateRequest("CN=foreign", ECDsa.Create(), HashAlgorithmName.SHA256)
+            .CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
+        ConfigurationOptions options = Secured(Nodes);
+        options.SslClientAuthenticationOptions = host =>
+        {
+            SslClientAuthenticationOptions tls = Tls(host);
+            tls.ClientCertificateContext = SslStreamCertificateContext.Create(foreign, additionalCertificates: null);
+            return tls;
+        };
+
+        AssertRefused(options, "if it has refused a certificate");
+    }
 
     public static async Task SslOnAClone_NeedsTheLine_AndNothingIsSentInPlainText()
     {

@@ -155,6 +155,27 @@ internal sealed class SecureClusterTests() : FreshCluster(0)
     }
 
     [Test]
+    public async Task Backup_NamesTheCause_WhenEitherSideRefusesACertificate()
+    {
+        using TemporaryDirectory directory = new();
+        string leader = (await Cluster.LeaderAsync()).Address;
+
+        // Each of them retries for a while.
+        string[] reports = await Task.WhenAll(
+            BackUpAsync(trusted: _foreign, issuer: _authority), BackUpAsync(trusted: _authority, issuer: _foreign));
+
+        Assert.That(reports[0], Does.Contain("which is no authority").And.Contain("check --cacert"));
+        Assert.That(reports[1], Does.Contain("if it has refused a certificate, its log says why"));
+
+        Task<string> BackUpAsync(TestAuthority trusted, TestAuthority issuer)
+        {
+            (string cert, string key) = issuer.IssueFiles("operator");
+            return Tool.RunAsync(ExitCode.CommandFailed, "backup", leader, "--to", directory.Path,
+                "--tls", "--cacert", trusted.CaFile, "--cert", cert, "--key", key);
+        }
+    }
+
+    [Test]
     public async Task ADeletedUser_IsDisconnected_OnEveryNode()
     {
         TestNode leader = await Cluster.LeaderAsync();
