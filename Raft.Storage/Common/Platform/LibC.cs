@@ -30,10 +30,6 @@ internal static partial class LibC
     [LibraryImport("libc", EntryPoint = "posix_fadvise")]
     public static partial int Advise(SafeFileHandle file, long offset, long length, int advice);
 
-    /// <summary>Creates a hard link. The new name must not exist.</summary>
-    [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]
-    public static partial int Link(string path, string name);
-
     /// <summary>Calls fdatasync. Returns 0, or -1 with errno set.</summary>
     public static nint DataSync(SafeFileHandle file) => Uninterrupted(static file => DataSyncOnce(file), file);
 

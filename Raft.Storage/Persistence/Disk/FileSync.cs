@@ -5,7 +5,8 @@ namespace Raft.Storage.LowLevel;
 
 /// <summary>
 /// Makes a file durable, and throws if the system could not. Use this instead of <c>FileStream.Flush(true)</c> and
-/// <c>RandomAccess.FlushToDisk</c>: on Unix, .NET 10 ignores a failed fsync.
+/// <c>RandomAccess.FlushToDisk</c>: on Unix, those ignore some errors of fsync, such as the EROFS of a file system that
+/// has turned read-only after a fault.
 /// </summary>
 internal static class FileSync
 {

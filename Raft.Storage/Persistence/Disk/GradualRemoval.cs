@@ -32,8 +32,8 @@ internal sealed class GradualRemoval
             if (!OperatingSystem.IsLinux() || new FileInfo(path) is not { LinkTarget: null, Length: > Step })
                 return null;
 
-            bool isLinked = LibC.Link(path, linkPath) == 0;
-            return isLinked ? new GradualRemoval(linkPath) : null;
+            File.CreateHardLink(linkPath, pathToTarget: path);
+            return new GradualRemoval(linkPath);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

@@ -213,7 +213,7 @@ internal sealed class Host(string path, string sender) : ISimpleRaftHost, ISimpl
 
     private static void WriteAndSync(string name, FileMode mode, ReadOnlySpan<byte> bytes)
     {
-        // WriteThrough makes a failing disk throw. On Unix, Flush ignores a failed fsync.
+        // WriteThrough makes a failing disk throw. On Unix, Flush ignores some errors of fsync.
         using FileStream file = new(name, mode, FileAccess.Write, FileShare.Read, 0, FileOptions.WriteThrough);
         file.Write(bytes);
         file.Flush(flushToDisk: true);
