@@ -33,16 +33,16 @@ Task("ApiCompatibility")
     CleanDirectory(directory);
     Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");
     Call(directory, "tar", "-xf sources.tar");
+    DeleteFile($"{directory}/global.json");
+
+    // Only assemblies for the same framework are compared. For a later one, some references are needless (NU1510).
+    var framework = XmlPeek("Directory.Build.props", "/Project/PropertyGroup/TargetFramework");
+    var options = $"-p:TargetFramework={framework} -p:RestoreForceEvaluate=true -p:TreatWarningsAsErrors=false"
+        + " -p:RunAnalyzers=false -p:NuGetAudit=false";
     foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server/InProcess" })
     {
-        if (!DirectoryExists($"{directory}/{project}"))
-        {
-            Information($"{project} is new since that release, so only its PublicAPI files check it.");
-            continue;
-        }
-
         var name = GetFiles($"{project}/*.csproj").Single().GetFilenameWithoutExtension();
-        Call(directory, "dotnet", $"pack {project} --output baseline -p:RunAnalyzers=false -p:NuGetAudit=false");
+        Call(directory, "dotnet", $"pack {project} --output baseline {options}");
         var baseline = GetFiles($"{directory}/baseline/{name}.*.nupkg").Single();
         Call(".", "dotnet", $"pack {project} --no-build --configuration {configuration}"
             + $" --output \"{directory}/current\""

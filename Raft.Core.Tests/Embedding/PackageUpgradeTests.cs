@@ -9,14 +9,17 @@ using Raft.Storage.Node;
 namespace Raft.Core.Tests.Embedding;
 
 /// <summary>
-/// A counter of the previous release is upgraded to today's assemblies node by node and rolled back, backups included.
-/// The release is built from the repository's history and kept for the next run.
+/// A counter of an earlier release is upgraded to today's assemblies and runtime node by node and rolled back, backups
+/// included. The release is built from the repository's history, with its own runtime, and kept for the next run.
 /// </summary>
 /// <param name="kind">The counter's state machine.</param>
+/// <param name="release">The commit of that release.</param>
+/// <param name="protocol">Its newest protocol.</param>
 [Category("Long")]
-[TestFixture("typed")]
-[TestFixture("dictionary", Category = "Nightly")]
-public sealed class PackageUpgradeTests(string kind)
+[TestFixture("typed", Released.Previous, Released.PreviousProtocol)]
+[TestFixture("dictionary", Released.Previous, Released.PreviousProtocol, Category = "Nightly")]
+[TestFixture("typed", Released.V0130, 8, Category = "Nightly")]
+public sealed class PackageUpgradeTests(string kind, string release, int protocol)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
     private const string TypedProgram = """
@@ -37,6 +40,12 @@ public sealed class PackageUpgradeTests(string kind)
         await using RaftNode<long> node = await RaftNode.StartAsync<long>(options, isTyped ? ledger : map);
         while (Console.ReadLine() is { } line)
         {
+            if (line == "runtime")
+            {
+                Console.WriteLine(Environment.Version.Major);
+                continue;
+            }
+
             if (line.EndsWith(".backup"))
             {
                 await using FileStream backup = File.Create(line);
@@ -85,7 +94,7 @@ public sealed class PackageUpgradeTests(string kind)
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
-        string old = await BuildPreviousAsync();
+        string old = await BuildEarlierAsync();
         string current = WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
         using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
@@ -105,10 +114,18 @@ public sealed class PackageUpgradeTests(string kind)
 
         string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
         await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.NewestProtocol);
-        counter.Kill(2);
-        (int exitCode, string output) = await RunAsync(directory.Path, "dotnet", old, addresses[2]);
-        Assert.That(exitCode, Is.Not.Zero);
-        Assert.That(output, Does.Contain("Start the newer release"));
+        if (protocol < NodeCodec.NewestProtocol)
+        {
+            counter.Kill(2);
+            (int exitCode, string output) = await RunAsync(directory.Path, "dotnet", old, addresses[2]);
+            Assert.That(exitCode, Is.Not.Zero);
+            Assert.That(output, Does.Contain("Start the newer release"));
+        }
+        else
+        {
+            Restart((2, old)); // without a new protocol, no upgrade is final
+        }
+
         Restart((2, current));
         AssertRestored(from: 2, by: current);
 
@@ -142,13 +159,13 @@ public sealed class PackageUpgradeTests(string kind)
         }
     }
 
-    [TestCase(true, TestName = "A node of the previous release bootstraps a cluster with current nodes")]
-    [TestCase(false, TestName = "A current node bootstraps a cluster with nodes of the previous release")]
+    [TestCase(true, TestName = "A node of the earlier release bootstraps a cluster with current nodes")]
+    [TestCase(false, TestName = "A current node bootstraps a cluster with nodes of the earlier release")]
     public async Task NodesOfBothReleases_FormACluster(bool isFirstOld)
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
-        string old = await BuildPreviousAsync();
+        string old = await BuildEarlierAsync();
         string current = WithCurrentAssemblies(old, directory["current"]);
         using CounterProcesses counter = new("dotnet", [old], TestCluster.FreeAddresses(3), directory.Path);
         for (int node = 0; node < 3; node++)
@@ -159,6 +176,9 @@ public sealed class PackageUpgradeTests(string kind)
             counter.Ask(node, "", $"{node}");
             counter.Ask(node, "1", $"{node + 1}");
         }
+
+        counter.Ask(isFirstOld ? 0 : 1, "runtime", $"{Released.Runtime}");
+        counter.Ask(isFirstOld ? 1 : 0, "runtime", $"{Environment.Version.Major}");
     }
 
     /// <summary>Reads a copy, because the running node has locked its directory.</summary>
@@ -173,30 +193,33 @@ public sealed class PackageUpgradeTests(string kind)
     private static string WithCurrentAssemblies(string program, string directory)
     {
         Directory.CreateDirectory(directory);
-        foreach (string file in Directory.GetFiles(Path.GetDirectoryName(program)!)
-            .Concat([typeof(RaftNode).Assembly.Location, typeof(RaftServer).Assembly.Location]))
+        foreach (string file in (string[])
+            [program, typeof(RaftNode).Assembly.Location, typeof(RaftServer).Assembly.Location])
         {
-            File.Copy(file, Path.Combine(directory, Path.GetFileName(file)), overwrite: true);
+            File.Copy(file, Path.Combine(directory, Path.GetFileName(file)));
         }
 
-        return Path.Combine(directory, Path.GetFileName(program));
+        string copy = Path.Combine(directory, Path.GetFileName(program));
+        File.WriteAllText(Path.ChangeExtension(copy, "runtimeconfig.json"), $$"""
+            { "runtimeOptions": { "framework": { "name": "Microsoft.NETCore.App", "version": "{{Environment.Version}}" } } }
+            """);
+        return copy;
     }
 
-    private static async Task<string> BuildPreviousAsync()
+    private async Task<string> BuildEarlierAsync()
     {
         string source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(TypedProgram)))[..8];
-        string name = $"{Released.Previous}-counter-{source}";
+        string name = $"{release}-counter-{source}";
         string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", name);
-        string program = Path.Combine(directory, "built", "counter.dll");
+        string program = Path.Combine(directory, "published", "counter.dll");
         if (File.Exists(program))
             return program;
 
-        await GitHistory.ExtractAsync(Released.Previous, directory);
+        await GitHistory.ExtractAsync(release, directory);
         Directory.CreateDirectory(Path.Combine(directory, "counter"));
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);
-        await DotNetCli.RunInSourcesAsync(directory, "dotnet", "build", "counter", "-c", "Release", "-o", "built",
-            "-p:RunAnalyzers=false");
+        await DotNetCli.PublishWithOwnRuntimeAsync(directory, "counter", Path.GetDirectoryName(program)!);
         return program;
     }
 

@@ -25,6 +25,14 @@ internal sealed class DotNetCli : IDisposable
     public static Task<string> RunInSourcesAsync(string directory, params string[] command) =>
         RunAsync(StartInfo(directory, command));
 
+    /// <summary>
+    /// Publishes a program of an earlier release with the runtime that it targets, which the machine may lack. Its lock
+    /// files name neither that runtime nor the packages that today's SDK adds.
+    /// </summary>
+    public static Task PublishWithOwnRuntimeAsync(string sources, string project, string output) =>
+        RunInSourcesAsync(sources, "dotnet", "publish", project, "-c", "Release", "-o", output, "--use-current-runtime",
+            "--self-contained", "-p:RestoreForceEvaluate=true", "-p:RunAnalyzers=false");
+
     /// <summary>Runs a command in a subdirectory, and fails the test unless it exits with 0.</summary>
     public Task<string> RunAsync(string folder, params string[] command) => RunAsync(WithOwnCache(folder, command));
 

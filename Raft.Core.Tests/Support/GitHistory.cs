@@ -14,13 +14,14 @@ internal static class GitHistory
             Assert.Ignore($"The test needs Git and a clone with the commit {commit}.");
     }
 
-    /// <summary>Writes the sources of a commit to a directory, or skips the test.</summary>
+    /// <summary>Writes the sources of a commit to a directory, for today's SDK to build, or skips the test.</summary>
     public static async Task ExtractAsync(string commit, string directory)
     {
         await RequireAsync(commit);
         string archive = Path.Combine(Directory.CreateDirectory(directory).FullName, "sources.tar");
         await DotNetCli.RunInSourcesAsync(SourceTree.Root, "git", "archive", "--output", archive, commit);
         await DotNetCli.RunInSourcesAsync(directory, "tar", "-xf", archive);
+        File.Delete(Path.Combine(directory, "global.json"));
     }
 
     private static async Task<bool> ContainsAsync(string commit)

@@ -20,7 +20,12 @@ internal static class Released
     public const string V0110 = "74a18ce1";
     public const string V0120 = "6790ae84";
     public const string V0130 = "98704dbc";
+    public const string V0140 = "69ccd185";
 
-    public const string Previous = V0130;
-    public const int PreviousGroupVersion = 12;
+    public const string Previous = V0140;
+    public const int PreviousGroupVersion = 13;
+    public const int PreviousProtocol = 9;
+
+    /// <summary>The major version of .NET in all these releases.</summary>
+    public const int Runtime = 10;
 }

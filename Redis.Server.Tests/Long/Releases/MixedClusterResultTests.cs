@@ -4,8 +4,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>
-/// The previous release shares a cluster with nodes of this one that use all vector instructions, only those of
-/// 128 bits as on Arm, and none.
+/// The previous release, on its own runtime, shares a cluster with nodes of this one that use all vector instructions,
+/// only those of 128 bits as on Arm, and none.
 /// </summary>
 [Category("Long")]
 internal sealed class MixedClusterResultTests
@@ -26,6 +26,8 @@ internal sealed class MixedClusterResultTests
         using TestClient narrow = await StartAsync(cluster, program: null, "DOTNET_EnableAVX2");
         using TestClient scalar = await StartAsync(cluster, program: null, "DOTNET_EnableHWIntrinsic");
         await cluster.FormAsync();
+        (_, string version) = await ExternalProcess.RunAsync(new(earlier, ["--version"]), TimeSpan.FromMinutes(1));
+        Assert.That(version, Does.Contain($"runtime={Released.Runtime}."));
 
         FastPathRequests requests = new(seed: 1);
         for (int step = 0; step < 1200; step++)
