@@ -13,7 +13,7 @@ namespace Embedding;
 [JsonDerivedType(typeof(Cancel), "cancel")]
 [JsonDerivedType(typeof(Release), "release")]
 [JsonDerivedType(typeof(Finish), "finish")]
-public abstract record JobCommand(string Job)
+public closed record JobCommand(string Job)
 {
     public sealed record Schedule(string Job, uint Seconds) : JobCommand(Job);
 
@@ -29,24 +29,31 @@ public sealed class Jobs() : RaftStateMachine<ImmutableList<string>, JobCommand,
 {
     protected override bool IsStateImmutable => true;
 
-    protected override string Apply(JobCommand command)
+    protected override string Apply(JobCommand command) => command switch
     {
-        switch (command)
-        {
-            case JobCommand.Schedule(string job, uint seconds):
-                SetTimer(job, TimeSpan.FromSeconds(seconds), new JobCommand.Release(job));
-                return "scheduled";
-            case JobCommand.Cancel(string job):
-                return CancelTimer(job) ? "cancelled" : "not scheduled";
-            case JobCommand.Release(string job):
-                State = State.Add(job);
-                return "due";
-            case JobCommand.Finish(string job):
-                State = State.Remove(job);
-                return "finished";
-            default:
-                throw new ArgumentException($"{command} is no command."); // refused; the nodes continue
-        }
+        JobCommand.Schedule schedule => Schedule(schedule.Job, schedule.Seconds),
+        JobCommand.Cancel cancel => CancelTimer(cancel.Job) ? "cancelled" : "not scheduled",
+        JobCommand.Release release => Release(release.Job),
+        JobCommand.Finish finish => Finish(finish.Job),
+        null => throw new ArgumentNullException(nameof(command)), // refused; the nodes continue
+    };
+
+    private string Schedule(string job, uint seconds)
+    {
+        SetTimer(job, TimeSpan.FromSeconds(seconds), new JobCommand.Release(job));
+        return "scheduled";
+    }
+
+    private string Release(string job)
+    {
+        State = State.Add(job);
+        return "due";
+    }
+
+    private string Finish(string job)
+    {
+        State = State.Remove(job);
+        return "finished";
     }
 }
 

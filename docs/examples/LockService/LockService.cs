@@ -8,7 +8,7 @@ namespace Embedding;
 
 [JsonDerivedType(typeof(Acquire), "acquire")]
 [JsonDerivedType(typeof(Release), "release")]
-public abstract record LockCommand(string Name)
+public closed record LockCommand(string Name)
 {
     /// <summary>Takes a free lock. For its owner, this renews the lock, so the command is safe to retry.</summary>
     public sealed record Acquire(string Name, string Owner, uint Seconds) : LockCommand(Name);
@@ -29,24 +29,34 @@ public sealed class Locks()
 {
     protected override bool IsStateImmutable => true;
 
-    protected override Holder? Apply(LockCommand command)
+    protected override Holder? Apply(LockCommand command) => command switch
     {
-        Holder? holder = State.GetValueOrDefault(command.Name);
-        switch (command)
-        {
-            case LockCommand.Acquire(string name, string owner, uint seconds) when (holder?.Owner ?? owner) == owner:
-                // Each entry has a higher index than all before it. The timer replaces the one of an earlier renewal.
-                holder ??= new Holder(owner, Fence: Entry.Index);
-                State = State.SetItem(name, holder);
-                SetTimer(name, TimeSpan.FromSeconds(seconds), new LockCommand.Release(name, holder.Fence));
-                return holder;
-            case LockCommand.Release(string name, long fence) when holder?.Fence == fence:
-                CancelTimer(name);
-                State = State.Remove(name);
-                return null;
-            default:
-                return holder;
-        }
+        LockCommand.Acquire acquire => Acquire(acquire.Name, acquire.Owner, acquire.Seconds),
+        LockCommand.Release release => Release(release.Name, release.Fence),
+    };
+
+    private Holder Acquire(string name, string owner, uint seconds)
+    {
+        // Each entry has a higher index than all before it.
+        Holder holder = State.GetValueOrDefault(name) ?? new Holder(owner, Fence: Entry.Index);
+        if (holder.Owner != owner)
+            return holder;
+
+        // The timer replaces the one of an earlier renewal.
+        State = State.SetItem(name, holder);
+        SetTimer(name, TimeSpan.FromSeconds(seconds), new LockCommand.Release(name, holder.Fence));
+        return holder;
+    }
+
+    private Holder? Release(string name, long fence)
+    {
+        Holder? holder = State.GetValueOrDefault(name);
+        if (holder?.Fence != fence)
+            return holder;
+
+        CancelTimer(name);
+        State = State.Remove(name);
+        return null;
     }
 }
 

@@ -5,7 +5,7 @@ using Raft.Storage;
 
 namespace Embedding;
 
-public abstract record Command;
+public closed record Command;
 
 public sealed record Add(string Job) : Command;
 
@@ -55,21 +55,14 @@ public sealed class VersionedJobs()
 
     protected override int Apply(Command command)
     {
-        switch (command)
+        State = command switch
         {
-            case Add { Job.Length: > 20 } when ActiveVersion >= 2:   // a new validation
-                throw new ArgumentException("The name is too long.");
-            case Add(string job):
-                if (ActiveVersion < 2 || !State.Contains(job))       // a changed rule
-                    State = State.Add(job);
-                break;
-            case Clear:                                              // a new command
-                State = [];
-                break;
-            default:
-                throw new NotSupportedException();
-        }
-
+            Add { Job.Length: > 20 } when ActiveVersion >= 2 =>                    // a new validation
+                throw new ArgumentException("The name is too long."),
+            Add add when ActiveVersion >= 2 && State.Contains(add.Job) => State,   // a changed rule
+            Add add => State.Add(add.Job),
+            Clear => [],                                                           // a new command
+        };
         return State.Count;
     }
 
