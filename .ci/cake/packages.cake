@@ -36,9 +36,9 @@ Task("ApiCompatibility")
     DeleteFile($"{directory}/global.json");
 
     // Only assemblies for the same framework are compared. For a later one, some references are needless (NU1510).
-    var framework = XmlPeek("Directory.Build.props", "/Project/PropertyGroup/TargetFramework");
-    var options = $"-p:TargetFramework={framework} -p:RestoreForceEvaluate=true -p:TreatWarningsAsErrors=false"
-        + " -p:RunAnalyzers=false -p:NuGetAudit=false";
+    const string framework = "/Project/PropertyGroup/TargetFramework";
+    XmlPoke($"{directory}/Directory.Build.props", framework, XmlPeek("Directory.Build.props", framework));
+    var options = "-p:RestoreForceEvaluate=true -p:TreatWarningsAsErrors=false -p:RunAnalyzers=false -p:NuGetAudit=false";
     foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server/InProcess" })
     {
         var name = GetFiles($"{project}/*.csproj").Single().GetFilenameWithoutExtension();
