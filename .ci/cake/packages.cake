@@ -38,12 +38,14 @@ Task("ApiCompatibility")
     // Only assemblies for the same framework are compared. For a later one, some references are needless (NU1510).
     const string framework = "/Project/PropertyGroup/TargetFramework";
     XmlPoke($"{directory}/Directory.Build.props", framework, XmlPeek("Directory.Build.props", framework));
-    var options = "-p:RestoreForceEvaluate=true -p:TreatWarningsAsErrors=false -p:RunAnalyzers=false -p:NuGetAudit=false";
+    var options = "-p:RestoreForceEvaluate=true -p:TreatWarningsAsErrors=false -p:RunAnalyzers=false"
+        + " -p:NuGetAudit=false";
     foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server/InProcess" })
     {
         var name = GetFiles($"{project}/*.csproj").Single().GetFilenameWithoutExtension();
         Call(directory, "dotnet", $"pack {project} --output baseline {options}");
         var baseline = GetFiles($"{directory}/baseline/{name}.*.nupkg").Single();
+        DeleteFiles($"{project}/obj/**/*.ValidatePackage.semaphore"); // or a check against another release would count
         Call(".", "dotnet", $"pack {project} --no-build --configuration {configuration}"
             + $" --output \"{directory}/current\""
             + $" -p:EnablePackageValidation=true \"-p:PackageValidationBaselinePath={baseline}\""
