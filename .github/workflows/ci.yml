@@ -55,9 +55,9 @@ jobs:
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 180 || 350 }}
     steps:
       # With the history: a test upgrades a cluster of an earlier release, which it builds.
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - uses: actions/setup-node@v7
         with: {node-version: 26}
@@ -70,12 +70,12 @@ jobs:
         run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run --full
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SCALE=10 .ci/run --nightly
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with: {name: test-results, path: artifacts/test-results}
       - if: ${{ !cancelled() && hashFiles('artifacts/benchmarks/allocations.md') != '' }}
         run: cat artifacts/benchmarks/allocations.md >> "$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore, overwrite: true}
 
@@ -87,7 +87,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - id: list
         shell: bash
         run: |
@@ -104,9 +104,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - uses: actions/setup-node@v7
         with: {node-version: 26}
@@ -115,7 +115,7 @@ jobs:
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo git config --system --add safe.directory '*'
       - run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run --release ${{ matrix.part }}
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with: {name: "part-${{ matrix.part }}", path: artifacts/parts}
 
@@ -125,8 +125,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: .ci/newcomer.sh
 
@@ -140,8 +140,8 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: dotnet test -c Release
 
@@ -150,14 +150,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: dotnet tool restore
       - run: dotnet cake --target=PackageCheck --target=ApiCompatibility
       - run: dotnet cake --target=ApiReference
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with: {name: api-reference, path: artifacts/api, overwrite: true}
 
   publish:
@@ -165,16 +165,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0}
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server redis-tools && sudo service redis-server stop
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: dotnet tool restore
       - run: dotnet cake --target=PublishCheck
       - run: dotnet cake --target=Release
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with: {name: release, path: artifacts/release, overwrite: true}
 
   # Each archive on its platform. The release leaves out a platform that fails here, and needs only linux-x64.
@@ -195,10 +195,10 @@ jobs:
     defaults:
       run: {shell: bash}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with: {name: release, path: artifacts/release}
       - run: .ci/publish.sh start artifacts ${{ matrix.platform }} 6379
         timeout-minutes: 5
@@ -213,7 +213,7 @@ jobs:
           sudo buildah pull docker.io/library/debian:bookworm-slim
           sudo env BUILDAH_ISOLATION=chroot "PUBLISH_PROJECT_URL=$PUBLISH_PROJECT_URL" \
             .ci/publish.sh images artifacts ${{ matrix.platform }}
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: startsWith(github.ref, 'refs/tags/v')
         with: {name: "started-${{ matrix.platform }}", path: artifacts/started, overwrite: true}
 
@@ -225,8 +225,8 @@ jobs:
     defaults:
       run: {shell: bash}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v7
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: release, path: downloaded}
       - name: Compose, from source
         env: {COMPOSE_FILE: docs/deploy/compose.yml}
@@ -286,8 +286,8 @@ jobs:
           dpkg --add-architecture arm64
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates curl git libicu76 qemu-user libstdc++6:arm64 libssl3t64:arm64
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: dotnet tool restore
       - run: dotnet cake --target=Arm64
@@ -303,14 +303,14 @@ jobs:
       packages: write
       id-token: write
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with: {name: release, path: artifacts/release}
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with: {pattern: "started-*", path: artifacts/started, merge-multiple: true}
       # Without root, buildah needs a user namespace.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -350,8 +350,8 @@ jobs:
           - dotnet cake --target=Chaos --minutes=60
           - dotnet cake --target=Chaos --minutes=60 --groups=3
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server redis-tools && sudo service redis-server stop
       - uses: mamba-org/setup-micromamba@v3
@@ -361,7 +361,7 @@ jobs:
           echo "REDIS8_SERVER=$RUNNER_TEMP/redis8/bin/redis-server" >> "$GITHUB_ENV"
       - run: dotnet tool restore
       - run: ${{ matrix.command }}
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with: {name: "failed-${{ strategy.job-index }}", path: artifacts/chaos, if-no-files-found: ignore}
 
@@ -374,8 +374,8 @@ jobs:
     env:
       HISTORY_KEY: benchmark-${{ github.run_id }}-${{ github.run_attempt }}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-dotnet@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - uses: mamba-org/setup-micromamba@v3
         with: {init-shell: none}
@@ -393,6 +393,6 @@ jobs:
       - uses: actions/cache/save@v5
         if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}
         with: {path: history, key: "${{ env.HISTORY_KEY }}"}
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() && steps.measure.outcome != 'skipped' }}
         with: {name: benchmark-history, path: history, retention-days: 90, overwrite: true}
