@@ -2,6 +2,7 @@ using BenchmarkDotNet.Configs;
 using BenchmarkDotNet.Diagnosers;
 using BenchmarkDotNet.Jobs;
 using BenchmarkDotNet.Running;
+using BenchmarkDotNet.Toolchains.InProcess.Emit;
 using Benchmarks;
 using Benchmarks.ClientLibraries;
 using Benchmarks.ClusterBenchmark;
@@ -56,6 +57,8 @@ catch (ArgumentException badOption)
     return 1;
 }
 
-IConfig config = DefaultConfig.Instance.AddJob(Job.ShortRun.AsDefault()).AddDiagnoser(MemoryDiagnoser.Default);
+// BenchmarkDotNet 0.15 does not know .NET 11, so it cannot build a program of its own for each benchmark.
+Job job = Job.ShortRun.WithToolchain(InProcessEmitToolchain.Instance).AsDefault();
+IConfig config = DefaultConfig.Instance.AddJob(job).AddDiagnoser(MemoryDiagnoser.Default);
 return BenchmarkSwitcher.FromAssembly(typeof(Program).Assembly).Run(args, config)
     .Any(summary => summary.HasCriticalValidationErrors || summary.Reports.Any(report => !report.Success)) ? 1 : 0;
