@@ -181,6 +181,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private string Explain(Exception failure) => failure switch
     {
         NodeRefusalException or NotANodeException => NodeRefusalException.Explain(failure),
+        { InnerException: CertificateRefusedException refusal } => $"{host}:{port} is not trusted: {refusal.Reason}",
         { InnerException: SocketException cause } when !MayBeCausedByTls(cause) =>
             $"{host}:{port} does not answer ({failure.Message}). Check the address, start the node, or name another",
         _ => $"{host}:{port} does not answer. {TlsAdvice}",

@@ -135,8 +135,8 @@ internal sealed class SecureClusterTests() : FreshCluster(0)
             ("does not answer. If it needs TLS, add --tls", [leader, "--password", "admin's secret"]),
             ("does not answer. If it needs a client certificate, add --cert",
                 [leader, "--tls", "--cacert", _authority.CaFile, "--password", "admin's secret"]),
-            (files, [leader, "--tls", "--cacert", _foreign.CaFile, "--cert", cert, "--key", key, "--password",
-                "admin's secret"]),
+            ("is not trusted: its certificate .* which is no authority .*; check --cacert",
+                [leader, "--tls", "--cacert", _foreign.CaFile, "--cert", cert, "--key", key]),
             (files, [leader, "--tls", "--cacert", _authority.CaFile, "--cert", foreignCert, "--key", foreignKey,
                 "--password", "admin's secret"]),
         ];
@@ -165,7 +165,7 @@ internal sealed class SecureClusterTests() : FreshCluster(0)
             BackUpAsync(trusted: _foreign, issuer: _authority), BackUpAsync(trusted: _authority, issuer: _foreign));
 
         Assert.That(reports[0], Does.Contain("which is no authority").And.Contain("check --cacert"));
-        Assert.That(reports[1], Does.Contain("if it has refused a certificate, its log says why"));
+        Assert.That(reports[1], Does.Contain("if the other side has refused a certificate, its log says why"));
 
         Task<string> BackUpAsync(TestAuthority trusted, TestAuthority issuer)
         {
