@@ -15,11 +15,13 @@ namespace Raft.Core.Tests.Embedding;
 /// <param name="kind">The counter's state machine.</param>
 /// <param name="release">The commit of that release.</param>
 /// <param name="protocol">Its newest protocol.</param>
+/// <param name="runtime">Its major version of .NET.</param>
 [Category("Long")]
-[TestFixture("typed", Released.Previous, Released.PreviousProtocol)]
-[TestFixture("dictionary", Released.Previous, Released.PreviousProtocol, Category = "Nightly")]
-[TestFixture("typed", Released.V0130, 8, Category = "Nightly")]
-public sealed class PackageUpgradeTests(string kind, string release, int protocol)
+[TestFixture("typed", Released.Previous, Released.PreviousProtocol, Released.PreviousRuntime)]
+[TestFixture("dictionary", Released.Previous, Released.PreviousProtocol, Released.PreviousRuntime,
+    Category = "Nightly")]
+[TestFixture("typed", Released.V0130, 8, 10, Category = "Nightly")]
+public sealed class PackageUpgradeTests(string kind, string release, int protocol, int runtime)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
     private const string TypedProgram = """
@@ -177,7 +179,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
             counter.Ask(node, "1", $"{node + 1}");
         }
 
-        counter.Ask(isFirstOld ? 0 : 1, "runtime", $"{Released.Runtime}");
+        counter.Ask(isFirstOld ? 0 : 1, "runtime", $"{runtime}");
         counter.Ask(isFirstOld ? 1 : 0, "runtime", $"{Environment.Version.Major}");
     }
 

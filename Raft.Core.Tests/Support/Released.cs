@@ -25,7 +25,5 @@ internal static class Released
     public const string Previous = V0140;
     public const int PreviousGroupVersion = 13;
     public const int PreviousProtocol = 9;
-
-    /// <summary>The major version of .NET in all these releases.</summary>
-    public const int Runtime = 10;
+    public const int PreviousRuntime = 10;
 }

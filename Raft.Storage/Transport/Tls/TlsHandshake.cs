@@ -115,9 +115,10 @@ internal static class TlsHandshake
             if (RefusalReason is { } reason)
                 return new CertificateRefusedException(reason, exception);
 
-            // OpenSSL reports the peer's alert as this type, and the alert does not say what the peer has refused.
+            // OpenSSL's errors have this type. One of them is the peer's alert, which does not say what was refused.
             Exception cause = exception.GetBaseException();
-            string advice = cause is CryptographicException ? "; if it has refused a certificate, its log says why" : "";
+            string advice = cause is CryptographicException
+                ? "; if the other side has refused a certificate, its log says why" : "";
             return new IOException($"TLS handshake: {cause.Message}{advice}", exception);
         }
 

@@ -67,7 +67,7 @@ internal sealed class ProxyProcessTests
         await proxy.PrintedAsync("Cannot use", "--cacert");
 
         File.Copy(authority.CaFile, other.CaFile, overwrite: true);
-        await proxy.PrintedAsync("Cannot use", "TLS failed", "if it has refused a certificate");
+        await proxy.PrintedAsync("Cannot use", "TLS failed", "if the other side has refused a certificate");
 
         (string renewed, string renewedKey) = authority.IssueFiles("proxy");
         File.Copy(renewed, certificate, overwrite: true);

@@ -27,7 +27,7 @@ internal sealed class MixedClusterResultTests
         using TestClient scalar = await StartAsync(cluster, program: null, "DOTNET_EnableHWIntrinsic");
         await cluster.FormAsync();
         (_, string version) = await ExternalProcess.RunAsync(new(earlier, ["--version"]), TimeSpan.FromMinutes(1));
-        Assert.That(version, Does.Contain($"runtime={Released.Runtime}."));
+        Assert.That(version, Does.Contain($"runtime={Released.PreviousRuntime}."));
 
         FastPathRequests requests = new(seed: 1);
         for (int step = 0; step < 1200; step++)

@@ -164,10 +164,12 @@ internal sealed class PipeLink(ProxyHost host, Socket? socket) : ILink
 
     private void ReportEnd(Exception? failure)
     {
-        // OpenSSL reports a node's alert as a CryptographicException. In TLS 1.3, it arrives after the handshake.
+        const string advice = "if the other side has refused a certificate, its log says why";
+
+        // OpenSSL's errors are CryptographicExceptions. In TLS 1.3, a node's alert arrives after the handshake.
         Exception? cause = failure?.GetBaseException();
         if (cause is CryptographicException)
-            Handler?.OnTlsFailed($"TLS failed: {cause.Message}; if it has refused a certificate, its log says why");
+            Handler?.OnTlsFailed($"TLS failed: {cause.Message}; {advice}");
         else if (failure is AuthenticationException)
             Handler?.OnTlsFailed($"TLS failed: {cause!.Message}");
         else

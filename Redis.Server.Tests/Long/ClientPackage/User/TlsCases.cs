@@ -74,7 +74,7 @@ public static class TlsCases
             return tls;
         };
 
-        AssertRefused(options, "if it has refused a certificate");
+        AssertRefused(options, "if the other side has refused a certificate");
     }
 
     public static async Task SslOnAClone_NeedsTheLine_AndNothingIsSentInPlainText()
