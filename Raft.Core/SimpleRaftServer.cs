@@ -247,7 +247,7 @@ public sealed class SimpleRaftServer
     /// <param name="onOutcome">Gets <see cref="RequestOutcome.Rejected"/> if the node already has a cluster.</param>
     public void Bootstrap(Action<RequestOutcome> onOutcome) => Bootstrap(address: "", onOutcome);
 
-    /// <inheritdoc cref="Bootstrap(Action{RequestOutcome})"/>
+    /// <inheritdoc cref="Bootstrap(Action{RequestOutcome})" path="/summary"/>
     /// <param name="address">This node's address for <see cref="AddressOf"/>, in any form that the host likes.</param>
     /// <param name="onOutcome">Gets <see cref="RequestOutcome.Rejected"/> if the node already has a cluster.</param>
     public void Bootstrap(string address, Action<RequestOutcome> onOutcome)
@@ -274,7 +274,7 @@ public sealed class SimpleRaftServer
     public void AddMember(int nodeId, Action<RequestOutcome> onOutcome) =>
         ChangeMember(MemberChangeKind.Add, nodeId, address: null, onOutcome);
 
-    /// <inheritdoc cref="AddMember(int, Action{RequestOutcome})"/>
+    /// <inheritdoc cref="AddMember(int, Action{RequestOutcome})" path="/summary"/>
     /// <param name="nodeId">The node's id. That of a removed member, or one that lost its storage, is rejected.</param>
     /// <param name="address">
     /// The node's address, which <see cref="AddressOf"/> then returns on all members. A member without an address gets
