@@ -25,9 +25,9 @@ internal sealed class SwitchTests : ProxySimulation
         Assert.That(Connect(Reads, Reads).Call($"RAFT.ONCE t {Reads}"), Is.EqualTo("nil"));
     }
 
-    /// <summary>A member of release 0.12.0 computes the same rules and runs the same scripts without them.</summary>
+    /// <summary>Logged rules and scripts keep the results that they had before these commands existed.</summary>
     [Test]
-    public void TheCommandsOfTheProxy_AreUnknownToRulesAndScripts([Values("raft.proxy", "raft.errors")] string name)
+    public void TheCommandsOfTheProxy_AreUnknownToRulesAndScripts([Values("raft.proxy", "raft.fence")] string name)
     {
         SimulatedNode node = Cluster.Leader;
         Assert.That(node.Call($"ACL SETUSER app +{name}"), Does.Contain("Unknown command"));
@@ -38,14 +38,16 @@ internal sealed class SwitchTests : ProxySimulation
     }
 
     [Test]
-    public void TheErrorsOfTokens_NeedALogin_ButNoPermission()
+    public void AProxyOfTheFirstRevision_IsToldToUpgrade_AndItsConnectionStaysOrdinary([Values] bool needsLogin)
     {
-        Restart("--requirepass secret");
+        const string Advice = "-ERR this proxy or package is too old for the cluster: upgrade it to release 0.14.0";
+        if (needsLogin)
+            Restart("--requirepass secret");
+
         SimulatedClient client = Cluster.Leader.Connect();
-        Assert.That(client.Call("RAFT.ERRORS t"), Does.StartWith("-NOAUTH"));
-        client.Pipeline("AUTH secret", "RAFT.ONCE t EVALSHA 0 0", "RAFT.ONCE u INCR n", "ACL SETUSER app on nopass");
-        Assert.That(client.Pipeline("AUTH app x", "RAFT.ERRORS u t"),
-            Is.EqualTo(["OK", "[nil, NOSCRIPT No matching script. Please use EVAL.]"]));
+        Assert.That(client.Call("RAFT.PROXY"), Does.StartWith(Advice));
+        Assert.That(client.Pipeline("AUTH default secret", "RAFT.PROXY", "CONFIG SET requirepass secret"),
+            Is.EqualTo(["OK", $"{Advice} or later", "OK"]));
     }
 
     [Test]
@@ -57,7 +59,7 @@ internal sealed class SwitchTests : ProxySimulation
     public void TheSwitch_NeedsNoLogin_AndReportsThatOneIsNeeded()
     {
         Restart("--requirepass secret");
-        Assert.That(Cluster.Leader.Call("RAFT.PROXY"), Does.Match("^[0-9a-f]{16} locked leader ready$"));
+        Assert.That(Cluster.Leader.Call("RAFT.PROXY 2"), Does.Match("^[0-9a-f]{16} locked .* leader ready$"));
     }
 
     [Test]
@@ -65,7 +67,7 @@ internal sealed class SwitchTests : ProxySimulation
     {
         Restart("--raft.follower-proxy no");
         SimulatedClient client = Cluster[2].Connect();
-        Assert.That(client.Call("RAFT.PROXY"), Does.EndWith(" open follower unready redirecting"));
+        Assert.That(client.Call("RAFT.PROXY 2"), Does.Match(" open .* follower unready redirecting$"));
         client.Send("INCR n", "PUBLISH news x");
         AssertClosed(client);
         Assert.That(Cluster[2].Call("INCR n"), Does.StartWith("-MOVED"));

@@ -14,7 +14,7 @@ public sealed class GeneratorCoverageTests
     private static readonly (string Reason, string Names)[] ExcludedCommands =
     [
         ("Nodes send it to each other, also in generated runs", "raft.peer raft.bootstrap raft.access raft.backup"),
-        ("The real proxy sends it", "raft.proxy|2 raft.errors raft.fence raft.asof raft.resume raft.lastid"),
+        ("The real proxy sends it", "raft.proxy|2 raft.fence raft.asof raft.resume raft.lastid"),
         ("The real tools send it, also in generated runs", "raft.shardgroup raft.restore sync replconf"),
         ("The reshard tool moves keys with RAFT.SHARDGROUP instead", "migrate raft.import"),
         ("It needs a file outside the simulated disk", "acl|load acl|save config|rewrite"),

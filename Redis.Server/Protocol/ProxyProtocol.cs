@@ -20,11 +20,6 @@ namespace Redis.Server.Protocol;
 /// RAFT.RESUME                           delivers the messages that these subscriptions have missed
 /// RAFT.LASTID key                       the id that XREAD takes $ for; it needs the permission for XREAD
 /// </code>
-/// <para>
-/// The proxy of release 0.13.0 sends RAFT.PROXY alone, and gets "ID LOGIN HEALTH". Before it resends writes, it may ask
-/// "RAFT.ERRORS token …". The reply has an element for each token: the text of the error with which its request has
-/// ended without a stored reply, or null if the node knows of none.
-/// </para>
 /// </remarks>
 internal static class ProxyProtocol
 {
@@ -34,7 +29,6 @@ internal static class ProxyProtocol
     /// <summary>The group version that this revision needs.</summary>
     public const int GroupVersion = 13;
 
-    public const string ErrorsCommand = "raft.errors";
     public const string FenceCommand = "raft.fence";
     public const string AsOfCommand = "raft.asof";
     public const string ResumeCommand = "raft.resume";

@@ -79,7 +79,7 @@ internal sealed class TokensAtMemoryLimitsTests
         using SimulatedClient client = cluster[1].Connect();
         SpendReserve(client);
         if (isProxy)
-            client.Call("RAFT.PROXY");
+            client.Call("RAFT.PROXY 2");
 
         string token = $"RAFT.ONCE {LongToken(1000)}";
         string[] lines = removal.Split(';') is ["MULTI", .. var rest]
@@ -106,7 +106,7 @@ internal sealed class TokensAtMemoryLimitsTests
         direct.Call("EVAL \"for i = 1, 999999 do redis.call('RPUSH', KEYS[1], 'job') end\" 1 jobs");
         SpendReserve(direct);
         if (isProxy)
-            client.Call("RAFT.PROXY");
+            client.Call("RAFT.PROXY 2");
 
         // Together, these replies would exceed any reserve.
         for (int number = 0; number < 300; number++)

@@ -145,7 +145,7 @@ internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user n
     public void RequirePass_IsRefusedThroughAProxy_ButNotAtANode()
     {
         string[] replies = Cluster[1].Connect().Pipeline(
-            "RAFT.PROXY", "CONFIG SET timeout 9 REQUIREPASS new", "CONFIG GET timeout", "CONFIG SET timeout 7");
+            "RAFT.PROXY 2", "CONFIG SET timeout 9 REQUIREPASS new", "CONFIG GET timeout", "CONFIG SET timeout 7");
 
         Assert.That(replies[1], Does.StartWith("-ERR").And.Contain("ACL SETUSER"));
         Assert.That(replies[2..], Is.EqualTo(["[timeout, 0]", "OK"]));

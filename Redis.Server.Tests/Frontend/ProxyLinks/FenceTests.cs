@@ -22,10 +22,9 @@ internal sealed class FenceTests : LinkSimulation
         string id = Cluster.Leader.Server.Host.Self.ClusterId;
 
         Assert.That(ProxyProtocol.GroupVersion, Is.EqualTo(GroupVersion.Fences));
-        Assert.That(Cluster.Leader.Connect().Pipeline("RAFT.PROXY 2", "RAFT.PROXY", Fence("t", "INCR n"))
+        Assert.That(Cluster.Leader.Connect().Pipeline("RAFT.PROXY 2", Fence("t", "INCR n"))
             .Select(reply => reply[reply.IndexOf(' ', StringComparison.Ordinal)..]), Is.EqualTo(
-            [$" locked {GroupVersion.Newest} {id} - leader ready", " locked leader ready",
-                " Authentication required."]));
+            [$" locked {GroupVersion.Newest} {id} - leader ready", " Authentication required."]));
     }
 
     [Test]

@@ -21,7 +21,7 @@ internal sealed class KeylessRequestTests
     public void Stop() => _shards.Dispose();
 
     [Test]
-    public void AClientOfAllGroups_GetsNoAnswerOfOne([Values("RAFT.PROXY", "GET {b}")] string first)
+    public void AClientOfAllGroups_GetsNoAnswerOfOne([Values("RAFT.PROXY 2", "GET {b}")] string first)
     {
         SimulatedClient client = Start();
         client.Call(first);
@@ -38,7 +38,7 @@ internal sealed class KeylessRequestTests
 
     [Test]
     public void TheProxy_GetsTheErrorAlsoFromANodeThatDoesNotRelay() =>
-        Assert.That(Start(relays: false).Pipeline("RAFT.PROXY", "DBSIZE")[1], Does.Contain(Partial));
+        Assert.That(Start(relays: false).Pipeline("RAFT.PROXY 2", "DBSIZE")[1], Does.Contain(Partial));
 
     [Test]
     public void ATransactionThatIsRelayedFirst_IsRefusedWhole()
@@ -54,7 +54,7 @@ internal sealed class KeylessRequestTests
     public void AScript_FindsTheKeysOfItsOwnHashTag([Values("{a}", "{b}")] string tag)
     {
         SimulatedClient client = Start();
-        client.Call("RAFT.PROXY");
+        client.Call("RAFT.PROXY 2");
 
         Assert.That(client.Call($"EVAL \"return redis.call('keys', KEYS[1] .. '*')\" 1 {tag}"), Is.EqualTo($"[{tag}]"));
         Assert.That(client.Call($"EVAL \"return redis.call('scan', 0, 'MATCH', KEYS[1] .. '*')[2]\" 1 {tag}"),
@@ -105,7 +105,7 @@ internal sealed class KeylessRequestTests
         _shards = new(new ClusterSettings { Nodes = 1, Options = "--raft.follower-proxy yes" }, "0:16383", "");
         _shards.LinkAll();
 
-        Assert.That(_shards[0].Leader!.Connect().Pipeline("RAFT.PROXY", "SET k 1", "DBSIZE")[^1], Is.EqualTo("1"));
+        Assert.That(_shards[0].Leader!.Connect().Pipeline("RAFT.PROXY 2", "SET k 1", "DBSIZE")[^1], Is.EqualTo("1"));
     }
 
     [TestCase("RAFT.ONCE t PUBLISH news 1")]

@@ -121,7 +121,7 @@ internal static class UnsavedState
         ]),
         ("What one node has seen, or keeps for its clients and its Redis replicas",
         [
-            "Databases Observer", "EngineStep Effects", "OnceExecutor LastErrors", "Databases Journal",
+            "Databases Observer", "EngineStep Effects", "Databases Journal",
             "ClusterOrigins _ids",
             "ReplicaFeed _offsets _effects", "Backlog _chunks _readers First", "BackupTimes _beganAt _scheduledAt",
             "ShardState Changes Refusal", "PublishedMessages _buffer _bytes _firstRetained",

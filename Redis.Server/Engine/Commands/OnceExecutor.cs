@@ -52,8 +52,6 @@ internal sealed class OnceExecutor(CommandContext context)
     private bool _hadSpaceAtBegin;
     private bool _hasOutgrownLimit; // only the client's node may still have the captured reply
 
-    public UnstoredErrors LastErrors { get; } = new();
-
     /// <summary>Whether the reply being written is captured, to be stored on all nodes.</summary>
     public bool IsRecording => _clientReply is not null;
 
@@ -188,13 +186,6 @@ internal sealed class OnceExecutor(CommandContext context)
 
     /// <summary>Makes the client get other bytes for a part of the captured reply than those that are stored.</summary>
     public void ReplaceForClient(Range stored, ReadOnlySpan<byte> sent) => _localParts.Add((stored, sent.ToArray()));
-
-    /// <summary>Ends a new request with a transient error, without running it.</summary>
-    public void Refuse(in OnceRequest request, ReadOnlySpan<byte> error)
-    {
-        LastErrors.Add(request.Hash, error);
-        context.Reply.Error(error);
-    }
 
     public void Begin(int respVersion)
     {
@@ -385,10 +376,7 @@ internal sealed class OnceExecutor(CommandContext context)
     private void Store(in OnceRequest request, ReadOnlySpan<byte> answer, bool hasSpace)
     {
         if (IsTransientError(answer))
-        {
-            LastErrors.Add(request.Hash, answer[1..^2]);
             return;
-        }
 
         // The space for the token and a short reply was checked before the request ran.
         bool isAdmitted = context.Version >= GroupVersion.RecordedTokens;

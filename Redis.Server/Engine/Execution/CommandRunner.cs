@@ -406,7 +406,7 @@ internal sealed class CommandRunner
         }
 
         bool mayBeResentScript = request is { HasToken: true, Command: ScriptCommand }
-            && client is { RepeatsScriptReplies: true };
+            && client is { IsBehindProxy: true };
         if (mayBeResentScript && _once.TryRepeatInRead(request.Token.Span, request.Command!, request.Args))
             return;
 
@@ -469,11 +469,11 @@ internal sealed class CommandRunner
         // These checks follow the duplicate check, so that a request that has already run gets its stored reply even if
         // the cluster has since become read-only or run out of memory.
         if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
-            _once.Refuse(once, Errors.ReadOnly);
+            _context.Reply.Error(Errors.ReadOnly);
         else if (LacksReplicas(payload))
-            _once.Refuse(once, Errors.NoReplicas);
+            _context.Reply.Error(Errors.NoReplicas);
         else if (_memory.LacksMemoryWithToken(request))
-            _once.Refuse(once, _memory.OutOfMemoryError);
+            _context.Reply.Error(_memory.OutOfMemoryError);
         else if (AdmitOrRedirect(request))
             ExecuteAndStoreReply(request, once, client);
     }

@@ -19,9 +19,10 @@ internal abstract class EngineClient
     public bool IsNoTouch { get; set; }
 
     /// <summary>
-    /// Whether a script that runs as a read gets the reply that is stored for its token. Its first call is logged.
+    /// Whether the client is a proxy, whose script gets the reply that is stored for its token even if it runs as a
+    /// read. The first call of a script is logged.
     /// </summary>
-    public bool RepeatsScriptReplies { get; set; }
+    public virtual bool IsBehindProxy => false;
 
     /// <summary>CLIENT TRACKING; null while it is off.</summary>
     public ClientTracker? Tracking { get; set; }

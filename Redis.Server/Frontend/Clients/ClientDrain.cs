@@ -22,6 +22,8 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
     public bool MayLoseElements { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); } =
         true;
 
+    private IEnumerable<ClientConnection> ProxyLinks => clients.All.Where(static one => one.Lifecycle.IsBehindProxy);
+
     // The requests of this node's own clients, except Redis replicas, and those that other shard groups relay here.
     private IEnumerable<RequestQueue> LocalAndRelayedQueues =>
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
@@ -100,7 +102,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             // A paused client has already sent its next request, so it is too late to warn its pool. ClosePaused or
             // CloseIdle ends its connection later.
             bool isPausedOrPeer = client.IsPaused || client.Info.PeerUser is not null;
-            if (isPausedOrPeer || client.Lifecycle.IsMovable || client.Requests.IsSubmitting)
+            if (isPausedOrPeer || client.Lifecycle.IsBehindProxy || client.Requests.IsSubmitting)
                 continue;
 
             bool hasBeenUsed = client.Requests.LastPublished > 0; // the number of its last submitted request
@@ -116,7 +118,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             return;
 
         _hasToldProbes = true;
-        foreach (ClientConnection client in clients.All.Where(static one => one.Lifecycle.IsMovable && !IsUsed(one)))
+        foreach (ClientConnection client in ProxyLinks.Where(static link => !IsUsed(link)))
         {
             client.Output.Append(ProxyProtocol.StopNotice);
             client.Output.Flush();
@@ -129,7 +131,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
     /// </summary>
     private void EndProxyLinks()
     {
-        foreach (ClientConnection client in clients.All.Where(static client => client.Lifecycle.IsMovable))
+        foreach (ClientConnection client in ProxyLinks)
         {
             if (!IsUsed(client) || client.Lifecycle.State >= ConnectionState.Stopping || !IsDrained(client.Requests))
                 continue;

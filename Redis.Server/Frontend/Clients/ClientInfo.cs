@@ -67,9 +67,6 @@ internal sealed class ClientInfo
     /// </summary>
     public (RoleQuery Query, bool IsMaster)? ReportedRole { get; set; }
 
-    /// <summary>Whether the node appears to this client as a standalone Redis, whatever its options.</summary>
-    public bool SeesStandalone { get; set; }
-
     /// <summary>Whether the client has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
     public bool KnowsTopology { get; set; }
 

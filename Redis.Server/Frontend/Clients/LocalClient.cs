@@ -342,7 +342,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     {
         if (Subscriptions.Resumption is { } resumption)
             resumption.HideThrough(node.Users.RightsSince(UserName, node.Group));
-        else if (Requests.Lifecycle.IsMovable && connection.Info.ModulePort is null)
+        else if (Requests.Lifecycle.IsBehindProxy && connection.Info.ModulePort is null)
             node.ApplyLoop.Responder.Positions.Begin(Requests, reply);
     }
 

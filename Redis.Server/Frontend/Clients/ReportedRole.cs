@@ -71,18 +71,18 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// Whether to report this node as a replica of the Raft leader. Under REPLICAOF (HasUpstream), the cluster is
     /// itself a replica, so a follower never poses as a master.
     /// </summary>
-    public bool AppearsAsFollower(ClientInfo info, RoleQuery query) =>
-        group.IsFollower && (HasUpstream || !ActsAsMaster(info, query));
+    public bool AppearsAsFollower(ClientConnection client, RoleQuery query) =>
+        group.IsFollower && (HasUpstream || !ActsAsMaster(client, query));
 
     /// <summary>
     /// Returns the same as <see cref="AppearsAsFollower"/>, and records the result of ActsAsMaster for the client. The
     /// record disregards REPLICAOF, because MustReconnect later compares it with ActsAsMaster. Apply thread only.
     /// </summary>
-    public bool RecordWhetherFollower(ClientInfo info, RoleQuery query)
+    public bool RecordWhetherFollower(ClientConnection client, RoleQuery query)
     {
         Affinity.Require(ThreadRole.Apply);
-        bool isMaster = ActsAsMaster(info, query);
-        info.ReportedRole = (query, isMaster);
+        bool isMaster = ActsAsMaster(client, query);
+        client.Info.ReportedRole = (query, isMaster);
         if (isMaster)
             return group.IsFollower && HasUpstream;
 
@@ -128,7 +128,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         bool hasStackExchangeSubscriber = false;
         foreach (ClientConnection client in clients.All)
         {
-            if (!MustReconnect(client.Info))
+            if (!MustReconnect(client))
                 continue;
 
             client.End(ConnectionState.Retiring);
@@ -141,16 +141,16 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
             channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray());
     }
 
-    private bool MustReconnect(ClientInfo info)
+    private bool MustReconnect(ClientConnection client)
     {
-        if (info.ReportedRole is not (RoleQuery query, bool wasToldMaster))
+        if (client.Info.ReportedRole is not (RoleQuery query, bool wasToldMaster))
             return false;
 
-        bool isMasterNow = ActsAsMaster(info, query);
+        bool isMasterNow = ActsAsMaster(client, query);
         if (isMasterNow == wasToldMaster)
             return false;
 
-        return isMasterNow || !MayKeepWritingHere(info);
+        return isMasterNow || !MayKeepWritingHere(client.Info);
     }
 
     /// <summary>
@@ -161,15 +161,15 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     private bool MayKeepWritingHere(ClientInfo info) => info.IsStackExchange ? ServesWrites : CanForward;
 
     /// <summary>The role for one client, regardless of any upstream Redis.</summary>
-    private bool ActsAsMaster(ClientInfo info, RoleQuery query)
+    private bool ActsAsMaster(ClientConnection client, RoleQuery query)
     {
-        if (!group.IsFollower || info.SeesStandalone)
+        if (!group.IsFollower || client.Lifecycle.IsBehindProxy)
             return true;
-        if (!ServesWrites || info.KnowsTopology)
+        if (!ServesWrites || client.Info.KnowsTopology)
             return false;
 
         // Client libraries route their writes by HELLO and INFO replication. ROLE and the full INFO serve monitoring.
-        bool routesWritesByAnswer = query == RoleQuery.Routing || info.IsStackExchange;
+        bool routesWritesByAnswer = query == RoleQuery.Routing || client.Info.IsStackExchange;
         return options.Raft.FollowerRole switch
         {
             FollowerRole.Auto => routesWritesByAnswer || IsStandalone,

@@ -261,12 +261,12 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         reply.BulkString("id"u8);
         reply.Integer(client.Info.Id);
         reply.BulkString("mode"u8);
-        reply.BulkString(port?.Mode ?? (client.Info.SeesStandalone ? "standalone" : hooks.Mode));
+        reply.BulkString(port?.Mode ?? (client.Lifecycle.IsBehindProxy ? "standalone" : hooks.Mode));
         if (port is null)
         {
             reply.BulkString("role"u8);
 
-            bool isReplica = role.AppearsAsFollower(client.Info, RoleQuery.Routing)
+            bool isReplica = role.AppearsAsFollower(client, RoleQuery.Routing)
                 || context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
         }

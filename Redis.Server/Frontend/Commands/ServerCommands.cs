@@ -78,9 +78,9 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         // forwards writes may call itself a master. That answer is recorded, so that the client can be disconnected if
         // it becomes wrong. Any other INFO counts as monitoring (a Topology query), and its answer is not recorded.
         bool isFollower = sections.Contains("replication")
-            ? role.RecordWhetherFollower(info, RoleQuery.Routing)
-            : role.AppearsAsFollower(info, RoleQuery.Topology);
-        WriteText(infoText.Write(sections, isFollower, info.ModulePort, info.SeesStandalone), reply);
+            ? role.RecordWhetherFollower(client, RoleQuery.Routing)
+            : role.AppearsAsFollower(client, RoleQuery.Topology);
+        WriteText(infoText.Write(sections, isFollower, info.ModulePort, client.Lifecycle.IsBehindProxy), reply);
     }
 
     private void InfoForScript(CommandArgs args, RespWriter reply) =>
@@ -157,12 +157,11 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     private void Role(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // A module's port, such as Sentinel's, reports its own role.
-        ClientInfo info = client.Info;
-        if (info.ModulePort is { } port)
+        if (client.Info.ModulePort is { } port)
             port.WriteRole(reply);
         else
-            replicationInfo.WriteRole(reply, IsFollower(), info.SeesStandalone);
+            replicationInfo.WriteRole(reply, IsFollower(), client.Lifecycle.IsBehindProxy);
 
-        bool IsFollower() => role.RecordWhetherFollower(info, RoleQuery.Topology);
+        bool IsFollower() => role.RecordWhetherFollower(client, RoleQuery.Topology);
     }
 }

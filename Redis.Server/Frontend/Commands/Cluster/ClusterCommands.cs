@@ -59,14 +59,14 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private void ConfirmAsking(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // The flag was set on arrival. It has no effect at a standalone node.
-        if (!RefuseIfStandalone(client.Info, reply))
+        if (!RefuseIfStandalone(client, reply))
             reply.Ok();
     }
 
     /// <summary>READONLY and READWRITE: whether a follower may answer this client's reads.</summary>
     private void SetFollowerReads(ClientConnection client, bool takesFollowerReads, RespWriter reply)
     {
-        if (RefuseIfStandalone(client.Info, reply))
+        if (RefuseIfStandalone(client, reply))
             return;
 
         client.Requests.AllowsFollowerReads = takesFollowerReads;
@@ -76,7 +76,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     /// <summary>Wraps a subcommand that fails unless the node is in a cluster.</summary>
     private LocalReplyHandler RequireMembership(GroupHandler handler) => (client, args, reply) =>
     {
-        if (!RefuseIfNoCluster(client.Info, reply))
+        if (!RefuseIfNoCluster(client, reply))
             handler(client, group.Members, args, reply);
     };
 
@@ -85,7 +85,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     /// </summary>
     private NodeReplyHandler ClientIndependent(ClientIndependentHandler handler) => (args, reply) =>
     {
-        if (!RefuseIfNoCluster(info: null, reply))
+        if (!RefuseIfNoCluster(client: null, reply))
             handler(group.Members, args, reply);
     };
 
@@ -119,7 +119,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private LocalHandler WhenCaughtUp(GroupHandler handler) => (client, _, reply) =>
     {
-        if (RefuseIfNoCluster(client.Info, reply))
+        if (RefuseIfNoCluster(client, reply))
             return LocalResult.Replied;
 
         void Answer(RespWriter writer) => handler(client, group.Members, args: default, writer);
@@ -147,7 +147,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private LocalHandler WhenIndexed(LocalReplyHandler answer) => (client, args, reply) =>
     {
-        if (RefuseIfStandalone(client.Info, reply))
+        if (RefuseIfStandalone(client, reply))
             return LocalResult.Replied;
 
         if (slotIndexer.GetOrCreate().IsComplete)
@@ -190,9 +190,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     }
 
     /// <summary>Like RefuseIfStandalone, but also refuses while this node is not a member of a cluster yet.</summary>
-    private bool RefuseIfNoCluster(ClientInfo? info, RespWriter reply)
+    private bool RefuseIfNoCluster(ClientConnection? client, RespWriter reply)
     {
-        if (RefuseIfStandalone(info, reply))
+        if (RefuseIfStandalone(client, reply))
             return true;
 
         if (nodeStatus.State is not (NodeState.Uninitialized or NodeState.Joining))
@@ -203,10 +203,10 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     }
 
     /// <summary>With raft.standalone, only this server's own tools get replies to cluster commands.</summary>
-    private bool RefuseIfStandalone(ClientInfo? info, RespWriter reply)
+    private bool RefuseIfStandalone(ClientConnection? client, RespWriter reply)
     {
-        bool isStandalone = role.IsStandalone || info is { SeesStandalone: true };
-        if (!isStandalone || info?.Name == ReportedRole.ToolName)
+        bool isStandalone = role.IsStandalone || client is { Lifecycle.IsBehindProxy: true };
+        if (!isStandalone || client?.Info.Name == ReportedRole.ToolName)
             return false;
 
         reply.Error(ReportedRole.NoClusterSupport);

@@ -23,26 +23,24 @@ internal sealed class ProxyCommands(
     private const CommandFlags HelloFlags = Flags | CommandFlags.Fast | CommandFlags.NoAuth | CommandFlags.AllowBusy;
     private const CommandFlags HiddenFlags = Flags | CommandFlags.SkipMonitor | CommandFlags.SkipSlowlog;
 
+    // At "unknown command" or NOAUTH, the proxy of release 0.13.0 would go on without its guarantees.
+    private static readonly byte[] ProxyIsTooOld =
+        "-ERR this proxy or package is too old for the cluster: upgrade it to release 0.14.0 or later\r\n"u8.ToArray();
+
     private readonly string _processId = Convert.ToHexStringLower(Platform.RandomBytes(8));
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new LocalCommand<ProxyCommands>(ProxyProtocol.Command, -1, HelloFlags, AclCategories.Connection,
-            self => (client, _, reply) => reply.Raw(self.GreetFirstRevision(client)))
+            _ => (_, _, reply) => reply.Raw(ProxyIsTooOld))
         {
-            InlineReply = self => self.GreetFirstRevision,
+            InlineReply = _ => _ => ProxyIsTooOld,
             Subcommands =
             [
                 new LocalCommand<ProxyCommands>(ProxyProtocol.Revision, 2, HelloFlags, AclCategories.Connection,
                     self => (client, _, reply) => reply.Raw(self.Greet(client)))
                 { InlineReply = self => self.Greet },
             ],
-        },
-        new LocalCommand<ProxyCommands>(ProxyProtocol.ErrorsCommand, -2, HiddenFlags | CommandFlags.Fast,
-            AclCategories.Connection, self => (_, args, reply) => self.WriteErrors(args, reply))
-        {
-            Traits = CommandTraits.NeedsNoPermission,
-            AllowsPipelining = true,
         },
 
         // BUSY must not refuse it, because the requests after it would then run in the wrong mode.
@@ -101,25 +99,15 @@ internal sealed class ProxyCommands(
             reply.Error(Errors.Syntax);
     }
 
-    private byte[] GreetFirstRevision(ClientConnection client) => Describe(client, facts: "");
-
     private byte[] Greet(ClientConnection client)
     {
-        int version = group.AppliedVersion;
-        if (version >= ProxyProtocol.GroupVersion)
-            client.Lifecycle.IsMovable = client.Transaction.AcceptsAnyToken = true;
-
+        client.Lifecycle.IsBehindProxy = true;
         context.Databases.Journal.OnProxySeen();
         string own = group.Self.ClusterId;
         IEnumerable<string> others = hooks.Topology?.Groups.Select(static one => one.Id).Except([own]) ?? [];
-        return Describe(client, string.Create(CultureInfo.InvariantCulture,
-            $"{version} {Join(others.Prepend(own))} {Join(ClusterOrigins.Of(context).Ids)} "));
-    }
+        string facts = string.Create(CultureInfo.InvariantCulture,
+            $"{group.AppliedVersion} {Join(others.Prepend(own))} {Join(ClusterOrigins.Of(context).Ids)}");
 
-    private byte[] Describe(ClientConnection client, string facts)
-    {
-        client.Lifecycle.IsBehindProxy = client.Info.SeesStandalone = true;
-        client.Requests.RepeatsScriptReplies = true;
         NodeReadiness readiness = membership.Readiness;
         if (clients.IsStopping)
             readiness = readiness with { NotReadyReason = ProxyProtocol.Stopping };
@@ -127,19 +115,7 @@ internal sealed class ProxyCommands(
             readiness = readiness with { NotReadyReason = ProxyProtocol.Redirecting };
 
         string login = client.Info.Logins.Refuses(LoginUse.Request) ? ProxyProtocol.Locked : ProxyProtocol.Open;
-        return Encoding.ASCII.GetBytes($"+{_processId} {login} {facts}{HealthCommand.Describe(readiness)}\r\n");
-    }
-
-    private void WriteErrors(CommandArgs args, RespWriter reply)
-    {
-        reply.ArrayHeader(args.Count - 1);
-        for (int i = 1; i < args.Count; i++)
-        {
-            if (context.State.Once.LastErrors.Find(SipHash.Hash(args[i])) is { } error)
-                reply.BulkString(error);
-            else
-                reply.Null();
-        }
+        return Encoding.ASCII.GetBytes($"+{_processId} {login} {facts} {HealthCommand.Describe(readiness)}\r\n");
     }
 
     private LocalResult Resume(ClientConnection client, CommandArgs args, RespWriter reply)

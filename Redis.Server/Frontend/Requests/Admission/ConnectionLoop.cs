@@ -292,7 +292,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         if (client.Requests.Watches is { } watches)
             node.ApplyLoop.Post(() => node.ApplyLoop.Unwatch(watches));
 
-        if (client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null || client.Lifecycle.IsMovable)
+        if (client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null || client.Lifecycle.IsBehindProxy)
             node.ApplyLoop.Post(client.ApplySide.EndPushes);
     }
 }

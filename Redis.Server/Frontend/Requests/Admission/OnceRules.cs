@@ -31,13 +31,14 @@ internal static class OnceRules
 
         TransactionQueue queue = client.Transaction;
         // A token without a command needs an open transaction that has no token yet and does not depend on WATCH.
+        // Only a proxy may use WATCH, because it fences the token before it sends the transaction again.
         if (!OnceCommand.WrapsCommand(OnceCommand.Row, args))
         {
             if (!queue.IsOpen)
                 return NoCommandError;
             if (queue.HasIdempotencyToken)
                 return OneTokenPerTransactionError;
-            if (client.Requests.Watches is not null && !queue.AcceptsAnyToken)
+            if (client.Requests.Watches is not null && !client.Lifecycle.IsBehindProxy)
                 return WatchError;
             return null;
         }
@@ -73,14 +74,15 @@ internal static class OnceRules
 
     /// <summary>
     /// Returns an error reply if a transaction has a token and contains a command whose reply differs between nodes;
-    /// otherwise null. Every node stores the transaction's reply, so the reply must be the same on all nodes.
+    /// otherwise null. Every node stores the transaction's reply, so the reply must be the same on all nodes. A proxy
+    /// can do without those parts of the reply.
     /// </summary>
-    public static byte[]? RefusalOfExec(TransactionQueue queue)
+    public static byte[]? RefusalOfExec(ClientConnection client)
     {
-        if (!queue.HasIdempotencyToken || queue.AcceptsAnyToken)
+        if (!client.Transaction.HasIdempotencyToken || client.Lifecycle.IsBehindProxy)
             return null;
 
-        return queue.FindLocalReply() is { } local ? TokenNotAllowedError(local) : null;
+        return client.Transaction.FindLocalReply() is { } local ? TokenNotAllowedError(local) : null;
     }
 
     private static byte[] TokenNotAllowedError(Command command) =>

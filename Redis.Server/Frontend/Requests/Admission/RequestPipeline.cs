@@ -106,7 +106,7 @@ internal sealed class RequestPipeline
         {
             SpansGroups = _node.Hooks.Router?.SpansGroups(_requests) == true,
             ReleasesToken = _client.Lifecycle.IsBehindProxy && _node.Capacity.IsOutOfMemory,
-            SlotRevision = _route is not null && _client.Lifecycle.IsMovable && _arrival.AwaitsRemoteReply
+            SlotRevision = _route is not null && _client.Lifecycle.IsBehindProxy && _arrival.AwaitsRemoteReply
                 ? _route.SlotRevision : 0,
         };
 
@@ -233,7 +233,7 @@ internal sealed class RequestPipeline
     {
         WatchSet watches = _requests.Watches ??= new WatchSet();
         watches.OnWatchSent(); // the WATCH counts as failed until its read has succeeded
-        if (_asOf is null && _client.Lifecycle.IsMovable)
+        if (_asOf is null && _client.Lifecycle.IsBehindProxy)
             bytes = AsOfPayload.Wrap(AsOfPayload.Present, bytes.Span);
 
         Stage(RequestKind.Read, watch, bytes).WatchesToExtend = watches;

@@ -159,7 +159,7 @@ internal sealed class Responder
     /// <summary>Finishes a request with what was written since <see cref="BeginReply"/>.</summary>
     public void EndReply(RequestQueue queue, ClientRequest request)
     {
-        if (_context.State.Slots is not null && queue.Lifecycle.IsMovable)
+        if (_context.State.Slots is not null && queue.Lifecycle.IsBehindProxy)
             StopAtRefusalForSlot(queue, request);
 
         Finish(queue, request, _reply);

@@ -56,17 +56,12 @@ internal sealed class ConnectionLifecycle(SendQueue output)
     public bool HasInputEnded => _hasInputEnded;
 
     /// <summary>
-    /// Whether the connection comes from the client-side proxy (RAFT.PROXY). The node then announces a close that
-    /// is meant for the client. Where it cannot serve a read or write, it runs no later request and closes the
+    /// Whether the connection comes from the client-side proxy (RAFT.PROXY), which fences its tokens, and continues its
+    /// watches and subscriptions at another node. The node then appears as a standalone Redis, and announces a close
+    /// that is meant for the client. Where it cannot serve a read or write, it runs no later request and closes the
     /// connection, so that the proxy can resend them in their order.
     /// </summary>
     public bool IsBehindProxy { get; set; }
-
-    /// <summary>
-    /// Whether that proxy fences its tokens, and continues its watches and subscriptions at another node. The proxy of
-    /// release 0.13.0 does not.
-    /// </summary>
-    public bool IsMovable { get; set; }
 
     /// <summary>Whether the proxy will resend a refused request, and all later ones. Apply thread only.</summary>
     public bool IsLeftToProxy { get; private set; }

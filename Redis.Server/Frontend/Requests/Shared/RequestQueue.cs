@@ -37,6 +37,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
     public ConnectionLifecycle Lifecycle { get; } = new(output);
 
+    public override bool IsBehindProxy => Lifecycle.IsBehindProxy;
+
     public BlockingState Blocking { get; } = new();
 
     /// <summary>The queue that replies are written to.</summary>

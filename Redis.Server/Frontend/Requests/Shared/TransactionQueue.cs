@@ -52,12 +52,6 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
 
     public byte[]? Token { get; set; }
 
-    /// <summary>
-    /// Whether a transaction may have a token despite WATCH or node-local commands. That suits only a proxy, which
-    /// fences the token before it sends the transaction again. Close keeps the value.
-    /// </summary>
-    public bool AcceptsAnyToken { get; set; }
-
     /// <summary>Whether a script is queued.</summary>
     public bool HasScript => _frames.Exists(static one => one.Command is ScriptCommand);
 

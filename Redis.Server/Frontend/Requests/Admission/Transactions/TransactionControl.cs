@@ -151,7 +151,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         {
             RefuseExec([(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
-        else if (OnceRules.RefusalOfExec(queue) is { } refusal)
+        else if (OnceRules.RefusalOfExec(client) is { } refusal)
         {
             // All nodes store the reply for an idempotency token, but a queued command's reply would differ between
             // them.
