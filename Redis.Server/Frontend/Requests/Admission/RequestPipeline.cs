@@ -100,15 +100,13 @@ internal sealed class RequestPipeline
     public bool IsRoutedToOtherGroup => _route is { IsRemote: true };
 
     /// <summary>The limits and flags for a script, or a request with a token, that this client sends now.</summary>
-    public ScriptLimits ScriptLimits => _node.Engine.Version < GroupVersion.RequestFlags
-        ? _node.Capacity.ScriptLimits
-        : _node.Capacity.ScriptLimits with
-        {
-            SpansGroups = _node.Hooks.Router?.SpansGroups(_requests) == true,
-            ReleasesToken = _client.Lifecycle.IsBehindProxy && _node.Capacity.IsOutOfMemory,
-            SlotRevision = _route is not null && _client.Lifecycle.IsBehindProxy && _arrival.AwaitsRemoteReply
-                ? _route.SlotRevision : 0,
-        };
+    public ScriptLimits ScriptLimits => _node.Capacity.ScriptLimits with
+    {
+        SpansGroups = _node.Hooks.Router?.SpansGroups(_requests) == true,
+        ReleasesToken = _client.Lifecycle.IsBehindProxy && _node.Capacity.IsOutOfMemory,
+        SlotRevision = _route is not null && _client.Lifecycle.IsBehindProxy && _arrival.AwaitsRemoteReply
+            ? _route.SlotRevision : 0,
+    };
 
     /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>
     public bool IsCrossShard => _requests.Watches is not null && _route is { IsCrossShard: true };

@@ -18,18 +18,17 @@ internal sealed class CrossGroupRequests(
     private const char Separator = '@';
 
     private readonly PayloadCommands _commands = new(context.Table);
-    private readonly string? _group = address.Split(Separator) is [var group, _] ? group : null;
+    private readonly string _group = address.Split(Separator)[0];
 
     /// <summary>
     /// Whether the sender's group is in this group's table. If not, that group receives no more metadata changes,
-    /// although it may still regard this group as its coordinator. Releases before 0.5.0 do not name their group.
-    /// Thread-safe.
+    /// although it may still regard this group as its coordinator. Thread-safe.
     /// </summary>
-    public bool IsSenderMember => _group is null ? shards.HasOthers : shards.Table?.Find(_group) is not null;
+    public bool IsSenderMember => shards.Table?.Find(_group) is not null;
 
     public long SlotRevision => shards.Revision;
 
-    /// <summary>The address in a relaying node's handshake: "group-id@host:port". Earlier releases ignore it.</summary>
+    /// <summary>The address in a relaying node's handshake: "group-id@host:port".</summary>
     public static string AddressOf(PeerIdentity node) => $"{node.ClusterId}{Separator}{node.Address}";
 
     public bool MayBeRedirected(ReadOnlySpan<byte> payload) =>
@@ -65,14 +64,13 @@ internal sealed class CrossGroupRequests(
         // An existing header holds the sender's flags, and is corrected. One is added only if a command obeys a flag.
         bool needsFlags = sent != ScriptLimits.Default || lacksMemory || lacksReplicas || releasesToken
             || slotRevision != 0 || _commands.Any(rest, static command => command is ScriptCommand);
-        bool knowsFlags = context.Version >= GroupVersion.RequestFlags;
         ScriptLimits limits = sent with
         {
             IsOutOfMemory = isOutOfMemory,
-            SpansGroups = knowsFlags,
-            LacksReplicas = knowsFlags && isShortOfReplicas,
-            ReleasesToken = knowsFlags && releasesToken,
-            SlotRevision = knowsFlags ? slotRevision : 0,
+            SpansGroups = true,
+            LacksReplicas = isShortOfReplicas,
+            ReleasesToken = releasesToken,
+            SlotRevision = slotRevision,
         };
         if (!needsFlags || limits == sent)
             return null;

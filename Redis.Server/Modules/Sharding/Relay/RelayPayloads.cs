@@ -39,7 +39,7 @@ internal sealed class RelayPayloads(CommandContext context)
         byte[]? token = TokenOf(request, request.Payload.Span) is { IsEmpty: false } given ? given.ToArray() : null;
         bool needsToken = token is null && MayHaveToken(request);
 
-        // These flags describe this group, and the other one may be too old to know them.
+        // These flags describe this group. The other one sets its own.
         ScriptLimits limits = envelope.Limits with
         {
             SpansGroups = false,
@@ -79,8 +79,8 @@ internal sealed class RelayPayloads(CommandContext context)
     /// A stored reply must be the same on all nodes. And watched keys end with their link, so such an EXEC cannot be
     /// sent again.
     /// </summary>
-    private bool MayHaveToken(ClientRequest request) => context.Version >= GroupVersion.RelayedTokens
-        && request is { Policy: OutagePolicy.Pop, HasToken: false, Kind: RequestKind.Write }
+    private bool MayHaveToken(ClientRequest request) =>
+        request is { Policy: OutagePolicy.Pop, HasToken: false, Kind: RequestKind.Write }
         && request is { Watches: null, OriginalCommands: null }
         && !_commands.Any(request.Payload.Span, static command => command.Has(CommandTraits.NodeLocalReply));
 

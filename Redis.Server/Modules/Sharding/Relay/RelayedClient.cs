@@ -104,11 +104,6 @@ internal sealed class RelayedClient : IRequester
     /// </summary>
     public ClientPresence Probe(EntryPosition waiter)
     {
-        // Only a node that answers probes sets MayBlock in its requests.
-        bool senderAnswersProbes = Requests.Head!.MayBlock;
-        if (!senderAnswersProbes)
-            return ClientPresence.Present; // a node before release 0.4.0 cannot be asked
-
         if (_probe.Waiter != waiter)
         {
             long timeout = (long)_node.Options.Raft.ElectionTimeout.TotalMilliseconds;

@@ -92,7 +92,7 @@ internal sealed class NodeCapacity
     public ScriptLimits ScriptLimits =>
         new(_options.Data.ScriptMaxInstructions, _options.Data.ScriptMaxMemory, RefusesBeforeLog)
         {
-            LacksReplicas = Replicas.IsMissed && _context.Version >= GroupVersion.RequestFlags,
+            LacksReplicas = Replicas.IsMissed,
         };
 
     /// <summary>
