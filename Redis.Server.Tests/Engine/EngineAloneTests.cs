@@ -33,10 +33,10 @@ public sealed class EngineAloneTests
     public void ARead_LeavesNothingForTheNextEntry([Values] bool isRaftEntry)
     {
         CommandRunner engine = new(EngineState.Create());
-        ReadOnlyMemory<byte> read =
-            LimitsPayload.Wrap(new ScriptLimits(1, 1, true), "*1\r\n$6\r\nDBSIZE\r\n"u8.ToArray());
+        RequestHeaders headers = new() { Limits = new ScriptLimits(1, 1), Flags = new() { IsOutOfMemory = true } };
+        byte[] read = headers.Wrap("*1\r\n$6\r\nDBSIZE\r\n"u8);
         engine.Read(engine.Prepare(read), default, 0, 0, isByClusterTime: true, client: null, skipsWriteBack: true);
-        Assert.That(engine.Context.Request.ScriptLimits.IsOutOfMemory);
+        Assert.That(engine.Context.Request.Flags.IsOutOfMemory);
 
         if (isRaftEntry)
             engine.ApplyRaftEntry(new EntryPosition(1, 1), time: 1000, beginsTerm: true);

@@ -36,7 +36,7 @@ internal sealed class ExtremeArgumentTests : IDisposable
     // With a large number, these rightly build a value or a reply of that size.
     private static readonly string[] SizedByNumber = ["setbit", "bitfield", "srandmember", "hrandfield", "zrandmember"];
 
-    private static readonly ScriptLimits Limits = new(Instructions: 1_000_000, Memory: 4 << 20, IsOutOfMemory: false);
+    private static readonly ScriptLimits Limits = new(Instructions: 1_000_000, Memory: 4 << 20);
 
     private readonly Random _random = new((int)TestDefaults.Seed);
     private readonly EngineGroup _group = new(GroupVersion.Newest);
@@ -118,7 +118,7 @@ internal sealed class ExtremeArgumentTests : IDisposable
     {
         try
         {
-            _group.Apply(LimitsPayload.Wrap(Limits, TestClient.Encode(request)).ToArray());
+            _group.Apply(new RequestHeaders { Limits = Limits }.Wrap(TestClient.Encode(request)));
         }
         catch (SimulationException failure) when (failure.InnerException is InternalErrorException error)
         {

@@ -23,7 +23,8 @@ internal sealed class InternalErrorTests : IDisposable
     private const string Error = "-ERR internal error, see the server's log";
     private const string InScript = "internal error: KeyNotFoundException";
 
-    private static readonly byte[] Undecodable = CallerPayload.Build("user guest nonsense"u8, FrameOf("SET k v"));
+    private static readonly byte[] Undecodable =
+        new RequestHeaders { Caller = [.. "user guest nonsense"u8] }.Wrap(FrameOf("SET k v"));
 
     private readonly Command _failing =
         new("fail", 1, CommandFlags.Write, AclCategories.None, static (_, _) => throw new KeyNotFoundException());

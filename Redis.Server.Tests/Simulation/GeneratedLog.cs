@@ -202,7 +202,7 @@ internal sealed class GeneratedLog : IDisposable
             // With another revision, the user's rights are checked when the entry is applied.
             .. UserPayload.Header(
                 $"{"abc"[node]}", step.Number < 90 ? ReplicatedUsers.Of(Context).Revision : -1, isShared: false),
-            .. DatabasePayload.Wrap(step.Number % 7 / 5, RequestOf(step, _log.Count)).Span,
+            .. new RequestHeaders { Database = step.Number % 7 / 5 }.Wrap(RequestOf(step, _log.Count)),
         ],
     };
 

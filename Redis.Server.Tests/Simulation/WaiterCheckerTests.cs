@@ -68,7 +68,7 @@ internal sealed class WaiterCheckerTests : IDisposable
     {
         using RespWriter frame = new();
         Request.Parse(line).WriteTo(frame);
-        ReadOnlyMemory<byte> payload = DatabasePayload.Wrap(database, frame.Written.ToArray());
+        ReadOnlyMemory<byte> payload = new RequestHeaders { Database = database }.Wrap(frame.Written);
         Append(EntryType.Application, ProposalIdPayload.Header.Wrap(session: 1L << 32, payload.Span));
     }
 

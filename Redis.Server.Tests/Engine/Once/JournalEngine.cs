@@ -61,7 +61,7 @@ internal sealed class JournalEngine : IDisposable
     }
 
     public static byte[] AsOf(string token, Request request) =>
-        AsOfPayload.Wrap([(byte)AsOfKind.Token, .. Encoding.ASCII.GetBytes(token)], Encode(request));
+        new RequestHeaders { AsOf = [(byte)AsOfKind.Token, .. Encoding.ASCII.GetBytes(token)] }.Wrap(Encode(request));
 
     public static byte[] Encode(Request request)
     {
@@ -75,7 +75,7 @@ internal sealed class JournalEngine : IDisposable
     private PreparedRequest Prepare(byte[] payload)
     {
         Context.Reply.Clear();
-        return _runner.Prepare(DatabasePayload.Wrap(Database, payload));
+        return _runner.Prepare(new RequestHeaders { Database = Database }.Wrap(payload));
     }
 
     private string ReplyText() => SimulatedClient.Format(Reply.TryRead(Context.Reply.Written, out _)!);

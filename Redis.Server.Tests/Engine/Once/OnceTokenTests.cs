@@ -12,6 +12,8 @@ namespace Redis.Server.Tests.Engine.Once;
 /// <summary>What entries with a token (RAFT.ONCE) do to the replicated state.</summary>
 internal sealed class OnceTokenTests
 {
+    private static readonly RequestHeaders WithToken = new() { ReplyVersion = 2, Token = [.. "t"u8] };
+
     private const string OfAnother = "-ERR the token belongs to another request";
     private const string ReadsSecret = "RAFT.ONCE t EVAL \"return redis.call('GET', 'secret')\" 0";
 
@@ -75,7 +77,7 @@ internal sealed class OnceTokenTests
         {
             Request set = new("SET", "k", new string('x', 20_000) + middle + new string('x', 20_000));
             _node.ApplyPayload(isTransaction
-                ? OncePayload.Wrap(2, "t"u8.ToArray(), TransactionPayload.Build([TestClient.Encode(set)]))
+                ? WithToken.Wrap(TransactionPayload.Build([TestClient.Encode(set)]))
                 : TestClient.Encode(new Request(["RAFT.ONCE"u8.ToArray(), "t"u8.ToArray(), .. set.Args])));
             return Encoding.ASCII.GetString(_node.Writer.Written);
         }
@@ -130,7 +132,7 @@ internal sealed class OnceTokenTests
     public void AnEntryAboutANegativeDatabase_DoesNothing(int version)
     {
         _node.Version = version;
-        _node.ApplyPayload(DatabasePayload.Wrap(-1, TestClient.Encode(new Request("SET", "k", "v"))));
+        _node.ApplyPayload(new RequestHeaders { Database = -1 }.Wrap(TestClient.Encode(new Request("SET", "k", "v"))));
         Assert.That(Encoding.ASCII.GetString(_node.Writer.Written), Is.EqualTo("-ERR DB index is out of range\r\n"));
         Assert.That(_node.Databases.Count, Is.Zero);
     }
@@ -171,7 +173,7 @@ internal sealed class OnceTokenTests
             node.ApplyPayload(isScript
                 ? TestClient.Encode(new Request(
                     "EVAL", $"redis.call('SRANDMEMBER', 's', -{draws}) redis.call('SPOP', 's', 5)", "0"))
-                : OncePayload.Wrap(2, "t"u8.ToArray(), TransactionPayload.Build(
+                : WithToken.Wrap(TransactionPayload.Build(
                     [TestClient.Encode(Request.Parse($"SRANDMEMBER s -{draws}")),
                         TestClient.Encode(Request.Parse("SPOP s 5"))])));
             Assert.That(ReplyText.Of(node.Run("SCARD", "s")), Is.EqualTo(":95"));
@@ -196,7 +198,7 @@ internal sealed class OnceTokenTests
     public void AnUnboundedAnswer_IsCutOff()
     {
         _node.Run("SADD", "set", new string('m', 1_000_000));
-        byte[] entry = OncePayload.Wrap(2, "t"u8.ToArray(), TransactionPayload.Build(
+        byte[] entry = WithToken.Wrap(TransactionPayload.Build(
             [TestClient.Encode(new Request("SRANDMEMBER", "set", "-1000000")), TestClient.Encode(new Request("INCR", "n"))]));
         for (int time = 0; time < 2; time++)
         {

@@ -124,8 +124,8 @@ internal sealed class UnsavedStateTests
         Assert.That(MayGet(group.Engines[0], Cafe), Is.False);
 
         // The rules of a user from an aclfile travel in the entry.
-        byte[] script = CallerPayload.Build(AclText.Bytes($"user file on ~* +eval +get|{Cafe}"),
-            EngineGroup.FrameOf($"EVAL \"return redis.call('get', ARGV[1])\" 0 {Cafe}"));
+        byte[] script = new RequestHeaders { Caller = AclText.Bytes($"user file on ~* +eval +get|{Cafe}") }
+            .Wrap(EngineGroup.FrameOf($"EVAL \"return redis.call('get', ARGV[1])\" 0 {Cafe}"));
         group.Apply(script);
         Assert.That(Encoding.Latin1.GetString(group.Engines[0].LastReply), Does.Contain("ACL failure"));
         group.Raise(Aligned);

@@ -58,7 +58,7 @@ internal sealed class Redis88LibraryTests
     public void TakingArgumentsFromTheFront_StaysWithinTheLimit(int version, string reply)
     {
         using LocalExecutor local = new() { Version = version };
-        local.ScriptInstructions = ScriptLimits.Default.In(version).Instructions / 25;
+        local.ScriptInstructions = ScriptLimits.DefaultIn(version).Instructions / 25;
         Assert.That(ReplyText.Of(local.Run(["EVAL", Drain, "0", .. Enumerable.Repeat("1", 2000)])),
             Does.StartWith(reply));
     }

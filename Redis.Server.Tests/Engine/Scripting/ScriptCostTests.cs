@@ -2,6 +2,7 @@ using System.Globalization;
 using NUnit.Framework;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Execution;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Memory;
 
@@ -193,9 +194,14 @@ internal sealed class ScriptCostTests
     [TestCase(GroupVersion.ScriptCosts, false, ScriptLimits.DefaultInstructions)]
     public void AnOldEntry_KeepsItsDefaultLimit(int version, bool hasHeader, long instructions)
     {
-        ReadOnlySpan<byte> payload =
-            LimitsPayload.Wrap(ScriptLimits.Default with { IsStated = hasHeader }, "*0\r\n"u8.ToArray()).Span;
-        Assert.That(LimitsPayload.Take(ref payload).In(version).Instructions, Is.EqualTo(instructions));
+        // A release with other defaults has written headers that state today's.
+        byte[] header = new byte[hasHeader ? LimitsPayload.LengthOf(default) : 0];
+        if (hasHeader)
+            LimitsPayload.Write(header, ScriptLimits.Default, default);
+
+        CommandRunner engine = new(EngineState.Create());
+        CurrentRequest? request = engine.Prepare((byte[])[.. header, .. "*1\r\n$6\r\nDBSIZE\r\n"u8]).Circumstances;
+        Assert.That(request.GetValueOrDefault().ScriptLimitsIn(version).Instructions, Is.EqualTo(instructions));
     }
 
     [TestCase("setmetatable(t, {__call = t}) t()", "attempt to call")]

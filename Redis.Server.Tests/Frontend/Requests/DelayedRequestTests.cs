@@ -87,7 +87,8 @@ internal sealed class DelayedRequestTests
     {
         byte[] frame = Frame("BLPOP", "jobs", "0");
         BlockedClient waiter = new(default, long.MaxValue, RedisType.List, [], frame, 0);
-        Envelope sent = new(AskingPayload.Wrap(Envelope.WithoutLogHeaders(ResumedPayload.Build(waiter))));
+        ReadOnlySpan<byte> relayed = Envelope.WithoutLogHeaders(ResumedPayload.Build(waiter));
+        Envelope sent = new(new RequestHeaders { IsAsking = true }.Wrap(relayed));
 
         Assert.That(sent.Request.ToArray(), Is.EqualTo(frame));
     }
@@ -100,7 +101,7 @@ internal sealed class DelayedRequestTests
         ReadOnlyMemory<byte> once = Frame("RAFT.ONCE", "token", "INCR", "n"), plain = Frame("INCR", "n");
 
         Assert.That(full.Admit(ref once), Is.Null);
-        Assert.That(new Envelope(once.Span).Limits.IsOutOfMemory);
+        Assert.That(new Envelope(once.Span).Flags.IsOutOfMemory);
         Assert.That(Encoding.ASCII.GetString(full.Admit(ref plain)!), Does.StartWith("-OOM"));
     }
 

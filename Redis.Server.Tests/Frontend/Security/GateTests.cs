@@ -20,6 +20,17 @@ internal sealed class GateTests() : FreshSimulation("--raft.ignored-commands str
         Assert.That(SettledIndex(), Is.EqualTo(index));
     }
 
+    [Test]
+    public void AnIgnoredScript_StillObeysTheRulesOfItsUser()
+    {
+        Cluster[1].Configure("raft.ignored-commands", "eval_ro");
+        SimulatedClient client = Cluster[1].Connect();
+        client.Pipeline("MSET mine 1 secret 2", "ACL SETUSER ann on nopass ~mine +@all", "AUTH ann x");
+
+        Assert.That(client.Call("EVAL_RO \"return redis.call('get', 'mine')\" 0"), Is.EqualTo("1"));
+        Assert.That(client.Call("EVAL_RO \"return redis.call('get', 'secret')\" 0"), Does.Contain("ACL failure"));
+    }
+
     [TestCase("MULTI;SET k v", "EXEC", "[OK]", true)]
     [TestCase("MULTI;GET k", "EXEC", "[nil]", false)]
     [TestCase("PING", "EVAL 'return 1' 0", "1", true)]

@@ -139,9 +139,13 @@ internal sealed class LocalExecutor : IDisposable
         _frame.Clear();
         request.WriteTo(_frame);
         Writer.Clear();
-        ScriptLimits limits = new(ScriptInstructions, ScriptMemory, IsOutOfMemory);
-        PreparedRequest prepared =
-            _runner.Prepare(DatabasePayload.Wrap(Database, LimitsPayload.Wrap(limits, OnBehalf(_frame.WrittenMemory))));
+        RequestHeaders headers = new()
+        {
+            Database = Database,
+            Limits = new ScriptLimits(ScriptInstructions, ScriptMemory),
+            Flags = new RequestFlags { IsOutOfMemory = IsOutOfMemory },
+        };
+        PreparedRequest prepared = _runner.Prepare(headers.Wrap(OnBehalf(_frame.WrittenMemory).Span));
         Command? command = _context.Table.Find(request.Args[0]);
         if (command is { Subcommands.Count: > 0 } && request.Args.Length > 1)
             command = _context.Table.FindSubcommand(command, request.Args[1]);
@@ -183,7 +187,7 @@ internal sealed class LocalExecutor : IDisposable
             return payload;
 
         AclUser user = new(caller.Name, new AclRules(_context.Table, allChannelsByDefault: false).Parse(caller.Rules));
-        return CallerPayload.Build(CallerCache.Serialize(user, Version), payload.Span);
+        return new RequestHeaders { Caller = CallerCache.Serialize(user, Version) }.Wrap(payload.Span);
     }
 
     private void Apply(in PreparedRequest prepared) =>

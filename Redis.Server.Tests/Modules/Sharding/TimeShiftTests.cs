@@ -31,7 +31,7 @@ internal sealed class TimeShiftTests
     {
         byte[] command = TestClient.Encode(new Request("BLPOP", "list", "5"));
         byte[] resumed = [EntryPayload.Resumed, .. BitConverter.GetBytes(Day), .. command];
-        Envelope redirected = new(AskingPayload.Wrap(Envelope.WithoutLogHeaders(resumed)));
+        Envelope redirected = new(new RequestHeaders { IsAsking = true }.Wrap(Envelope.WithoutLogHeaders(resumed)));
         Assert.That((redirected.IsAsking, redirected.ResumedDeadline), Is.EqualTo((true, 0L)));
         Assert.That(redirected.Request.ToArray(), Is.EqualTo(command));
     }

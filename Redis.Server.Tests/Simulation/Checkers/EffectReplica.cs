@@ -205,7 +205,7 @@ internal sealed class EffectReplica : IDisposable
         }
 
         _replica.Apply(new LogEntry(new EntryId(0, _replica.Last.Index + 1), EntryType.Application, Time: 1,
-            DatabasePayload.Wrap(database, frame.Written.ToArray())));
+            new RequestHeaders { Database = database }.Wrap(frame.Written)));
         if (_replica.LastReply is [(byte)'-', ..] error)
         {
             throw new SimulationException(

@@ -137,7 +137,7 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
         request.WriteTo(_reply);
         byte[] frame = _reply.Written.ToArray();
         _reply.Clear();
-        _runner.Read(_runner.Prepare(DatabasePayload.Wrap(database, frame)),
+        _runner.Read(_runner.Prepare(new RequestHeaders { Database = database }.Wrap(frame)),
             Last, Time, Time, isByClusterTime: true, client: null);
         ThrowInternalError(request);
         return _reply.Written;
@@ -224,12 +224,12 @@ internal sealed class OracleEngine : IWaiterReplies, IDisposable
                 [.. queued.Select(one => one.Frame)], operation.IsConditional ? operation.Frame : [])
             : operation.Frame;
         if (_state.Users.Find(operation.Session!.User) is { Rights.IsUnrestricted: false } user && !hasAllRights)
-            request = CallerPayload.Build(CallerCache.Serialize(user, Context.Version), request.Span);
+            request = new RequestHeaders { Caller = CallerCache.Serialize(user, Context.Version) }.Wrap(request.Span);
 
         // A malformed request is refused as such, also in a database that a sharded cluster does not have.
         int database = operation.Command is null ? 0 : operation.Session.Database;
         Begin(_reply, operation);
-        _runner.Read(_runner.Prepare(DatabasePayload.Wrap(database, request)),
+        _runner.Read(_runner.Prepare(new RequestHeaders { Database = database }.Wrap(request.Span)),
             Last, clusterTime, now, isByClusterTime: !isDueByNow, client: null);
         ThrowInternalError(operation);
         Context.Databases.Now = Time;

@@ -27,8 +27,9 @@ internal static class RareStates
         yield return FrameOf("RAFT.SETUSER default 0 0 \"\" resetpass");
         for (int database = 0; database < 2; database++)
         {
-            yield return DatabasePayload.Wrap(database, FrameOf($"RAFT.ONCE pop{database} BLPOP jobs 0")).ToArray();
-            yield return DatabasePayload.Wrap(database, FrameOf("RPUSH jobs job")).ToArray();
+            RequestHeaders headers = new() { Database = database };
+            yield return headers.Wrap(FrameOf($"RAFT.ONCE pop{database} BLPOP jobs 0"));
+            yield return headers.Wrap(FrameOf("RPUSH jobs job"));
         }
 
         Topic news = new(SubscriptionKind.Channel, [.. "news"u8]);

@@ -6,10 +6,12 @@ namespace Redis.Server.Engine.Commands;
 /// The circumstances of the running request. Every entry and every read replaces the whole value, so nothing of a read
 /// on one node can leak into the next entry.
 /// </summary>
-internal struct CurrentRequest()
+internal struct CurrentRequest
 {
-    /// <summary>The instruction and memory limits for scripts of this entry or read.</summary>
-    public ScriptLimits ScriptLimits { get; set; } = ScriptLimits.Default;
+    /// <summary>The limits for scripts that this entry or read states, if any.</summary>
+    public ScriptLimits? StatedLimits { get; init; }
+
+    public RequestFlags Flags { get; set; }
 
     /// <summary>
     /// The calling user, or null if nothing restricts that user. Set only for commands that check permissions while
@@ -72,10 +74,5 @@ internal struct CurrentRequest()
     /// </summary>
     public long ResumedDeadline { get; init; }
 
-    /// <summary>Restores the defaults in place. Assigning a new value costs a call into the runtime.</summary>
-    public void Reset()
-    {
-        this = default;
-        ScriptLimits = ScriptLimits.Default;
-    }
+    public readonly ScriptLimits ScriptLimitsIn(int version) => StatedLimits ?? ScriptLimits.DefaultIn(version);
 }

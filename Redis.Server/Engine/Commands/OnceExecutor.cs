@@ -380,7 +380,7 @@ internal sealed class OnceExecutor(CommandContext context)
 
         // The space for the token and a short reply was checked before the request ran.
         bool isAdmitted = context.Version >= GroupVersion.RecordedTokens;
-        bool isReleasedSoon = context.Request.ScriptLimits.ReleasesToken;
+        bool isReleasedSoon = context.Request.Flags.ReleasesToken;
         bool isShort = isAdmitted && answer.Length <= AdmittedReplyBytes;
         bool fits = hasSpace || isShort || FitsInReserve(request, answer.Length, isReleasedSoon);
         if (answer.Length <= MaxStoredReplyBytes && fits)

@@ -1,5 +1,3 @@
-using System.Buffers.Text;
-
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>The state that a proxy's read asks for. The values are part of the wire format.</summary>
@@ -19,9 +17,6 @@ internal enum AsOfKind : byte
 /// Wraps a proxy's read as the RESP request <c>RAFT.PAST point request</c>, where the point is an
 /// <see cref="AsOfKind"/> and its token or position. The wrapper is the innermost header.
 /// </summary>
-/// <remarks>
-/// It is a RESP request so that a shard group of an older release, to which it is relayed, replies with an error.
-/// </remarks>
 internal static class AsOfPayload
 {
     public static readonly byte[] Present = [(byte)AsOfKind.Present];
@@ -30,16 +25,13 @@ internal static class AsOfPayload
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Prefix);
 
-    /// <summary>Wraps the request in a payload that has no token.</summary>
-    public static byte[] Wrap(ReadOnlySpan<byte> point, ReadOnlySpan<byte> payload)
+    public static int LengthOf(int point, int request) =>
+        Prefix.Length + PayloadBulk.LengthOf(point) + PayloadBulk.LengthOf(request);
+
+    public static Span<byte> Write(Span<byte> to, ReadOnlySpan<byte> point, int request)
     {
-        ReadOnlySpan<byte> request = new Envelope(payload).Request;
-        using RespWriter wrapped = new();
-        wrapped.Raw(payload[..^request.Length]);
-        wrapped.Raw(Prefix);
-        wrapped.BulkString(point);
-        wrapped.BulkString(request);
-        return wrapped.Written.ToArray();
+        Prefix.CopyTo(to);
+        return PayloadBulk.Reserve(PayloadBulk.Write(to[Prefix.Length..], point), request);
     }
 
     /// <summary>Strips the wrapper and returns its point; empty if there is none.</summary>
@@ -48,16 +40,9 @@ internal static class AsOfPayload
         if (!Is(payload))
             return default;
 
-        ReadOnlySpan<byte> point = ReadBulk(payload[Prefix.Length..], out ReadOnlySpan<byte> rest);
-        payload = ReadBulk(rest, out _);
+        Range pointRange = PayloadBulk.ContentsAt(payload, Prefix.Length);
+        ReadOnlySpan<byte> point = payload[pointRange];
+        payload = payload[PayloadBulk.ContentsAt(payload, pointRange.End.Value + "\r\n".Length)];
         return point;
-    }
-
-    private static ReadOnlySpan<byte> ReadBulk(ReadOnlySpan<byte> from, out ReadOnlySpan<byte> rest)
-    {
-        _ = Utf8Parser.TryParse(from[1..], out int length, out int digits);
-        int start = 1 + digits + "\r\n".Length;
-        rest = from[(start + length + "\r\n".Length)..];
-        return from.Slice(start, length);
     }
 }

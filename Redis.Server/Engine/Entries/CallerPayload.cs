@@ -15,11 +15,12 @@ internal static class CallerPayload
 {
     private const int HeaderSize = 5;
 
-    public static byte[] Build(ReadOnlySpan<byte> user, ReadOnlySpan<byte> payload)
+    public static int LengthOf(int user) => HeaderSize + user;
+
+    public static Span<byte> Write(Span<byte> to, ReadOnlySpan<byte> user)
     {
-        byte[] built = new byte[HeaderSize + user.Length + payload.Length];
-        new ByteWriter(built).Put(EntryPayload.OnBehalf).Put(user.Length).Put(user).Put(payload);
-        return built;
+        new ByteWriter(to).Put(EntryPayload.OnBehalf).Put(user.Length).Put(user);
+        return to[LengthOf(user.Length)..];
     }
 
     /// <summary>

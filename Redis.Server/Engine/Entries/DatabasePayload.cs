@@ -23,19 +23,7 @@ internal static class DatabasePayload
 
     public static int LengthOf(int payload) => BulkOffset + PayloadBulk.LengthOf(payload);
 
-    /// <summary>Wraps the payload, or returns it unchanged for database 0.</summary>
-    public static ReadOnlyMemory<byte> Wrap(int database, ReadOnlyMemory<byte> payload)
-    {
-        if (database == 0)
-            return payload;
-
-        byte[] wrapped = GC.AllocateUninitializedArray<byte>(LengthOf(payload.Length));
-        payload.Span.CopyTo(Reserve(wrapped, database, payload.Length));
-        return wrapped;
-    }
-
-    /// <summary>Writes the wrapper, and returns the place of its payload. The database must not be 0.</summary>
-    public static Span<byte> Reserve(Span<byte> to, int database, int payload)
+    public static Span<byte> Write(Span<byte> to, int database, int payload)
     {
         new ByteWriter(to).Put(Begin).Put(database).Put("\r\n"u8);
         return PayloadBulk.Reserve(to[BulkOffset..], payload);

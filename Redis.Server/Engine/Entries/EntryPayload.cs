@@ -59,7 +59,7 @@ internal static class EntryPayload
     /// <summary>Wraps a payload with its caller's ACL rules (<see cref="CallerPayload"/>).</summary>
     public const byte OnBehalf = 17;
 
-    /// <summary>Wraps a payload with the resource limits of its scripts (<see cref="LimitsPayload"/>).</summary>
+    /// <summary>Wraps a payload with its flags and the limits of its scripts (<see cref="LimitsPayload"/>).</summary>
     public const byte Limits = 18;
 
     /// <summary>
@@ -98,7 +98,7 @@ internal static class EntryPayload
     /// </summary>
     public const byte Shards = 24;
 
-    /// <summary>Wraps the payload of a client that sent ASKING (<see cref="AskingPayload"/>).</summary>
+    /// <summary>Wraps the payload of a client that sent ASKING. The header is this byte alone.</summary>
     public const byte Asking = 25;
 
     /// <summary>Wraps a payload with its proposal id (<c>ProposalIdPayload</c>).</summary>

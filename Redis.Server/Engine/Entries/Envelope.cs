@@ -5,7 +5,7 @@ namespace Redis.Server.Engine.Entries;
 /// <summary>
 /// Parses the optional headers that wrap a request in a log entry. The fields are listed from the outermost header to
 /// the innermost. The entry's proposal id (<c>ProposalIdPayload</c>) precedes these headers, and must be stripped
-/// before the payload is passed to the constructor.
+/// before the payload is passed to the constructor. <see cref="RequestHeaders"/> writes the headers.
 /// </summary>
 internal readonly ref struct Envelope
 {
@@ -19,6 +19,9 @@ internal readonly ref struct Envelope
     public readonly bool HasUser;
 
     public readonly RequestUser User;
+
+    /// <summary>The bytes that encode <see cref="User"/>.</summary>
+    public readonly ReadOnlySpan<byte> UserHeader;
 
     /// <summary>Whether the request is a pop, such as LPOP, whose client speaks RESP3.</summary>
     public readonly bool IsResp3;
@@ -36,7 +39,10 @@ internal readonly ref struct Envelope
 
     public readonly bool IsAsking;
 
-    public readonly ScriptLimits Limits;
+    /// <summary>Null if the entry states none.</summary>
+    public readonly ScriptLimits? Limits;
+
+    public readonly RequestFlags Flags;
 
     /// <summary>
     /// Whether the entry carries <see cref="Caller"/>, which unlike <see cref="User"/> includes a copy of the user's
@@ -69,12 +75,14 @@ internal readonly ref struct Envelope
     public Envelope(ReadOnlySpan<byte> payload)
     {
         Watched = WatchedPayload.Take(ref payload);
+        ReadOnlySpan<byte> fromUser = payload;
         HasUser = UserPayload.Take(ref payload, out User);
-        IsResp3 = TakeResp3(ref payload);
+        UserHeader = fromUser[..^payload.Length];
+        IsResp3 = TakeMarker(ref payload, EntryPayload.Resp3);
         ResumedDeadline = ResumedPayload.Take(ref payload, out ResumedFingerprint);
         Database = DatabasePayload.Take(ref payload);
-        IsAsking = AskingPayload.Take(ref payload);
-        Limits = LimitsPayload.Take(ref payload);
+        IsAsking = TakeMarker(ref payload, EntryPayload.Asking);
+        Limits = LimitsPayload.Take(ref payload, out Flags);
         HasCaller = CallerPayload.Take(ref payload, out Caller);
         ReplyVersion = OncePayload.Take(ref payload, out Token);
         HasLocalReplies = !Token.IsEmpty && LocalRepliesPayload.Take(ref payload);
@@ -95,11 +103,8 @@ internal readonly ref struct Envelope
     {
         WatchedPayload.Take(ref payload);
         UserPayload.Take(ref payload, out _);
-        TakeResp3(ref payload);
-        // The header of a resumed command is stripped for two reasons. Its deadline refers to this group's clock. Also,
-        // the forwarding code may put an ASKING header in front of the result, and an ASKING header must not precede
-        // the header of a resumed command.
-        ResumedPayload.Take(ref payload, out _);
+        TakeMarker(ref payload, EntryPayload.Resp3);
+        ResumedPayload.Take(ref payload, out _); // its deadline refers to this group's clock
         return payload;
     }
 
@@ -109,10 +114,10 @@ internal readonly ref struct Envelope
     public static ReadOnlyMemory<byte> AsMemory(ReadOnlySpan<byte> part, ReadOnlyMemory<byte> payload) =>
         payload.Span.Overlaps(part, out int start) ? payload.Slice(start, part.Length) : default;
 
-    private static bool TakeResp3(scoped ref ReadOnlySpan<byte> payload)
+    private static bool TakeMarker(scoped ref ReadOnlySpan<byte> payload, byte kind)
     {
-        bool isResp3 = payload[0] == EntryPayload.Resp3;
-        payload = payload[(isResp3 ? 1 : 0)..];
-        return isResp3;
+        bool isMarked = payload[0] == kind;
+        payload = payload[(isMarked ? 1 : 0)..];
+        return isMarked;
     }
 }

@@ -4,20 +4,16 @@ namespace Redis.Server.Engine.Entries;
 /// Wraps a transaction that has a token and commands with node-local replies, as the RESP request
 /// <c>RAFT.LOCALS transaction</c>. The wrapper directly follows the token's header.
 /// </summary>
-/// <remarks>
-/// The transaction may be relayed to a shard group with members of an earlier release, each of which would store its
-/// own reply. They all refuse an unknown command alike.
-/// </remarks>
 internal static class LocalRepliesPayload
 {
     private static ReadOnlySpan<byte> Prefix => "*2\r\n$11\r\nRAFT.LOCALS\r\n"u8;
 
-    public static byte[] Wrap(ReadOnlySpan<byte> transaction)
+    public static int LengthOf(int transaction) => Prefix.Length + PayloadBulk.LengthOf(transaction);
+
+    public static Span<byte> Write(Span<byte> to, int transaction)
     {
-        byte[] wrapped = new byte[Prefix.Length + PayloadBulk.LengthOf(transaction.Length)];
-        Prefix.CopyTo(wrapped);
-        transaction.CopyTo(PayloadBulk.Reserve(wrapped.AsSpan(Prefix.Length), transaction.Length));
-        return wrapped;
+        Prefix.CopyTo(to);
+        return PayloadBulk.Reserve(to[Prefix.Length..], transaction);
     }
 
     /// <summary>Strips the wrapper, and returns whether there was one.</summary>

@@ -24,19 +24,10 @@ internal static class OncePayload
     public static int LengthOf(int token, int payload) =>
         TokenOffset + PayloadBulk.LengthOf(token) + PayloadBulk.LengthOf(payload);
 
-    public static byte[] Wrap(int version, byte[] token, ReadOnlySpan<byte> payload)
-    {
-        byte[] wrapped = GC.AllocateUninitializedArray<byte>(LengthOf(token.Length, payload.Length));
-        payload.CopyTo(Reserve(wrapped, version, token, payload.Length));
-        return wrapped;
-    }
-
-    /// <summary>Writes the wrapper, and returns the place of its payload.</summary>
-    public static Span<byte> Reserve(Span<byte> to, int version, ReadOnlySpan<byte> token, int payload)
+    public static Span<byte> Write(Span<byte> to, int version, ReadOnlySpan<byte> token, int payload)
     {
         new ByteWriter(to).Put(Prefix).Put((byte)('0' + version)).Put("\r\n"u8);
-        token.CopyTo(PayloadBulk.Reserve(to[TokenOffset..], token.Length));
-        return PayloadBulk.Reserve(to[(TokenOffset + PayloadBulk.LengthOf(token.Length))..], payload);
+        return PayloadBulk.Reserve(PayloadBulk.Write(to[TokenOffset..], token), payload);
     }
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Prefix);

@@ -22,6 +22,13 @@ internal static class PayloadBulk
         return rest[..contents];
     }
 
+    /// <summary>Writes a whole bulk string, and returns the place after it.</summary>
+    public static Span<byte> Write(Span<byte> to, ReadOnlySpan<byte> contents)
+    {
+        contents.CopyTo(Reserve(to, contents.Length));
+        return to[LengthOf(contents.Length)..];
+    }
+
     /// <summary>The range of the contents of the bulk string that starts at <paramref name="at"/>.</summary>
     public static Range ContentsAt(ReadOnlySpan<byte> payload, int at)
     {

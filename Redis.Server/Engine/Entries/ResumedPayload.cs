@@ -7,8 +7,7 @@ namespace Redis.Server.Engine.Entries;
 /// <summary>
 /// The log entry payload with which a node proposes a blocking command such as BLPOP again. When the cluster presumes a
 /// node dead, it removes that node's blocked commands. If the node is in fact alive, it proposes them again with their
-/// original deadlines. Layout: payload kind (1 byte), deadline (8 bytes), inner payload. In an entry, this header
-/// follows the headers for the proposal id and the ACL user.
+/// original deadlines. Layout: payload kind (1 byte), deadline (8 bytes), inner payload.
 /// </summary>
 /// <remarks>
 /// From <see cref="GroupVersion.StrictTokens"/> on, a command with a token also carries the fingerprint of the original
@@ -21,31 +20,31 @@ internal static class ResumedPayload
 
     /// <summary>
     /// Rebuilds a blocked client's request, including its idempotency token (RAFT.ONCE), RESP version and database.
+    /// These are added to the given headers.
     /// </summary>
-    public static byte[] Build(BlockedClient waiter, int groupVersion = GroupVersion.Newest)
+    public static byte[] Build(BlockedClient waiter, RequestHeaders headers = default)
     {
-        ReadOnlyMemory<byte> payload = waiter.Frame;
-        if (waiter.Once is { } once)
-        {
-            payload = FrameRewriting.Build(
-                [OnceCommand.Row.TopLevelName, once.Token], RequestParser.ArgsOf(waiter.Frame), 0);
-            // RESP2 is the default, and needs no header.
-            if (once.Version != 2)
-                payload = OncePayload.Wrap(once.Version, [], payload.Span);
-        }
+        headers.ResumedDeadline = waiter.Deadline;
+        headers.Database = waiter.Database;
+        if (waiter.Once is not { } once)
+            return headers.Wrap(waiter.Frame);
 
-        payload = DatabasePayload.Wrap(waiter.Database, payload);
-        if (waiter.Once is { Fingerprint: var fingerprint } && groupVersion >= GroupVersion.StrictTokens)
-        {
-            byte[] withFingerprint = new byte[HeaderSize + sizeof(long) + payload.Length];
-            new ByteWriter(withFingerprint).Put(EntryPayload.ResumedWithToken).Put(waiter.Deadline)
-                .Put((long)fingerprint).Put(payload.Span);
-            return withFingerprint;
-        }
+        headers.ResumedFingerprint = once.Fingerprint;
+        headers.ReplyVersion = once.Version;
+        return headers.Wrap(
+            FrameRewriting.Build([OnceCommand.Row.TopLevelName, once.Token], RequestParser.ArgsOf(waiter.Frame), 0));
+    }
 
-        byte[] resumed = new byte[HeaderSize + payload.Length];
-        new ByteWriter(resumed).Put(EntryPayload.Resumed).Put(waiter.Deadline).Put(payload.Span);
-        return resumed;
+    public static int LengthOf(ulong? fingerprint) => HeaderSize + (fingerprint is null ? 0 : sizeof(long));
+
+    public static Span<byte> Write(Span<byte> to, long deadline, ulong? fingerprint)
+    {
+        if (fingerprint is { } known)
+            new ByteWriter(to).Put(EntryPayload.ResumedWithToken).Put(deadline).Put((long)known);
+        else
+            new ByteWriter(to).Put(EntryPayload.Resumed).Put(deadline);
+
+        return to[LengthOf(fingerprint)..];
     }
 
     /// <summary>Strips the header and returns the deadline; 0 if there is no header.</summary>
@@ -58,7 +57,7 @@ internal static class ResumedPayload
         ByteReader reader = new(payload, 1);
         long deadline = reader.Long();
         fingerprint = payload[0] == EntryPayload.ResumedWithToken ? (ulong)reader.Long() : null;
-        payload = payload[(fingerprint is null ? HeaderSize : HeaderSize + sizeof(long))..];
+        payload = payload[LengthOf(fingerprint)..];
         return deadline;
     }
 }

@@ -337,7 +337,7 @@ internal sealed class CommandRunner
         if (request.Circumstances.HasValue) // from the payload's headers
             _context.Request = request.Circumstances.Value;
         else
-            _context.Request.Reset();
+            _context.Request = default;
 
         _context.Select(request.Database);
     }
@@ -479,7 +479,7 @@ internal sealed class CommandRunner
     }
 
     private bool LacksReplicas(ReadOnlySpan<byte> payload) =>
-        _context.Request.ScriptLimits.LacksReplicas && _commands.Any(payload, static command => command.ChangesKeys);
+        _context.Request.Flags.LacksReplicas && _commands.Any(payload, static command => command.ChangesKeys);
 
     private void ExecuteAndStoreReply(in PreparedRequest request, in OnceRequest once, EngineClient? client)
     {

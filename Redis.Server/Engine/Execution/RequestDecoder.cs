@@ -175,7 +175,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         {
             Caller = caller,
             IsAsking = envelope.IsAsking,
-            ScriptLimits = envelope.Limits,
+            StatedLimits = envelope.Limits,
+            Flags = envelope.Flags,
             ResumedDeadline = envelope.ResumedDeadline,
         };
 

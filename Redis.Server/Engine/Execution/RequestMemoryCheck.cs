@@ -55,12 +55,12 @@ internal sealed class RequestMemoryCheck(CommandContext context, PayloadCommands
     {
         IsFull = context.Budget.IsFull;
         if (IsFull)
-            context.Request.ScriptLimits = context.Request.ScriptLimits with { IsOutOfMemory = true };
+            context.Request.Flags = context.Request.Flags with { IsOutOfMemory = true };
     }
 
     /// <summary>
     /// Whether the request has a command that is refused above maxmemory. Scripts do not count: they check
-    /// <c>ScriptLimits.IsOutOfMemory</c> themselves when they run.
+    /// <see cref="RequestFlags.IsOutOfMemory"/> themselves when they run.
     /// </summary>
     public bool IsRefusedWhenFull(in PreparedRequest request) => request.Command is { } command
         ? _isRefusedWhenFull(command)
@@ -79,10 +79,9 @@ internal sealed class RequestMemoryCheck(CommandContext context, PayloadCommands
     /// <summary>Whether to refuse a request with an idempotency token that has not run before.</summary>
     public bool LacksMemoryWithToken(in PreparedRequest request)
     {
-        // Despite its place in ScriptLimits, this flag serves any request with a token. A node above maxmemory cannot
-        // refuse such a request on arrival, because it may be a retry that only needs its stored reply. So it sets the
-        // flag in the entry. UpdateIsFull also sets it if the data exceeds maxmemory now.
-        bool isOrWasFull = context.Request.ScriptLimits.IsOutOfMemory;
+        // A node above maxmemory cannot refuse such a request on arrival, because it may be a retry that only needs
+        // its stored reply. So it sets the flag in the entry. UpdateIsFull sets it if the data exceeds maxmemory now.
+        bool isOrWasFull = context.Request.Flags.IsOutOfMemory;
         if (isOrWasFull && IsRefusedWhenFull(request))
             return true;
 
@@ -96,7 +95,7 @@ internal sealed class RequestMemoryCheck(CommandContext context, PayloadCommands
             return context.Version >= GroupVersion.TokensAtHardLimit;
 
         long bytes = StoredReplies.CountedSizeOf(request.Token.Length, OnceExecutor.AdmittedReplyBytes);
-        return context.Budget.HasReserveForReply(bytes, context.Request.ScriptLimits.ReleasesToken)
+        return context.Budget.HasReserveForReply(bytes, context.Request.Flags.ReleasesToken)
             || FreesAtLeast(request, bytes);
     }
 

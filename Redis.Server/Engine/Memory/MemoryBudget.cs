@@ -114,12 +114,13 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MeasureWritingScriptMemory()
     {
         UpdateUsedBytes();
-        return Rules.WritingScriptMemory(Members.Smallest, UsedBytes, context.Request.ScriptLimits.Memory);
+        long configured = context.Request.ScriptLimitsIn(context.Version).Memory;
+        return Rules.WritingScriptMemory(Members.Smallest, UsedBytes, configured);
     }
 
     /// <summary>Lets the rest of the request pass the hard limit, if it began below maxmemory.</summary>
     public void AllowOverdraft() => context.Request.MayOverdraw = context.Version >= GroupVersion.WholeTransactions
-        && context.Step.IsApplying && context.Request is { ScriptLimits.IsOutOfMemory: false, IsFromSource: false };
+        && context.Step.IsApplying && context.Request is { Flags.IsOutOfMemory: false, IsFromSource: false };
 
     /// <summary>
     /// The longest buffer that every node can afford now: for a script's call or its reply, or for a reply that is

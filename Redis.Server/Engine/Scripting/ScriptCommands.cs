@@ -88,7 +88,7 @@ internal static class ScriptCommands
     {
         bool isDeclaredRead = isRoCommand || (flags & ScriptFlags.NoWrites) != 0;
         bool forbidsWrites = isDeclaredRead || !context.Step.IsApplying;
-        bool isOverMaxmemory = context.Request.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
+        bool isOverMaxmemory = context.Request.Flags.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
 
         // A script without declared flags always starts, and its commands are checked against maxmemory when it calls
         // them. A script with flags is checked once, below.

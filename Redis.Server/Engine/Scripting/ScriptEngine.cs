@@ -407,7 +407,7 @@ internal sealed class ScriptEngine : IDisposable
         int database = _context.Keyspace.Number;
 
         // The limits come with the request. That on memory is lowered to what the group's heap can spare.
-        ScriptLimits limits = _context.Request.ScriptLimits.In(_context.Version);
+        ScriptLimits limits = _context.Request.ScriptLimitsIn(_context.Version);
         limits = limits with { Memory = _context.Budget.LowerScriptMemory(limits.Memory) };
         _monitor.Begin(this, name, isFunction);
         LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory); // with KEYS and ARGV

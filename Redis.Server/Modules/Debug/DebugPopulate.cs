@@ -117,6 +117,6 @@ internal sealed class DebugPopulate
             frames.Add(frame.Written.ToArray());
         }
 
-        return DatabasePayload.Wrap(_client.Requests.Database, TransactionPayload.Build(frames)).ToArray();
+        return new RequestHeaders { Database = _client.Requests.Database }.Wrap(TransactionPayload.Build(frames));
     }
 }

@@ -45,7 +45,7 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
 
         if (context.State.Forbids(command)) // the data are read-only, as under REPLICAOF
             return Encoding.ASCII.GetString(Errors.ReadOnly);
-        if (context.Request.ScriptLimits.LacksReplicas && command.ChangesKeys)
+        if (context.Request.Flags.LacksReplicas && command.ChangesKeys)
             return Encoding.ASCII.GetString(Errors.NoReplicas);
 
         // As in Redis, a script that has begun to write may go on, so that it is not left half done.

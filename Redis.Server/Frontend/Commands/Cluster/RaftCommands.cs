@@ -24,7 +24,7 @@ internal sealed class RaftCommands(ServerOptions options, IGroupView group, INod
     public static IReadOnlyList<Command> Rows { get; } =
     [
         // RedisRaft's "RAFT <command>" prefix. It needs no handler, because it is stripped before a request runs.
-        new(Gate.RaftPrefix, -2, CommandFlags.None, AclCategories.None, handler: null),
+        new(UnwrappedRequest.RaftPrefix, -2, CommandFlags.None, AclCategories.None, handler: null),
         new Local("raft.cluster", -2, Flags, AclCategories.None, self => self.Cluster),
         new Local("raft.transfer_leader", -1, Flags, AclCategories.None, self => self.TransferLeader),
         new Local("raft.timeout_now", 1, Flags, AclCategories.None, self => self.TimeoutNow),

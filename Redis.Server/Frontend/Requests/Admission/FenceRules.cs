@@ -70,8 +70,7 @@ internal static class FenceRules
 
             CommandArgs call = new(args.Frame, args.Ranges.Slice(at, (int)count));
             at += call.Count;
-            while (call.Count > 1 && commands.Find(call[0]) is { Name: "raft" })
-                call = call.From(1);
+            call = UnwrappedRequest.SkipRaftPrefixes(commands, call);
 
             // An unknown or malformed command has not run anywhere.
             if (commands.Lookup(call) is not { } command || !command.Accepts(call.Count))

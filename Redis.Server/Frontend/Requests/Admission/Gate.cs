@@ -10,31 +10,12 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// What has become of a request's idempotency token after "RAFT.ONCE token command" was unwrapped. The default means
-/// that there is no token.
-/// </summary>
-/// <param name="IsInFrame">
-/// Whether the request's RESP bytes (its frame) still include the token, and go into the log as they are.
-/// </param>
-/// <param name="AclChangeToken">
-/// The token of ACL SETUSER or DELUSER. These commands are first rewritten into internal commands, and the token is
-/// added again afterwards.
-/// </param>
-internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclChangeToken = null);
-
-/// <summary>
 /// Checks every request of one connection on arrival, in the order of Redis's processCommand: command, arity, login,
-/// permissions, memory, the state of the connection. For a refused request, this class stages the error reply. The
-/// prefixes RAFT and RAFT.ONCE are unwrapped here. Network thread only.
+/// permissions, memory, the state of the connection. For a refused request, this class stages the error reply.
+/// Network thread only.
 /// </summary>
 internal sealed class Gate(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
-    /// <summary>
-    /// The prefix with which clients of the RedisRaft module send a command through Raft. In this server no command
-    /// needs the prefix, so it is dropped.
-    /// </summary>
-    public const string RaftPrefix = "raft";
-
     public static readonly byte[] OutOfMemory =
         "-OOM command not allowed when used memory > 'maxmemory'.\r\n"u8.ToArray();
 
@@ -54,6 +35,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     // Whether the fast path takes tokens; null until one has needed the check. Valid like _fastPathRights.
     private bool? _takesTokens;
+
+    private enum Verdict { Refused, WaitsAtBarrier, Admitted, SharesReadIndex }
 
     // Makes a request wait until this node has applied the leader's read index, so that its checks see current state.
     public RequestBarrier Barrier { get; } = new(node.Options, node.Group, node.ReadBarrier);
@@ -98,15 +81,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// <summary>Whether the client has to log in before it may run the command.</summary>
     public bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
 
-    /// <summary>The position of the command after any number of RAFT prefixes.</summary>
-    public static int SkipRaftPrefixes(ClientConnection client, CommandArgs args, int first)
-    {
-        while (first + 1 < args.Count && client.Commands.Find(args[first]) is { Name: RaftPrefix })
-            first++;
-
-        return first;
-    }
-
     /// <summary>
     /// Called before each batch. The requests of one batch all arrived before the fast path made its checks, so they
     /// can share the result.
@@ -118,20 +92,22 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// that do not depend on the command are made once for consecutive plain commands. Returns false, and does nothing,
     /// if the request needs the full checks.
     /// </summary>
-    public bool TryStagePlain(Command? command, in CommandArgs args, ReadOnlyMemory<byte> frame)
+    public bool TryStagePlain(in UnwrappedRequest request)
     {
         Affinity.Require(ThreadRole.Network);
-        if (OnceCommand.WrapsCommand(command, args))
-            return TryStagePlainWithToken(args, frame);
-        if (!PassesFastChecks(command, args))
+        Command? command = request.Command;
+        if (request.HasRaftPrefix || !PassesFastChecks(command, request.Args))
             return false;
+        if (request.HasToken)
+            return TryStagePlainWithToken(command, request);
 
         client.Info.LastCommand = command.FullName;
-        ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
-        staged.KeepArguments(args);
+        RequestKind kind = command.EntersLog ? RequestKind.Write : RequestKind.Read;
+        ClientRequest staged = pipeline.Stage(kind, command, request.Frame);
+        staged.KeepArguments(request.Args);
 
         // Some commands, such as pops, need more care than an error reply if the node cannot commit.
-        OutagePolicy policy = OutageRules.PolicyOf(command, args);
+        OutagePolicy policy = OutageRules.PolicyOf(command, request.Args);
         if (policy != OutagePolicy.Plain)
             staged.Classify(policy);
 
@@ -139,11 +115,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     /// <summary>A proxy gives every write a token, so "RAFT.ONCE token SET key value" takes the fast path too.</summary>
-    private bool TryStagePlainWithToken(in CommandArgs args, ReadOnlyMemory<byte> frame)
+    private bool TryStagePlainWithToken(Command command, in UnwrappedRequest request)
     {
-        CommandArgs innerArgs = args.From(OnceCommand.PrefixArgumentCount);
-        Command? inner = client.Commands.Lookup(innerArgs);
-        if (!PassesFastChecks(inner, innerArgs) || !inner.IsWrite || OnceRules.Refusal(client, args, inner) is not null)
+        if (!command.IsWrite || OnceRules.Refusal(client, request) is not null)
             return false;
 
         // In these cases, the request needs further headers, or must not run.
@@ -151,10 +125,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (_takesTokens == false || client.IsAsking)
             return false;
 
-        client.Info.LastCommand = inner.FullName;
-        ClientRequest staged = pipeline.Stage(RequestKind.Write, inner, frame);
+        client.Info.LastCommand = command.FullName;
+        ClientRequest staged = pipeline.Stage(RequestKind.Write, command, request.Frame);
         staged.HasToken = true;
-        staged.NeedsResp3Header = client.Requests.ProtocolVersion == 3;
+        staged.Headers.ReplyVersion = client.Requests.ProtocolVersion;
         return true;
     }
 
@@ -174,35 +148,47 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     /// <summary>Stages a request or the error reply that refuses it, or else returns why it must wait.</summary>
-    public WaitReason Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    public WaitReason Stage(in UnwrappedRequest request)
     {
         Affinity.Require(ThreadRole.Network);
         ForgetCachedChecks();
-        return CheckAndStage(command, args, frame, token: default);
+
+        // A leading RAFT is checked like a command, so that ACL rules can forbid it.
+        bool beginsWithRaft = request is { HasRaftPrefix: true, Outermost.Name: UnwrappedRequest.RaftPrefix };
+        Verdict verdict = beginsWithRaft ? Check(request.Outermost, request.Sent, hasToken: false) : Verdict.Admitted;
+        if (verdict == Verdict.Admitted && request.HasToken)
+            verdict = CheckToken(request);
+        if (verdict == Verdict.Admitted && !request.IsOnlyToken)
+            verdict = Check(request.Command, request.Args, _classifier.KeepsToken(request));
+
+        if (verdict is Verdict.Admitted or Verdict.SharesReadIndex)
+            Dispatch(request.Command!, request);
+        if (verdict == Verdict.SharesReadIndex)
+            pipeline.RequestReadIndex();
+
+        return verdict == Verdict.WaitsAtBarrier ? WaitReason.Barrier : WaitReason.None;
     }
 
     /// <summary>Whether Stage would make a local command wait for a barrier.</summary>
     public bool NeedsBarrier(Command command, CommandArgs args) =>
         command.Accepts(args.Count) && BarrierRules.MustWait(command, args, CheckAccess(command, args, out _));
 
-    /// <summary>Skips the prefixes RAFT and RAFT.ONCE, and returns the command inside.</summary>
-    public static Command? Unwrap(ClientConnection client, Command? command, ref CommandArgs args)
+    private Verdict CheckToken(in UnwrappedRequest request)
     {
-        while (OnceCommand.WrapsCommand(command, args) || (command?.Name == RaftPrefix && args.Count > 1))
-        {
-            args = args.From(command == OnceCommand.Row ? OnceCommand.PrefixArgumentCount : 1);
-            command = client.Commands.Lookup(args);
-        }
+        client.Info.LastCommand = OnceCommand.Row.FullName;
+        if (OnceRules.Refusal(client, request) is not { } refusal)
+            return Verdict.Admitted;
 
-        return command;
+        pipeline.Transactions.Refuse(OnceCommand.Row, refusal);
+        return Verdict.Refused;
     }
 
-    private WaitReason CheckAndStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    private Verdict Check(Command? command, CommandArgs args, bool hasToken)
     {
         if (command is null || !command.Accepts(args.Count))
         {
             RefuseUnknownOrMalformed(command, args);
-            return WaitReason.None;
+            return Verdict.Refused;
         }
 
         client.Info.LastCommand = command.FullName;
@@ -210,40 +196,26 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool waitsForLogin = access == AccessVerdict.Allowed && LoginGuard.TryBeginWait(command, args);
         bool needsReadIndex = waitsForLogin || BarrierRules.MustWait(command, args, access);
         if (needsReadIndex && !MayWaitInFlight(command, args, access))
-            return WaitReason.Barrier;
+            return Verdict.WaitsAtBarrier;
 
         if (access != AccessVerdict.Allowed)
         {
             RefuseAccess(command, args, needsAuth: access == AccessVerdict.NeedsAuth, denial);
-            return WaitReason.None;
+            return Verdict.Refused;
         }
 
         if (TryWaitForUnblockTarget(command, args))
-            return WaitReason.Barrier;
-        if (command == OnceCommand.Row)
-            return UnwrapOnce(args, frame); // the command inside it is checked next
+            return Verdict.WaitsAtBarrier;
 
-        bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
+        hasToken |= client.Transaction.HasIdempotencyToken;
         byte[]? error = RefusalOf(command, args, hasToken) ?? LoginGuard.RefusalOf(command, args)
             ?? node.Hooks.CheckRequest?.Invoke(client, command, args)
             ?? node.Hooks.Router?.RefusalOf(client, command, args, hasToken);
-        if (error is not null)
-        {
-            Refuse(command, error);
-            return WaitReason.None;
-        }
+        if (error is null)
+            return needsReadIndex ? Verdict.SharesReadIndex : Verdict.Admitted;
 
-        if (command.Name == RaftPrefix)
-            return StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, first: 1))), token);
-
-        if (command == ReleaseCommand.Row)
-            node.Hooks.Router?.ReleaseElsewhere(client, args);
-
-        Dispatch(command, args, frame, token);
-        if (needsReadIndex)
-            pipeline.RequestReadIndex();
-
-        return WaitReason.None;
+        Refuse(command, error);
+        return Verdict.Refused;
     }
 
     private void RefuseUnknownOrMalformed(Command? command, CommandArgs args)
@@ -428,11 +400,16 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool AccessesData(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.AccessesData : command.AccessesData;
 
-    private void Dispatch(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    private void Dispatch(Command command, in UnwrappedRequest request)
     {
+        if (request.IsOnlyToken)
+            client.Transaction.Token = request.Token.ToArray();
+        if (command == ReleaseCommand.Row)
+            node.Hooks.Router?.ReleaseElsewhere(client, request.Args);
+
         if (command == PeerHandshake.Row)
         {
-            StagePeer(args);
+            StagePeer(request.Args);
         }
         else if (node.Handlers.Find(command)?.InlineReply is { } answer && client.IsIdle)
         {
@@ -441,15 +418,15 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
-            StageTransactionControl(command, args, frame);
+            StageTransactionControl(command, request.Args, request.ToFrame(node.Commands.HasRenamed));
         }
         else if (command == FenceRules.Row)
         {
-            StageFence(args);
+            StageFence(request.Args);
         }
         else
         {
-            _classifier.Stage(command, args, frame, token);
+            _classifier.Stage(request);
         }
     }
 
@@ -463,7 +440,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
 
         CommandArgs innerArgs = RequestParser.ArgsOf(bytes).From(OnceCommand.PrefixArgumentCount);
-        _classifier.Stage(fence, innerArgs, bytes, new StagedToken(IsInFrame: true));
+        _classifier.StageWithHeaders(fence, innerArgs, bytes, hasToken: true);
     }
 
     private void StageTransactionControl(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
@@ -474,55 +451,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
         client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
-        pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
-    }
-
-    /// <summary>
-    /// Unwraps "RAFT.ONCE token command". The request is checked and classified as the inner command, but its log entry
-    /// keeps the token. A local command is safe to repeat, so it runs without the token.
-    /// </summary>
-    private WaitReason UnwrapOnce(CommandArgs args, ReadOnlyMemory<byte> frame)
-    {
-        Command once = OnceCommand.Row;
-        int first = SkipRaftPrefixes(client, args, OnceCommand.PrefixArgumentCount);
-        Command? inside = OnceCommand.WrapsCommand(once, args) ? client.Commands.Lookup(args.From(first)) : null;
-        if (OnceRules.Refusal(client, args, inside) is { } refusal)
-        {
-            pipeline.Transactions.Refuse(once, refusal);
-            return WaitReason.None;
-        }
-
-        if (!OnceCommand.WrapsCommand(once, args))
-        {
-            // "RAFT.ONCE token" without a command gives the token to the transaction.
-            client.Transaction.Token = args[1].ToArray();
-            _classifier.Stage(once, args, frame, token: default);
-            return WaitReason.None;
-        }
-
-        // Drop the RAFT prefixes between the token and the command, and start over.
-        if (first > OnceCommand.PrefixArgumentCount)
-            return StageFrame(FrameRewriting.Build([args[0].ToArray(), args[1].ToArray()], args, first), default);
-
-        // A release is safe to repeat. It needs no permission, so its stored replies would let any login fill memory.
-        if (inside is null or LocalCommand || !inside.Accepts(args.Count - first) || _classifier.IsIgnored(inside)
-            || inside == ReleaseCommand.Row)
-        {
-            // The inner command is invalid or needs no token, so stage it without the RAFT.ONCE prefix.
-            bool changesUsers = inside is LocalCommand { Role: LocalRole.SetUser or LocalRole.DeleteUser };
-            StagedToken token = new(AclChangeToken: changesUsers ? args[1].ToArray() : null);
-            return StageFrame(FrameRewriting.ToFrame(args.From(first)), token);
-        }
-
-        // The usual case. ToPayload undoes rename-command, and records the RESP version for the stored reply.
-        frame = OnceRules.ToPayload(client, args, inside, frame);
-        return CheckAndStage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
-    }
-
-    private WaitReason StageFrame(byte[] frame, StagedToken token)
-    {
-        CommandArgs args = RequestParser.ArgsOf(frame);
-        return CheckAndStage(client.Commands.Lookup(args), args, frame, token);
+        pipeline.Transactions.Stage(command, args, frame);
     }
 
     /// <summary>Handles the handshake with which another node turns this connection into a Raft peer link.</summary>

@@ -51,17 +51,17 @@ internal sealed class Lookahead(ClientConnection client)
             if (_parser.Parse(input[end..], out int length) != ParseStatus.Complete || _parser.Count == 0)
                 break;
 
-            CommandArgs args = _parser.Args(_parser.Frame(input[end..], length));
+            UnwrappedRequest request = new(client.Commands, _parser.Args(_parser.Frame(input[end..], length)));
             end += length;
 
-            // Unwrap removes the prefixes RAFT and RAFT.ONCE. An unknown command needs no place.
-            if (Gate.Unwrap(client, client.Commands.Lookup(args), ref args) is not { } command)
+            // An unknown command needs no place.
+            if (request.Command is not { } command)
                 continue;
 
             if (KeepsPlace(command, includesWrites, followsKeptRequest: foundEnd > 0))
                 foundEnd = end;
 
-            if (!IsPrompt(command, args))
+            if (!IsPrompt(command, request.Args))
                 break;
         }
 

@@ -1,8 +1,6 @@
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>
-/// Validates requests that have a token (RAFT.ONCE), and encodes them for the log. Network thread only.
-/// </summary>
+/// <summary>Validates requests that have a token (RAFT.ONCE). Network thread only.</summary>
 internal static class OnceRules
 {
     private static readonly byte[] TokenLengthError = "-ERR a token has 1 to 255 bytes\r\n"u8.ToArray();
@@ -14,25 +12,21 @@ internal static class OnceRules
         "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
 
     /// <summary>Whether a request has a token, or is the EXEC of a transaction with one.</summary>
-    public static bool HasToken(ClientConnection client, Command? command, CommandArgs args)
-    {
-        if (command?.Name == Gate.RaftPrefix)
-            command = client.Commands.Lookup(args.From(Gate.SkipRaftPrefixes(client, args, first: 0)));
+    public static bool HasToken(ClientConnection client, in UnwrappedRequest request) =>
+        request.HasToken || request.Command == FenceRules.Row
+        || (request.Command is { } command && TransactionControl.IsExec(command)
+            && client.Transaction.HasIdempotencyToken);
 
-        return command == OnceCommand.Row || command == FenceRules.Row
-            || (command is not null && TransactionControl.IsExec(command) && client.Transaction.HasIdempotencyToken);
-    }
-
-    /// <summary>The error reply if the request cannot have a token; otherwise null.</summary>
-    public static byte[]? Refusal(ClientConnection client, CommandArgs args, Command? innerCommand)
+    /// <summary>The error reply if a request with a token cannot have it; otherwise null.</summary>
+    public static byte[]? Refusal(ClientConnection client, in UnwrappedRequest request)
     {
-        if (args[1].Length is 0 or > StoredReplies.MaxTokenBytes)
+        if (request.Token.Length is 0 or > StoredReplies.MaxTokenBytes)
             return TokenLengthError;
 
         TransactionQueue queue = client.Transaction;
         // A token without a command needs an open transaction that has no token yet and does not depend on WATCH.
         // Only a proxy may use WATCH, because it fences the token before it sends the transaction again.
-        if (!OnceCommand.WrapsCommand(OnceCommand.Row, args))
+        if (request.IsOnlyToken)
         {
             if (!queue.IsOpen)
                 return NoCommandError;
@@ -46,7 +40,7 @@ internal static class OnceRules
         // A token with a command is allowed only outside a transaction.
         if (queue.IsOpen)
             return OneTokenPerTransactionError;
-        if (innerCommand is null)
+        if (request.Command is not { } innerCommand)
             return null;
 
         bool forbidsToken = innerCommand == OnceCommand.Row || innerCommand == FenceRules.Row
@@ -87,47 +81,4 @@ internal static class OnceRules
 
     private static byte[] TokenNotAllowedError(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");
-
-    /// <summary>
-    /// Builds the log payload of a request with a token. If rename-command is in use, the request is rebuilt with the
-    /// original command names.
-    /// </summary>
-    public static ReadOnlyMemory<byte> ToPayload(ClientConnection client, CommandArgs args, Command innerCommand,
-        ReadOnlyMemory<byte> frame)
-    {
-        if (client.Commands.HasRenamed)
-            frame = OnceCommand.Build(args[1], innerCommand, OnceCommand.Unwrap(OnceCommand.Row, args));
-
-        return WithProtocol(client, frame);
-    }
-
-    /// <summary>
-    /// Builds the log payload of a command that was rewritten for the log. Rewriting drops the prefix "RAFT.ONCE
-    /// token", so this method adds it back.
-    /// </summary>
-    public static ReadOnlyMemory<byte> WithToken(ClientConnection client, byte[] token, ReadOnlyMemory<byte> frame) =>
-        WithProtocol(
-            client, FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], RequestParser.ArgsOf(frame.Span), 0));
-
-    /// <summary>Adds a header with the RESP version in which the reply must be stored. RESP2 needs no header.</summary>
-    private static ReadOnlyMemory<byte> WithProtocol(ClientConnection client, ReadOnlyMemory<byte> frame)
-    {
-        int version = client.Requests.ProtocolVersion;
-        return version == 2 ? frame : OncePayload.Wrap(version, [], frame.Span);
-    }
-
-    /// <summary>
-    /// Marks the payload as out of memory where a write without a token would be refused (RefusesBeforeLog): this
-    /// node's heap is full, or the data exceeds maxmemory in a group too old to check that when it applies an entry.
-    /// The request is not refused at once, because it may be a retry. When the entry is applied, a retry gets its
-    /// stored reply, and a new request gets the OOM error. The mark is a flag in the header of ScriptLimits, even if
-    /// the command is not a script. The other flags travel in the same way. A script gets its header later.
-    /// </summary>
-    public static ReadOnlyMemory<byte> WithLimits(in ScriptLimits limits, Command command, ReadOnlyMemory<byte> payload)
-    {
-        bool obeysFlag = (limits.IsOutOfMemory && command.Has(CommandFlags.DenyOom))
-            || (limits.LacksReplicas && command.ChangesKeys) || (limits.ReleasesToken && command.MayWrite)
-            || (limits.SlotRevision != 0 && command.EntersLog);
-        return obeysFlag && command is not ScriptCommand ? LimitsPayload.Wrap(limits, payload) : payload;
-    }
 }

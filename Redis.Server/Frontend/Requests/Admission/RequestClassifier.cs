@@ -19,49 +19,71 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// <summary>Whether commands are renamed or ignored, so that even plain ones (IsPlain) need this class.</summary>
     public bool ChangesPlainCommands => node.Commands.HasRenamed || node.Options.Raft.IgnoredCommands.Count > 0;
 
-    /// <summary>Whether raft.ignored-commands makes the command run on this node only, bypassing the log.</summary>
-    public bool IsIgnored(Command command) => node.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
-        && ignored.Contains(command.FullName.Split('|')[0]);
+    /// <summary>Whether a request's token goes into the log with it. Any other request is safe to repeat.</summary>
+    /// <remarks>A release needs no permission, so its stored replies would let any login fill memory.</remarks>
+    public bool KeepsToken(in UnwrappedRequest request) =>
+        request is { HasToken: true, IsOnlyToken: false, Command: { } command and not LocalCommand }
+        && command != ReleaseCommand.Row && !IsIgnored(command);
 
-    /// <summary>
-    /// Restores a command's original name if rename-command has changed it, because other nodes may not have the same
-    /// renames.
-    /// </summary>
-    public ReadOnlyMemory<byte> WithOriginalName(Command command, CommandArgs args, ReadOnlyMemory<byte> frame) =>
-        node.Commands.HasRenamed && !args.Is(0, command.TopLevelName)
-            ? FrameRewriting.Build([command.TopLevelName], args, 1) : frame;
-
-    /// <summary>
-    /// Rewrites a request, and queues or stages it. For "RAFT.ONCE token command ...", the command and args are those
-    /// of the inner command.
-    /// </summary>
-    public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    /// <summary>Rewrites a request with a known command, and queues or stages it.</summary>
+    public void Stage(in UnwrappedRequest request)
     {
         Affinity.Require(ThreadRole.Network);
+        Command command = request.Command!;
+        CommandArgs args = request.Args;
+        if (KeepsToken(request))
+        {
+            ReadOnlyMemory<byte> withToken = request.ToFrameWithToken(node.Commands.HasRenamed);
+            StageWithHeaders(command, args, withToken, hasToken: true, client.Requests.ProtocolVersion);
+            return;
+        }
 
         // A LocalCommand normally runs on this node alone. A call that changes replicated state (ACL SETUSER, ACL
         // DELUSER or CLIENT UNBLOCK) is replaced by an internal command that goes through the log.
         LocalRole? role = (command as LocalCommand)?.Role;
         if (ChangesReplicatedUsers(role, args))
         {
-            StageUserChange(command, args, token, isSetUser: role == LocalRole.SetUser);
+            StageUserChange(command, args, request.Token, isSetUser: role == LocalRole.SetUser);
             return;
         }
 
+        ReadOnlyMemory<byte> frame;
         if (role == LocalRole.Unblock && !client.Transaction.IsOpen
             && UnblockEntry.Rewrite(node.Clients, node.Group, args) is { } unblock)
         {
             command = UnblockEntry.RowIn(node.Engine.Table);
             frame = unblock;
         }
-        else if (!token.IsInFrame) // the Gate has already given a frame with a token its form for the log
+        else
         {
-            frame = WithOriginalName(command, args, frame);
+            frame = request.ToFrame(node.Commands.HasRenamed);
             ThrowIfLikeHeader(command, frame.Span);
         }
 
         if (!TryQueueInMulti(command, args, frame))
-            StageWithHeaders(command, args, frame, token.IsInFrame);
+            StageWithHeaders(command, args, frame, hasToken: false);
+    }
+
+    /// <summary>Stages a request whose frame has its form for the log.</summary>
+    /// <param name="command">The command, inside RAFT.ONCE if there is a token.</param>
+    /// <param name="args">That command's words.</param>
+    /// <param name="frame">The whole request.</param>
+    /// <param name="hasToken">Whether its client can send it again with the same token.</param>
+    /// <param name="replyVersion">The RESP version in which the reply for a token is stored; 0 if unspecified.</param>
+    public void StageWithHeaders(
+        Command command, CommandArgs args, ReadOnlyMemory<byte> frame, bool hasToken, int replyVersion = 0)
+    {
+        HeaderRules headerRules = pipeline.NextHeaderRules;
+        StageByKind(command, args, frame);
+        ClientRequest staged = client.Requests[client.Requests.LastStaged];
+        if (staged.Kind is RequestKind.Read or RequestKind.Write)
+        {
+            headerRules.Fill(ref staged.Headers, command, hasToken);
+            staged.Headers.ReplyVersion = replyVersion;
+        }
+
+        staged.HasToken = hasToken;
+        staged.Classify(OutageRules.PolicyOf(command, args, node.Engine));
     }
 
     /// <summary>
@@ -74,6 +96,14 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
     }
 
+    /// <summary>
+    /// Whether raft.ignored-commands makes the command run on this node only, bypassing the log. It would run there
+    /// without its caller's restrictions, so a command that needs them is not ignored.
+    /// </summary>
+    private bool IsIgnored(Command command) => node.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
+        && ignored.Contains(command.FullName.Split('|')[0])
+        && !(command.NeedsCallerRights && pipeline.NextHeaderRules.NamesCaller);
+
     private bool ChangesReplicatedUsers(LocalRole? role, CommandArgs args) => role switch
     {
         // A call with an invalid rule stays local and out of the log, because the rule may be a mistyped password.
@@ -82,7 +112,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         _ => false,
     };
 
-    private void StageUserChange(Command command, CommandArgs args, StagedToken token, bool isSetUser)
+    private void StageUserChange(Command command, CommandArgs args, ReadOnlySpan<byte> token, bool isSetUser)
     {
         string? reason = node.Control.HasPeers ? node.UserEntries.CheckPeerLockout(args, node.Options) : null;
         if (reason is not null)
@@ -94,11 +124,15 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         // The entry has only the hashes of passwords, but an error must quote a rule as the client typed it.
         client.Info.OriginalAclRules = isSetUser ? UserEntries.TypedRulesByHash(args) : [];
         (Command logCommand, ReadOnlyMemory<byte> frame) = node.UserEntries.Rewrite(args, node.Group.Version);
-        if (token.AclChangeToken is { } userToken)
-            frame = OnceRules.WithToken(client, userToken, frame);
+        if (!token.IsEmpty)
+        {
+            CommandArgs rewritten = RequestParser.ArgsOf(frame.Span);
+            frame = FrameRewriting.Build([OnceCommand.Row.TopLevelName, token.ToArray()], rewritten, 0);
+        }
 
+        int replyVersion = token.IsEmpty ? 0 : client.Requests.ProtocolVersion;
         if (!TryQueueInMulti(logCommand, args, frame))
-            StageWithHeaders(logCommand, args, frame, token.IsInFrame);
+            StageWithHeaders(logCommand, args, frame, hasToken: false, replyVersion);
     }
 
     /// <summary>Returns false if no MULTI is open, or the command runs at once even within one.</summary>
@@ -110,26 +144,6 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         Enqueue(command, frame);
         UpdateTransaction(command, args);
         return true;
-    }
-
-    /// <summary>
-    /// All nodes must apply a request alike, so facts about this client and node are put before its frame as headers.
-    /// </summary>
-    private void StageWithHeaders(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, bool hasToken)
-    {
-        // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
-        if (command.NeedsCallerRights)
-            frame = AccessCheck.WithCallerRights(client, node.Group, node.DisabledCommands, frame);
-
-        // A retry must get its stored reply even above maxmemory. So where other writes are refused before they enter
-        // the log, one with a token is marked as out of memory, and judged when it is applied.
-        if (hasToken)
-            frame = OnceRules.WithLimits(pipeline.ScriptLimits, command, frame);
-
-        StageByKind(command, args, frame);
-        ClientRequest staged = client.Requests[client.Requests.LastStaged];
-        staged.HasToken = hasToken;
-        staged.Classify(OutageRules.PolicyOf(command, args, node.Engine));
     }
 
     /// <summary>Stages a request as node-local, blocking, read or write.</summary>
@@ -146,7 +160,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         }
         else if (command is ScriptCommand script)
         {
-            StageScript(script, args, LimitsPayload.Wrap(pipeline.ScriptLimits, frame));
+            StageScript(script, args, frame);
         }
         else if (command.MayWait(args))
         {

@@ -99,14 +99,9 @@ internal sealed class RequestPipeline
     /// <summary>Whether the latest request goes to another shard group.</summary>
     public bool IsRoutedToOtherGroup => _route is { IsRemote: true };
 
-    /// <summary>The limits and flags for a script, or a request with a token, that this client sends now.</summary>
-    public ScriptLimits ScriptLimits => _node.Capacity.ScriptLimits with
-    {
-        SpansGroups = _node.Hooks.Router?.SpansGroups(_requests) == true,
-        ReleasesToken = _client.Lifecycle.IsBehindProxy && _node.Capacity.IsOutOfMemory,
-        SlotRevision = _route is not null && _client.Lifecycle.IsBehindProxy && _arrival.AwaitsRemoteReply
-            ? _route.SlotRevision : 0,
-    };
+    /// <summary>For the request that is staged next, whose slot revision depends on the requests before it.</summary>
+    public HeaderRules NextHeaderRules => new(_node, _client,
+        _route is not null && _client.Lifecycle.IsBehindProxy && _arrival.AwaitsRemoteReply ? _route.SlotRevision : 0);
 
     /// <summary>Whether the latest WATCH or EXEC goes to a different shard group than the watched keys.</summary>
     public bool IsCrossShard => _requests.Watches is not null && _route is { IsCrossShard: true };
@@ -170,7 +165,7 @@ internal sealed class RequestPipeline
 
         // Even a write is only a read of an earlier state, which the engine refuses.
         if (_asOf is not null)
-            (kind, bytes) = (RequestKind.Read, AsOfPayload.Wrap(_asOf, bytes.Span));
+            kind = RequestKind.Read;
 
         if (kind == RequestKind.Write)
         {
@@ -180,18 +175,24 @@ internal sealed class RequestPipeline
 
         // From now on, this connection's unread writes hold no place in the ArrivalOrder.
         _arrival.LastRemoteRequest = _requests.LastStaged + 1;
+        ClientRequest request = _requests.Stage(kind, command, bytes);
+        ref RequestHeaders headers = ref request.Headers;
+        headers.Database = _client.NextDatabase;
+        if (_asOf is not null)
+            headers.AsOf = _asOf;
+
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
-            if (_node.Hooks.Topology is not null)
-                bytes = AskingPayload.Wrap(bytes.Span);
+            headers.IsAsking = _node.Hooks.Topology is not null;
         }
 
-        ClientRequest request = _requests.Stage(kind, command, bytes, _client.NextDatabase);
-
-        // The nodes' own commands need no permission of the ACL user.
-        if (command is not null && _client.Info.PeerUser?.Rights.Selectors[0].Commands.Has(command) == true)
-            request.Header = null;
+        // The nodes' own writes need no permission of the ACL user.
+        if (kind == RequestKind.Write && command is not null
+            && _client.Info.PeerUser?.Rights.Selectors[0].Commands.Has(command) == true)
+        {
+            headers.User = null;
+        }
 
         return request;
     }
@@ -231,10 +232,11 @@ internal sealed class RequestPipeline
     {
         WatchSet watches = _requests.Watches ??= new WatchSet();
         watches.OnWatchSent(); // the WATCH counts as failed until its read has succeeded
-        if (_asOf is null && _client.Lifecycle.IsBehindProxy)
-            bytes = AsOfPayload.Wrap(AsOfPayload.Present, bytes.Span);
+        ClientRequest request = Stage(RequestKind.Read, watch, bytes);
+        request.WatchesToExtend = watches;
+        if (_client.Lifecycle.IsBehindProxy)
+            request.Headers.AsOf ??= AsOfPayload.Present;
 
-        Stage(RequestKind.Read, watch, bytes).WatchesToExtend = watches;
         _lastWatch = _requests.LastStaged;
     }
 
@@ -378,18 +380,18 @@ internal sealed class RequestPipeline
                 // An inline command is converted to a RESP array, which is the form that the log stores.
                 CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
                 ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
-                Command? command = _client.Commands.Lookup(args);
+                UnwrappedRequest request = new(_client.Commands, args, frame);
 
                 // Another node's login, as the connection's first request, ends the batch because it changes the user.
                 // Otherwise try the fast path for commands such as GET and SET, unless requests may have to wait.
-                if (_bytesParsed == 0 && _node.Peers.TryAnswerLogin(_client, command, args, bytes[length..]))
+                if (_bytesParsed == 0 && _node.Peers.TryAnswerLogin(_client, request.Outermost, args, bytes[length..]))
                 {
                     endsBatch = true;
                 }
-                else if (mayHaveToWait || !_gate.TryStagePlain(command, args, frame))
+                else if (mayHaveToWait || !_gate.TryStagePlain(request))
                 {
                     // A request that must wait is not consumed, so the next batch parses it again.
-                    if (!TryStageWithAllChecks(command, args, frame, _bytesParsed + length))
+                    if (!TryStageWithAllChecks(request, _bytesParsed + length))
                         return false;
 
                     mayHaveToWait = MayHaveToWait();
@@ -441,28 +443,25 @@ internal sealed class RequestPipeline
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
     /// parsed again later.
     /// </summary>
-    private bool TryStageWithAllChecks(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
+    private bool TryStageWithAllChecks(in UnwrappedRequest request, long endInInput)
     {
-        bool hasToken = OnceRules.HasToken(_client, command, args);
+        bool hasToken = OnceRules.HasToken(_client, request);
         if (hasToken && MayPrecedeFreeze)
         {
             _client.End(ConnectionState.Closing);
             return true;
         }
 
-        CommandArgs innerArgs = args;
-        Command? inner = Gate.Unwrap(_client, command, ref innerArgs); // without the prefixes RAFT and RAFT.ONCE
-        Ordering ordering = _gate.Waits.OrderingOf(inner);
+        Command? command = request.Command;
+        Ordering ordering = _gate.Waits.OrderingOf(command);
         _gate.Barrier.RequestEnd = endInInput; // shows the gate whether an earlier barrier covers this request
-        WaitReason reason = NeedsEarlierReply(inner, innerArgs)
-            ? WaitReason.Replies
-            : Admit(command, args, endInInput);
+        WaitReason reason = NeedsEarlierReply(command, request.Args) ? WaitReason.Replies : Admit(request, endInInput);
         if (reason == WaitReason.None)
-            reason = TakeTurn(inner, innerArgs, ordering, endInInput);
+            reason = TakeTurn(command, request.Args, ordering, endInInput);
         if (reason == WaitReason.None)
         {
             _asOf = hasToken ? null : _client.AsOf;
-            reason = _gate.Stage(command, args, frame);
+            reason = _gate.Stage(request);
             _asOf = null;
         }
 
@@ -474,12 +473,12 @@ internal sealed class RequestPipeline
 
         // While the connection waits for a reply that is not prompt, such as BLPOP's, its unread requests hold no place
         // in the ArrivalOrder. Other clients would otherwise wait for that reply too.
-        _arrival.AwaitsSlowReply = _client.WaitsFor == WaitReason.Replies && inner is not null
-            && !Lookahead.IsPrompt(inner, innerArgs);
+        _arrival.AwaitsSlowReply = _client.WaitsFor == WaitReason.Replies && command is not null
+            && !Lookahead.IsPrompt(command, request.Args);
 
         // Later writes of all connections wait for a request such as SUBSCRIBE, so that its client sees them.
         if ((ordering & Ordering.Observer) != 0)
-            BlockLaterWrites(inner!);
+            BlockLaterWrites(command!);
 
         // Later requests must not overtake one that may be redirected.
         if (_route is { MustDrainAfter: true })
@@ -498,17 +497,17 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>Chooses a request's shard group, and obeys pauses. Returns why it must wait, or None.</summary>
-    private WaitReason Admit(Command? command, CommandArgs args, long endInInput)
+    private WaitReason Admit(in UnwrappedRequest request, long endInInput)
     {
         // While a change of subscriptions is unanswered, only more such changes may follow it.
-        if (AwaitsSubscription && command is not LocalCommand { Subscription: not null })
+        if (AwaitsSubscription && request.Outermost is not LocalCommand { Subscription: not null })
             return WaitReason.Replies;
 
         // TryEnter chooses the shard group. It fails if the earlier requests must be answered first.
-        if (_route?.TryEnter(args, _requests.IsEmpty) == false)
+        if (_route?.TryEnter(request, _requests.IsEmpty) == false)
             return WaitReason.Replies;
 
-        if (_node.Clients.Order.IsAnyPauseActive && _gate.Waits.MustWaitForPause(args))
+        if (_node.Clients.Order.IsAnyPauseActive && _gate.Waits.MustWaitForPause(request.Command, request.Args))
         {
             _arrival.QueueForPause(endInInput);
             return WaitReason.Pause;

@@ -17,11 +17,8 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
     /// in Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
     /// </summary>
-    public bool MustWaitForPause(CommandArgs args)
+    public bool MustWaitForPause(Command? command, CommandArgs args)
     {
-        // Skip RedisRaft's optional prefix, as in "RAFT SET key value", and a token.
-        Command? command = Gate.Unwrap(client, client.Commands.Lookup(args), ref args);
-
         if (command is null || IsExemptFromPauses(command, args))
             return false;
 
@@ -40,7 +37,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
 
     /// <summary>
     /// How a request is ordered among those of other connections: as a write, as a change of what its client observes
-    /// (Observer, such as SUBSCRIBE), or not at all. Pass the command that Gate.Unwrap returns.
+    /// (Observer, such as SUBSCRIBE), or not at all.
     /// </summary>
     public Ordering OrderingOf(Command? command)
     {

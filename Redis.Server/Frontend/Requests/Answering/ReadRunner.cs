@@ -238,17 +238,13 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     private void ProposeAsWrite(RequestQueue queue, ClientRequest read)
     {
         ReadOnlySpan<byte> request = read.Payload.Span;
-        UserPayload.Take(ref request, out _); // skips the header that names the user
-        byte[] userHeader = read.Payload.Span[..^request.Length].ToArray();
+        RequestHeaders headers = RequestHeaders.Take(ref request);
         read.MarkProposed();
 
         // The policy says what the client gets if the node cannot commit. The FCALL now counts as a script that writes,
         // unless it has no Command, as when another node has relayed it.
         read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Pop);
-
-        // The function may run a pop such as LPOP. Other nodes may then keep the reply, in case this node gets a
-        // snapshot instead of the entry. HeaderOfPop tells them the client's RESP version for that reply.
-        byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(userHeader) : userHeader;
-        submitter.ProposeAgain(queue, [.. header ?? [], .. request]);
+        headers.IsResp3 = queue.IsResp3Pop(read);
+        submitter.ProposeAgain(queue, headers.Wrap(request));
     }
 }

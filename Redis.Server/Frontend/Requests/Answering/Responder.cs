@@ -315,7 +315,7 @@ internal sealed class Responder
 
     /// <summary>
     /// The proxy can resend a refused request only if no later write has run. Those in flight are refused as well
-    /// (<see cref="ScriptLimits.SlotRevision"/>), and the link ends before the next one.
+    /// (<see cref="RequestFlags.SlotRevision"/>), and the link ends before the next one.
     /// </summary>
     private void StopAtRefusalForSlot(RequestQueue queue, ClientRequest request)
     {

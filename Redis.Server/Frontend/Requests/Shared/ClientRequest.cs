@@ -89,6 +89,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     private byte[] _buffer = [];
     private byte[]? _rented;
     private ParsedCommand _parsed;
+    private RequestHeaders _headers;
 
     /// <summary>The request's sequence number on its connection, starting at 1.</summary>
     public long Number { get; private set; }
@@ -105,22 +106,18 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     public Command? Command { get; private set; }
 
     /// <summary>
-    /// The request in the format of a log entry, normally with its headers. A staged write is the exception: it still
-    /// lies in the connection's input, and <see cref="CopyTo"/> adds <see cref="Header"/> and <see cref="Database"/>.
+    /// The request in the format of a log entry. A staged read or write still lies in the connection's input, and
+    /// lacks its <see cref="Headers"/>.
     /// </summary>
     public ReadOnlyMemory<byte> Payload { get; private set; }
 
     /// <summary>
-    /// The bytes that precede the payload of a staged write in its log entry. They name the user and the watched keys
-    /// (<see cref="Envelope"/>).
+    /// The headers that a staged read or write gets when it is copied. A request that another node has relayed arrives
+    /// with all headers but those that <see cref="Envelope.WithoutLogHeaders"/> strips.
     /// </summary>
-    public byte[]? Header { get; set; }
+    public ref RequestHeaders Headers => ref _headers;
 
-    /// <summary>The database of a staged write.</summary>
-    public int Database { get; private set; }
-
-    /// <summary>Whether a staged write has a token, and still lacks the header for a reply in RESP3.</summary>
-    public bool NeedsResp3Header { get; set; }
+    public bool IsAsking => _headers.IsAsking || new Envelope(Payload.Span).IsAsking;
 
     /// <summary>The reply, once the request is <see cref="RequestState.Resolved"/>.</summary>
     public ReadOnlyMemory<byte> Reply { get; private set; }
@@ -178,35 +175,40 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     public ReadOnlySpan<ArgRange> Arguments => _parsed.Ranges;
 
     /// <summary>The number of bytes that <see cref="CopyTo"/> writes.</summary>
-    public int Length => LengthOf(Header, Database, InnerLength);
-
-    private int InnerLength => NeedsResp3Header ? OncePayload.LengthOf(token: 0, Payload.Length) : Payload.Length;
+    public int Length => _headers.LengthOf(Payload.Length);
 
     /// <summary>Writes the payload with its headers.</summary>
-    public void CopyTo(Span<byte> destination)
-    {
-        destination = WriteHeaders(destination, Header, Database, InnerLength);
-        if (NeedsResp3Header)
-            destination = OncePayload.Reserve(destination, version: 3, token: [], Payload.Length);
-
-        Payload.Span.CopyTo(destination);
-    }
+    public void CopyTo(Span<byte> destination) => _headers.Write(destination, Payload.Span);
 
     /// <summary>
-    /// Fills a free slot. The bytes of a read or a local command are copied. The bytes of a write are not, so they must
-    /// stay valid until the write is submitted.
+    /// Fills a free slot. Only the bytes of a local command are copied. Those of a read or a write must stay valid
+    /// until it is submitted.
     /// </summary>
-    public void Stage(
-        long number, RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, byte[]? header, int database)
+    public void Stage(long number, RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
         Become(RequestState.Staged);
         (Number, Kind, Command) = (number, kind, command);
-        if (kind == RequestKind.Write)
-            (Payload, Header, Database) = (bytes, header, database);
-        else if (kind == RequestKind.Reply)
+        if (kind == RequestKind.Reply)
             Reply = bytes;
         else
-            CopyIntoSlot(header, database, bytes.Span);
+            Payload = bytes;
+
+        if (kind == RequestKind.Local)
+            CopyIntoSlot();
+    }
+
+    /// <summary>Copies a staged request and its headers into a buffer of this slot, which becomes the payload.</summary>
+    public void CopyIntoSlot()
+    {
+        int length = Length;
+        if (length > MaxKeptBuffer)
+            _rented = BufferPool.Rent(length);
+        else if (length > _buffer.Length)
+            _buffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer];
+
+        byte[] buffer = _rented ?? _buffer;
+        CopyTo(buffer);
+        ReplacePayload(new ReadOnlyMemory<byte>(buffer, 0, length));
     }
 
     public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
@@ -231,11 +233,11 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     public OutageAction GiveUp(OutageEvent what) =>
         Action = Action == OutageAction.Wait ? OutageRules.Decide(what, Policy, mayCommit: false) : Action;
 
-    /// <summary>Replaces the payload of a staged write by a copy that includes its headers.</summary>
+    /// <summary>Replaces the payload by a copy that includes its headers.</summary>
     public void ReplacePayload(ReadOnlyMemory<byte> copy)
     {
-        (Payload, Header, Database) = (copy, null, 0);
-        NeedsResp3Header = false;
+        Payload = copy;
+        _headers = default;
     }
 
     /// <summary>Submits a local command or a known reply, which need nothing from Raft.</summary>
@@ -245,7 +247,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     public void MarkProposed()
     {
         Become(RequestState.Proposed);
-        ReplacePayload(default);
+        Payload = default;
     }
 
     public void MarkConfirming() => Become(RequestState.Confirming);
@@ -272,12 +274,8 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     /// </summary>
     public void MarkRelayed()
     {
-        if (State == RequestState.Staged && Kind == RequestKind.Write)
-        {
-            Assert(!NeedsResp3Header, "a connection with a route does not use the fast path");
-            CopyIntoSlot(Header, Database, Payload.Span);
-            (Header, Database) = (null, 0);
-        }
+        if (State == RequestState.Staged)
+            CopyIntoSlot();
 
         Become(RequestState.Relayed);
     }
@@ -334,10 +332,11 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     public void Release()
     {
         Become(RequestState.Free);
-        (Payload, Reply, Header, Watches, Database) = (default, default, null, null, 0);
+        ReplacePayload(default);
+        Reply = default;
+        Watches = null;
         (Policy, Action, Refusal) = (OutagePolicy.Plain, OutageAction.Wait, null);
         MayBlock = HasToken = UsesClusterTime = IsFailedCall = WasRelayed = IsFollowedByDrain = false;
-        NeedsResp3Header = false;
         WatchesToExtend = null;
         OriginalCommands = null;
         Barrier = BarrierInFlight.None;
@@ -392,47 +391,4 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
     [DoesNotReturn]
     private void Fail(string rule) =>
         throw new UnreachableException($"Request {Number} ({Kind}, {State}, {Command?.FullName}): {rule}.");
-
-    /// <summary>Copies the request and its headers into a buffer of this slot, which becomes the payload.</summary>
-    private void CopyIntoSlot(byte[]? header, int database, ReadOnlySpan<byte> bytes)
-    {
-        int length = LengthOf(header, database, bytes.Length);
-        byte[] buffer;
-        if (length <= _buffer.Length)
-        {
-            buffer = _buffer;
-        }
-        else if (length <= MaxKeptBuffer)
-        {
-            buffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer];
-            _buffer = buffer;
-        }
-        else
-        {
-            buffer = BufferPool.Rent(length);
-            _rented = buffer;
-        }
-
-        bytes.CopyTo(WriteHeaders(buffer, header, database, bytes.Length));
-        Payload = new ReadOnlyMemory<byte>(buffer, 0, length);
-    }
-
-    private static int LengthOf(byte[]? header, int database, int bytes) =>
-        (header?.Length ?? 0) + (database == 0 ? bytes : DatabasePayload.LengthOf(bytes));
-
-    /// <summary>Returns the place for a payload of this many bytes.</summary>
-    private static Span<byte> WriteHeaders(Span<byte> destination, byte[]? header, int database, int bytes)
-    {
-        if (header is not null)
-        {
-            if (header is [byte only])
-                destination[0] = only; // the usual header, which is not worth a call
-            else
-                header.CopyTo(destination);
-
-            destination = destination[header.Length..];
-        }
-
-        return database == 0 ? destination : DatabasePayload.Reserve(destination, database, bytes);
-    }
 }

@@ -25,9 +25,6 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
     private static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
 
-    // The last result of HeaderOfPop for RESP3, which is reused to save an allocation.
-    private byte[] _resp3Header = [];
-
     /// <summary>
     /// Where the requests come from: a connection to this node, or a client that another node relays.
     /// </summary>
@@ -96,32 +93,13 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;
 
     /// <summary>
-    /// Returns the log entry prefix for a pop, such as LPOP: the user's header, and a marker if the client uses RESP3.
+    /// Whether a write needs the header for RESP3. Other nodes keep the reply to a pop, in case this node gets a
+    /// snapshot instead of the entry (<see cref="PopReplies"/>), and must know how to encode it.
     /// </summary>
-    /// <remarks>
-    /// Other nodes keep the reply to a pop, in case this node gets a snapshot instead of the entry
-    /// (<see cref="PopReplies"/>). The marker tells them how to encode that reply.
-    /// </remarks>
-    public byte[]? HeaderOfPop(byte[]? userHeader)
-    {
-        if (ProtocolVersion == 2)
-            return userHeader;
-
-        byte[] header = _resp3Header;
-        if (!IsResp3HeaderOf(userHeader, header))
-        {
-            header = [.. userHeader ?? [], EntryPayload.Resp3];
-            _resp3Header = header;
-        }
-
-        return header;
-    }
+    public bool IsResp3Pop(ClientRequest write) => write.ReplyHoldsRemovedData && ProtocolVersion == 3;
 
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);
-
-    private static bool IsResp3HeaderOf(ReadOnlySpan<byte> userHeader, ReadOnlySpan<byte> resp3Header) =>
-        resp3Header is [.. var beforeMarker, _] && beforeMarker.SequenceEqual(userHeader);
 }

@@ -152,8 +152,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <param name="bytes">
     /// Its frame or payload; for <see cref="RequestKind.Reply"/> the reply, which is not copied.
     /// </param>
-    /// <param name="database">The database of a read or write.</param>
-    public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes, int database = 0)
+    public ClientRequest Stage(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
         // The first request of a batch takes the lock, so that TrimExcess cannot replace the ring at the same time.
         if (_lastStaged == _lastPublished)
@@ -173,8 +172,10 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
             ring = Grow(ring);
 
         ClientRequest request = ring[_lastStaged & (ring.Length - 1)] ??= new ClientRequest(Lifecycle);
-        byte[]? header = kind == RequestKind.Local ? null : UserHeader;
-        request.Stage(_lastStaged, kind, command, bytes, header, database);
+        request.Stage(_lastStaged, kind, command, bytes);
+        if (kind is RequestKind.Read or RequestKind.Write)
+            request.Headers.User = UserHeader;
+
         return request;
     }
 

@@ -40,11 +40,11 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     /// passes the same request again, so whatever is recorded before that return must be safe to repeat. The client is
     /// idle if all its earlier requests have been answered.
     /// </summary>
-    public bool TryEnter(CommandArgs args, bool isIdle)
+    public bool TryEnter(in UnwrappedRequest request, bool isIdle)
     {
         Affinity.Require(ThreadRole.Network);
         MustDrainAfter = false;
-        Command? command = client.Commands.Lookup(args);
+        Command? command = request.Outermost;
         bool isExec = command is not null && TransactionControl.IsExec(command);
 
         // This node answers unknown and local commands, and queues those within MULTI, so they need no route.
@@ -63,8 +63,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             return true;
         }
 
-        int? keySlot = SlotOf(command, args, isExec);
-        int? slot = keySlot ?? SlotOfToken(command, args, isExec);
+        int? keySlot = SlotOf(command, request.Sent, isExec);
+        int? slot = keySlot ?? SlotOfToken(request);
         ShardGroup group = GroupOf(slot, table);
 
         // A slot has no stable owner while it migrates, or if it is unassigned.
@@ -151,13 +151,13 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         return _commands.FirstSlot(command, args);
     }
 
-    private int? SlotOfToken(Command command, CommandArgs args, bool isExec)
+    private int? SlotOfToken(in UnwrappedRequest request)
     {
-        if (client.IsAsking || !OnceRules.HasToken(client, command, args))
+        if (client.IsAsking || !OnceRules.HasToken(client, request))
             return null;
 
-        Command? inner = isExec ? command : Gate.Unwrap(client, command, ref args);
-        bool belongs = inner?.Accepts(args.Count) == true && KeylessRequests.BelongsToTokenSlot(client, inner, args);
+        bool belongs = request.Command is { } command && command.Accepts(request.Args.Count)
+            && KeylessRequests.BelongsToTokenSlot(client, command, request.Args);
         return belongs ? KeylessRequests.TokenSlot : null;
     }
 

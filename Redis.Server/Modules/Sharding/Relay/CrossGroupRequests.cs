@@ -55,16 +55,15 @@ internal sealed class CrossGroupRequests(
         if ((lacksMemory || lacksReplicas) && !_commands.HasToken(payload.Span))
             return lacksMemory ? Gate.OutOfMemory : ReplicaMinimum.Error;
 
-        // The payload is [ASKING header] [limits header] request, and the flags are in the limits header. Take strips a
-        // header if it is present, and Wrap puts one in front.
-        ReadOnlySpan<byte> rest = payload.Span;
-        bool isAsking = AskingPayload.Take(ref rest);
-        ScriptLimits sent = LimitsPayload.Take(ref rest);
-
         // An existing header holds the sender's flags, and is corrected. One is added only if a command obeys a flag.
-        bool needsFlags = sent != ScriptLimits.Default || lacksMemory || lacksReplicas || releasesToken
-            || slotRevision != 0 || _commands.Any(rest, static command => command is ScriptCommand);
-        ScriptLimits limits = sent with
+        bool needsFlags = new Envelope(payload.Span).Limits is not null || lacksMemory || lacksReplicas || releasesToken
+            || slotRevision != 0 || _commands.Any(payload.Span, static command => command is ScriptCommand);
+        if (!needsFlags)
+            return null;
+
+        ReadOnlySpan<byte> request = payload.Span;
+        RequestHeaders headers = RequestHeaders.Take(ref request);
+        headers.Flags = new RequestFlags
         {
             IsOutOfMemory = isOutOfMemory,
             SpansGroups = true,
@@ -72,11 +71,7 @@ internal sealed class CrossGroupRequests(
             ReleasesToken = releasesToken,
             SlotRevision = slotRevision,
         };
-        if (!needsFlags || limits == sent)
-            return null;
-
-        ReadOnlyMemory<byte> updated = LimitsPayload.Wrap(limits, Envelope.AsMemory(rest, payload));
-        payload = isAsking ? AskingPayload.Wrap(updated.Span) : updated;
+        payload = headers.Wrap(request);
         return null;
     }
 }

@@ -140,8 +140,9 @@ internal sealed class Redirections(GroupRelay relay, ShardState shards, CommandT
     private static void AwaitAnotherReply(ClientRequest request, ReadOnlyMemory<byte> payload, bool needsAsking)
     {
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
-        AskingPayload.Take(ref plain);
-        request.MarkRelayed(needsAsking ? AskingPayload.Wrap(plain) : plain.ToArray());
+        RequestHeaders headers = RequestHeaders.Take(ref plain);
+        headers.IsAsking = needsAsking;
+        request.MarkRelayed(headers.Wrap(plain));
     }
 
     private void SendAfterBackoff(RequestQueue queue, RedirectState state, string? address)

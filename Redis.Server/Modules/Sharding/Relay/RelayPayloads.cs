@@ -35,44 +35,30 @@ internal sealed class RelayPayloads(CommandContext context)
     /// <summary>Rewrites the payload of a relayed request where necessary. Returns its token, or null.</summary>
     public byte[]? Prepare(ClientRequest request, int respVersion)
     {
-        Envelope envelope = new(request.Payload.Span);
         byte[]? token = TokenOf(request, request.Payload.Span) is { IsEmpty: false } given ? given.ToArray() : null;
         bool needsToken = token is null && MayHaveToken(request);
 
-        // These flags describe this group. The other one sets its own.
-        ScriptLimits limits = envelope.Limits with
-        {
-            SpansGroups = false,
-            LacksReplicas = false,
-            ReleasesToken = false,
-            SlotRevision = 0,
-        };
-        if (!needsToken && limits == envelope.Limits)
+        // The other flags describe this group. The receiver sets its own.
+        RequestFlags own = new Envelope(request.Payload.Span).Flags;
+        RequestFlags sent = new() { IsOutOfMemory = own.IsOutOfMemory };
+        if (!needsToken && sent == own)
             return token;
 
-        ReadOnlySpan<byte> rest = Envelope.WithoutLogHeaders(request.Payload.Span);
-        AskingPayload.Take(ref rest);
-        LimitsPayload.Take(ref rest);
-        ReadOnlyMemory<byte> payload = Envelope.AsMemory(rest, request.Payload);
+        ReadOnlySpan<byte> inner = Envelope.WithoutLogHeaders(request.Payload.Span);
+        RequestHeaders headers = RequestHeaders.Take(ref inner);
+        headers.Flags = sent;
         if (needsToken)
         {
             token = NewToken();
-            byte[] once = WithToken(envelope.Request, token, respVersion);
-            payload = envelope.HasCaller ? CallerPayload.Build(envelope.Caller, once) : once;
+            headers.ReplyVersion = respVersion;
+            if (inner[0] == EntryPayload.Transaction)
+                headers.Token = token;
+            else
+                inner = FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], RequestParser.ArgsOf(inner), 0);
         }
 
-        payload = LimitsPayload.Wrap(limits, payload);
-        request.ReplacePayload(envelope.IsAsking ? AskingPayload.Wrap(payload.Span) : payload);
+        request.ReplacePayload(headers.Wrap(inner));
         return token;
-    }
-
-    private static byte[] WithToken(ReadOnlySpan<byte> request, byte[] token, int respVersion)
-    {
-        if (request[0] == EntryPayload.Transaction)
-            return OncePayload.Wrap(respVersion, token, request);
-
-        byte[] frame = FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], RequestParser.ArgsOf(request), 0);
-        return respVersion == 2 ? frame : OncePayload.Wrap(respVersion, [], frame);
     }
 
     /// <summary>

@@ -16,7 +16,7 @@ internal sealed class RelayedClient : IRequester
     private long _lastChange;
 
     // For the rest of the present pipeline. One that began in another circuit may have been refused there.
-    private long _slotRevision = ScriptLimits.NoSlotRevision;
+    private long _slotRevision = RequestFlags.NoSlotRevision;
 
     // The last probe: the blocked command's entry, the tick count of its timeout, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
@@ -62,7 +62,7 @@ internal sealed class RelayedClient : IRequester
     }
 
     /// <summary>
-    /// Returns the <see cref="ScriptLimits.SlotRevision"/> for the client's next request. Its node repeats refused
+    /// Returns the <see cref="RequestFlags.SlotRevision"/> for the client's next request. Its node repeats refused
     /// requests one at a time, so after a refusal for a slot, the rest of the pipeline must be refused too.
     /// </summary>
     public long NextSlotRevision(in RelayedRequest request)
@@ -75,7 +75,7 @@ internal sealed class RelayedClient : IRequester
         if (begins)
             _slotRevision = _crossGroup.SlotRevision;
         if (_crossGroup.MayBeRedirected(request.Bytes.Span))
-            _slotRevision = ScriptLimits.NoSlotRevision;
+            _slotRevision = RequestFlags.NoSlotRevision;
 
         return own;
     }

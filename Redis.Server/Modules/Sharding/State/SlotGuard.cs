@@ -36,10 +36,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private ShardTable Table => state.Table!;
 
     /// <summary>Whether an earlier request of the same pipeline may have been refused for its slot.</summary>
-    private bool MayOvertakeRefusal => context.Request.ScriptLimits.SlotRevision switch
+    private bool MayOvertakeRefusal => context.Request.Flags.SlotRevision switch
     {
         0 => false,
-        ScriptLimits.NoSlotRevision => true,
+        RequestFlags.NoSlotRevision => true,
         long revision => revision != state.Revision && state.IsMigrating,
     };
 
@@ -116,7 +116,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     /// </summary>
     public string? RefusalInScript(Command command, CommandArgs args)
     {
-        if (context.Request.ScriptLimits.SpansGroups && WouldMissKeys(command, args))
+        if (context.Request.Flags.SpansGroups && WouldMissKeys(command, args))
             return KeylessRequests.ErrorFor(command);
         if (_request.FindKeys(command, args) is not { } positions)
             return null;

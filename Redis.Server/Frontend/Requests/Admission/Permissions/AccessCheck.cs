@@ -1,5 +1,4 @@
 using Redis.Server.Frontend.Clients;
-using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
@@ -7,23 +6,6 @@ namespace Redis.Server.Frontend.Requests;
 /// <summary>Checks a client's ACL permissions when a request arrives. Network thread only.</summary>
 internal sealed class AccessCheck(AclLog log, ClientConnection client)
 {
-    /// <summary>
-    /// Adds a restricted user's ACL rules, and the commands that this node has disabled, to a log entry's payload.
-    /// Every node needs them to check the commands that a script, for example, calls while it runs.
-    /// </summary>
-    public static ReadOnlyMemory<byte> WithCallerRights(ClientConnection client, IGroupView group,
-        byte[] disabledCommands, ReadOnlyMemory<byte> payload)
-    {
-        // An earlier version ignores the commands, but its tokens would depend on whether a caller is named. A node
-        // that replays its log does not know its version yet.
-        int version = group.Version;
-        bool namesDisabled = version >= GroupVersion.DisabledCommands || group.IsReplayingLog;
-        ReadOnlySpan<byte> disabled = namesDisabled ? disabledCommands : default;
-        AclUser user = client.Info.User;
-        return user.Rights.IsUnrestricted && disabled.IsEmpty ? payload
-            : CallerPayload.Build(CallerCache.Serialize(user, version, disabled), payload.Span);
-    }
-
     /// <summary>Adds a denial to the ACL log, and returns its error reply.</summary>
     public byte[] Deny(AclDenial denial, Command command, CommandArgs args)
     {

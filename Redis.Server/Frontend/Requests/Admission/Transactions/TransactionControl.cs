@@ -180,9 +180,12 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     {
         // A queued CLIENT UNBLOCK may have to become an internal command, which all nodes apply.
         UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
-        ReadOnlyMemory<byte> payload = BuildPayload(queue, conditions);
+        byte[] payload = TransactionPayload.Build(
+            [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))], conditions.Span);
+        HeaderRules headerRules = pipeline.NextHeaderRules;
         RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
         ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
+        headerRules.Fill(ref exec.Headers, queue);
         queue.LastExec = (exec.Number, queue.Frames.Count, queue.Bytes);
 
         // Local commands, such as AUTH, run on this node alone, from their unredacted frames.
@@ -201,27 +204,6 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             pipeline.DrainAfterThis();
         else if (exec is { Kind: RequestKind.Write, Watches: not null })
             pipeline.HoldBackWrites(); // its entry may leave it undecided (ReplicatedWatches)
-    }
-
-    private ReadOnlyMemory<byte> BuildPayload(TransactionQueue queue, ReadOnlyMemory<byte> conditions)
-    {
-        ReadOnlyMemory<byte> payload = TransactionPayload.Build(
-            [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
-            conditions.Span);
-
-        // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
-        // and this node's script and memory limits.
-        if (queue.HasIdempotencyToken && queue.FindLocalReply() is not null)
-            payload = LocalRepliesPayload.Wrap(payload.Span);
-        if (queue.Token is { } token)
-            payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
-        if (queue.NeedsCallerRights)
-            payload = AccessCheck.WithCallerRights(client, node.Group, node.DisabledCommands, payload);
-        bool obeysFlags = queue.HasIdempotencyToken && (queue.ChangesKeys || pipeline.ScriptLimits.SlotRevision != 0);
-        if (queue.HasScript || obeysFlags)
-            payload = LimitsPayload.Wrap(pipeline.ScriptLimits, payload);
-
-        return payload;
     }
 
     /// <summary>

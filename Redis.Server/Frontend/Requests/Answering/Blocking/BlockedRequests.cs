@@ -372,11 +372,11 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>Proposes a blocking command again, after its waiter was interrupted.</summary>
     private void ProposeAgain(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
-        // If this node gets a snapshot instead of the entry, it takes a pop's reply from that snapshot. HeaderOfPop
-        // tells the other nodes in which RESP version to write that reply.
-        byte[]? user = UserPayload.WithoutPassword(queue.UserHeader);
-        byte[]? header = request.ReplyHoldsRemovedData ? queue.HeaderOfPop(user) : user;
-        byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
+        byte[] payload = ResumedPayload.Build(waiter, new RequestHeaders
+        {
+            User = UserPayload.WithoutPassword(queue.UserHeader),
+            IsResp3 = queue.IsResp3Pop(request),
+        });
         request.MarkProposed();
         queue.Blocking.ForgetProposed(request.Number);
         ProposeAfterBarrier(queue, request, payload);

@@ -88,13 +88,6 @@ internal sealed class NodeCapacity
     /// </summary>
     public bool CanEvict => _context.Budget.CanEvict(_options.Data.Evicts);
 
-    /// <summary>The limits for a script that starts now.</summary>
-    public ScriptLimits ScriptLimits =>
-        new(_options.Data.ScriptMaxInstructions, _options.Data.ScriptMaxMemory, RefusesBeforeLog)
-        {
-            LacksReplicas = Replicas.IsMissed,
-        };
-
     /// <summary>
     /// The bytes that all clients together may queue in MULTI, given <see cref="WriteLimit"/> as the limit. A cache may
     /// queue more than the limit leaves free, because it evicts keys at EXEC. Thread-safe.

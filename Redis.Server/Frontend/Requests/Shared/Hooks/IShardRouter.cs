@@ -79,7 +79,7 @@ internal interface IConnectionRoute
     long SlotRevision { get; }
 
     /// <summary>Routes a request. Returns false if it must wait until all earlier requests are answered.</summary>
-    bool TryEnter(CommandArgs args, bool isIdle);
+    bool TryEnter(in UnwrappedRequest request, bool isIdle);
 
     /// <summary>Sends staged requests to the other group, while <see cref="IsRemote"/> is true.</summary>
     void Submit();
