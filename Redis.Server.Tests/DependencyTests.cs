@@ -80,6 +80,14 @@ internal sealed class DependencyTests
             Is.Empty);
     }
 
+    // Admission's context and connection do not lead to these types, so it would have to name one in order to use it.
+    [Test]
+    public void Admission_NamesNothingThatBelongsToTheApplyThread() => Assert.That(
+        SourcesOf("Redis.Server/Frontend/Requests").Where(file => FolderOf(file.Key) == "Admission")
+            .Where(file => Regex.IsMatch(file.Value, @"\b(CommandContext|ConnectionContext|LocalClient)\b"))
+            .Select(file => file.Key),
+        Is.Empty);
+
     private static string FolderOf(string file) => file.Split('/')[0];
 
     /// <summary>The code of each file in a folder of the project, without comments and strings.</summary>

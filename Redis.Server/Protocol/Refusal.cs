@@ -36,8 +36,6 @@ internal enum RefusalTraits
 /// Other releases rely on those words too, so they must not change.
 /// </summary>
 /// <remarks>
-/// The rest of a text is an interface as well. Applications have copies of the hooks in docs/examples/clients, which
-/// tell a refusal from a script's own error by the words after HELD, TIMEOUT, TRYAGAIN and UNBLOCKED.
 /// </remarks>
 internal sealed class Refusal
 {

@@ -24,7 +24,7 @@ internal static class ClientDescription
     private static string Describe(ClientConnection client, string command)
     {
         ClientInfo info = client.Info;
-        Subscriptions subscriptions = client.ApplySide.Subscriptions;
+        Subscriptions subscriptions = LocalClient.Of(client).Subscriptions;
         long now = Platform.TickCount;
         (int used, int free) = client.QueryBuffer;
         Traffic traffic = client.Traffic;
@@ -35,7 +35,7 @@ internal static class ClientDescription
             $"id={info.Id} addr={info.Address} laddr={info.LocalAddress} fd={client.Handle} name={info.Name} age={info.AgeSeconds} " +
             $"idle={(now - info.LastActiveAt) / 1000} flags={Flags(client)} db={client.Requests.Database} sub={subscriptions.Count(SubscriptionKind.Channel)} " +
             $"psub={subscriptions.Count(SubscriptionKind.Pattern)} ssub={subscriptions.Count(SubscriptionKind.ShardChannel)} multi={multi} " +
-            $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={client.ApplySide.ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
+            $"watch={client.Requests.Watches?.Count ?? 0} qbuf={used} qbuf-free={free} argv-mem={LocalClient.Of(client).ArgumentBytes} multi-mem={multiBytes} rbs={ReplyBuffer} rbp={Math.Min(waiting, ReplyBuffer)} " +
             $"obl={Math.Min(waiting, ReplyBuffer)} oll={(overflow + ReplyBuffer - 1) / ReplyBuffer} omem={overflow} " +
             $"omem-shared=0 omem-unshared={overflow} tot-mem={client.MemoryBytes} events={(waiting > 0 ? "rw" : "r")} " +
             $"cmd={command} user={info.User.Name} redir={client.Requests.Tracking?.Redirect ?? -1} " +
@@ -60,8 +60,8 @@ internal static class ClientDescription
     {
         string flags = string.Concat(
             client.IsReplica ? "S" : "",
-            client.ApplySide.IsMonitor ? "O" : "",
-            client.ApplySide.Subscriptions.Total > 0 ? "P" : "",
+            client.IsMonitor ? "O" : "",
+            client.HasSubscriptions ? "P" : "",
             SizeOfTransaction(client).Count >= 0 ? "x" : "",
             client.IsPaused || client.Requests.Blocking.BlockedEntry is not null
                 || client.Requests.Blocking.Wait is not null ? "b" : "",

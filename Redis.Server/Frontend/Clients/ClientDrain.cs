@@ -156,7 +156,7 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
     private static bool IsUsed(ClientConnection link) => link.Requests.LastPublished > 0 || link.IsPaused;
 
     // An ordinary client is neither a Redis replica, nor a subscriber, nor a monitor.
-    private static bool IsOrdinary(ClientConnection client) => !client.IsReplica && !client.ApplySide.ReceivesPushes;
+    private static bool IsOrdinary(ClientConnection client) => !client.IsReplica && !client.ReceivesPushes;
 
     // OutageRules decides which requests the node waits for before it disconnects a client (a Dismissal). Those are the
     // pops and scripts that may still take effect, which are also the requests that matter here.

@@ -21,7 +21,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     // Whether OnTick's pass over the clients is already queued on the apply loop.
     private bool _isSweepPosted;
 
-    public static bool IsObserver(ClientConnection client) => client.ApplySide.ReceivesPushes
+    public static bool IsObserver(ClientConnection client) => client.ReceivesPushes
         || client.Info.Logins.IsSilenced || client.IsReplica || client.Requests.Tracking is not null;
 
     public void Subscribe()
@@ -33,7 +33,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         applyLoop.ScriptAnswers.Overdue += what =>
         {
             foreach (ClientConnection client in clients.All)
-                client.ApplySide.OnScriptOverdue(what);
+                LocalClient.Of(client).OnScriptOverdue(what);
         };
         freezes.Resumed += OnResumed;
         freezes.Awake += () =>
@@ -43,7 +43,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             foreach (ClientConnection client in clients.InAnyOrder)
                 client.OutdatedInputEnd = client.Socket.BytesReceived + (client.Socket.Length > 0 ? KernelBuffers : 0);
         };
-        invalidations.FindClient = id => clients.Find(id)?.ApplySide;
+        invalidations.FindClient = id => clients.Find(id) is { } client ? LocalClient.Of(client) : null;
         FollowNotificationOption();
         group.StateChanged += change => OnRaftStateChanged(change);
     }
@@ -65,7 +65,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
                 return;
 
             foreach (ClientConnection client in clients.All)
-                client.ApplySide.OnOutageExpired();
+                LocalClient.Of(client).OnOutageExpired();
         });
     }
 
@@ -78,7 +78,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         applyLoop.Post(() =>
         {
             foreach (ClientConnection client in clients.All)
-                client.ApplySide.OnResumed();
+                LocalClient.Of(client).OnResumed();
         });
     }
 
@@ -134,7 +134,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {
             bool isPattern = kind == SubscriptionKind.Pattern;
-            if (client.ApplySide.Subscriptions.NamesOf(kind).Any(name => !user.Rights.AllowsChannel(name, isPattern)))
+            byte[][] names = LocalClient.Of(client).Subscriptions.NamesOf(kind);
+            if (names.Any(name => !user.Rights.AllowsChannel(name, isPattern)))
                 return true;
         }
 

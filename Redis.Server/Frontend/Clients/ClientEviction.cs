@@ -46,7 +46,7 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
         ClientConnection[] chosen = [.. registry.InAnyOrder
             .Where(client => client.TlsState.IsEncrypted && !client.IsReplica && !client.Info.IsExemptFromEviction)
             .OrderBy(client => client.Info.PeerUser is not null) // its loss may flush the caches of many clients
-            .ThenBy(client => client.Requests.InFlight > 0 || client.ApplySide.ReceivesPushes)
+            .ThenBy(client => client.Requests.InFlight > 0 || client.ReceivesPushes)
             .ThenBy(client => client.Info.LastActiveAt)
             .Take(count)];
         if (chosen.Length > 0)

@@ -49,7 +49,7 @@ internal sealed class ClientMaintenance(
             if (idleTimeout > 0 && client.SampleIdleTime(now) > idleTimeout)
                 client.KillForIdleness();
             else
-                client.ApplySide.KillIfTooSlow();
+                LocalClient.Of(client).KillIfTooSlow();
 
             client.Requests.TrimExcess();
             if (now - client.Info.LastActiveAt > QuietMilliseconds)

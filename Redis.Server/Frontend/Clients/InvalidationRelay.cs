@@ -232,7 +232,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         foreach (ClientConnection client in ClientsRedirectedTo(feed.Targets))
         {
             invalidations.BreakRedirect(client.Requests.Tracking!);
-            client.ApplySide.CloseAfterPending();
+            LocalClient.Of(client).CloseAfterPending();
         }
 
         feed.Targets.Clear();

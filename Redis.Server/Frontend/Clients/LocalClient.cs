@@ -39,10 +39,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// <summary>Whether the client has sent MONITOR.</summary>
     public bool IsMonitor { get; set; }
 
-    /// <summary>
-    /// Whether the client is a subscriber or a monitor, and so receives unsolicited messages. Thread-safe.
-    /// </summary>
-    public bool ReceivesPushes => Subscriptions.Total > 0 || IsMonitor;
+    /// <summary>The database of the running request.</summary>
+    public Keyspace Keyspace => node.Engine.Databases[Requests.Database];
 
     /// <summary>The length of the request being executed, or 0.</summary>
     public int RequestBytes { get; private set; }
@@ -64,6 +62,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
         ? node.Options.OutputBufferLimits.PubSub : node.Options.OutputBufferLimits.Normal;
+
+    public static LocalClient Of(ClientConnection connection) => (LocalClient)connection.Requests.Client;
 
     public LocalResult ExecuteLocal(ClientRequest request, RespWriter reply)
     {

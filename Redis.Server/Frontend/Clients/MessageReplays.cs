@@ -89,11 +89,12 @@ internal sealed class MessageReplays(ServerApplyLoop applyLoop, ServerOptions op
     /// </summary>
     private bool TryReplay(ClientConnection client, RespWriter reply, long maxBytes)
     {
-        Subscriptions subscriptions = client.ApplySide.Subscriptions;
+        LocalClient subscriber = LocalClient.Of(client);
+        Subscriptions subscriptions = subscriber.Subscriptions;
         bool wasMuted = reply.IsMuted;
         reply.IsMuted = !client.Lifecycle.SendsReplies; // CLIENT REPLY OFF does not suppress messages
         ReplayResult result = subscriptions.Resumption is { } resumption && !client.Info.Logins.Refuses(LoginUse.Push)
-            ? resumption.Replay(client.ApplySide.Channels.Ring, applyLoop.AppliedIndex, subscriptions, reply, maxBytes)
+            ? resumption.Replay(subscriber.Channels.Ring, applyLoop.AppliedIndex, subscriptions, reply, maxBytes)
             : ReplayResult.Lost;
 
         // The messages are dropped if they exceed client-output-buffer-limit.

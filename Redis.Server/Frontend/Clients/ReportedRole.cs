@@ -132,7 +132,7 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
                 continue;
 
             client.End(ConnectionState.Retiring);
-            hasStackExchangeSubscriber |= client.Info.IsStackExchange && client.ApplySide.ReceivesPushes;
+            hasStackExchangeSubscriber |= client.Info.IsStackExchange && client.ReceivesPushes;
         }
 
         // A Retiring connection ends once it is idle, but a subscribed one never is. So ask StackExchange.Redis to

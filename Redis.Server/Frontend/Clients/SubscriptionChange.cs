@@ -62,7 +62,7 @@ internal sealed class SubscriptionChange(ClientConnection client)
         byte[][] names, SubscriptionKind kind, bool subscribes, IReadOnlyList<SubscriptionChange> earlier)
     {
         // An unsubscribe command without names covers the current subscriptions and those that still wait.
-        Subscriptions current = client.ApplySide.Subscriptions;
+        Subscriptions current = LocalClient.Of(client).Subscriptions;
         if (names.Length == 0)
         {
             IEnumerable<Topic> waiting = earlier.Append(this).SelectMany(static change => change.Intents.Keys);

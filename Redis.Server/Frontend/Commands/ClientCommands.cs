@@ -386,14 +386,14 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         if (target == caller)
         {
             if (caller.Lifecycle.IsBehindProxy)
-                caller.ApplySide.Push(ProxyProtocol.KillNotice);
+                LocalClient.Of(caller).Push(ProxyProtocol.KillNotice);
 
             caller.End(ConnectionState.Closing);
         }
         else
         {
             target.Kill();
-            target.ApplySide.EndPushes(); // ends its subscriptions, MONITOR and key tracking
+            LocalClient.Of(target).EndPushes(); // ends its subscriptions, MONITOR and key tracking
         }
     }
 }

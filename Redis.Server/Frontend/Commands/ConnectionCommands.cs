@@ -300,7 +300,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         };
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {
-            foreach (byte[] name in client.ApplySide.Subscriptions.NamesOf(kind))
+            foreach (byte[] name in LocalClient.Of(client).Subscriptions.NamesOf(kind))
                 change.Intents[new Topic(kind, name)] = false; // false means to unsubscribe
         }
 
@@ -316,7 +316,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             applyLoop.Unwatch(watches);
 
         client.Requests.Watches = null;
-        client.ApplySide.EndPushes(); // subscriptions, MONITOR and tracking
+        LocalClient.Of(client).EndPushes(); // subscriptions, MONITOR and tracking
         client.Requests.ReplyMode = ReplyMode.On;
         reply.IsMuted = !client.Lifecycle.SendsReplies;
         client.Info.IsExemptFromEviction = false;

@@ -1,3 +1,4 @@
+using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Statistics;
 
@@ -22,11 +23,11 @@ internal sealed class MonitorCommands(CommandMeter meter)
     private void StartMonitoring(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // As in Redis, a repeated MONITOR gets no reply.
-        if (client.ApplySide.IsMonitor)
+        if (client.IsMonitor)
             return;
 
-        client.ApplySide.IsMonitor = true;
-        meter.Monitors.Add(client.ApplySide);
+        LocalClient.Of(client).IsMonitor = true;
+        meter.Monitors.Add(LocalClient.Of(client));
         reply.Ok();
     }
 }

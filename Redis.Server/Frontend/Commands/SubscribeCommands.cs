@@ -130,7 +130,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (rights.Check(request.Command!, args) is not { IsDenied: true } denial)
             return null;
 
-        client.ApplySide.OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(request.Command!, args));
+        LocalClient.Of(client).OnDenied(denial.Reason, AclContext.TopLevel, denial.Object(request.Command!, args));
         return denial.Reply(client.Info.User.Name, request.Command!);
     }
 
@@ -164,13 +164,14 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             SubscriptionKind.Pattern => "psubscribe"u8,
             _ => "ssubscribe"u8,
         };
-        client.ApplySide.OnSubscribing(reply);
+        LocalClient subscriber = LocalClient.Of(client);
+        subscriber.OnSubscribing(reply);
         foreach (byte[] name in names)
         {
-            client.ApplySide.Channels.Subscribe(client.ApplySide, kind, name);
+            subscriber.Channels.Subscribe(subscriber, kind, name);
             WriteConfirmationHeader(reply, word);
             reply.BulkString(name);
-            reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
+            reply.Integer(subscriber.Subscriptions.CountShownWith(kind));
         }
 
         reply.IsMuted = wasMuted;
@@ -186,22 +187,23 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             SubscriptionKind.Pattern => "punsubscribe"u8,
             _ => "sunsubscribe"u8,
         };
+        LocalClient subscriber = LocalClient.Of(client);
         if (names.Length == 0)
-            names = client.ApplySide.Subscriptions.NamesOf(kind);
+            names = subscriber.Subscriptions.NamesOf(kind);
 
         if (names.Length == 0)
         {
             WriteConfirmationHeader(reply, word);
             reply.Null();
-            reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
+            reply.Integer(subscriber.Subscriptions.CountShownWith(kind));
         }
 
         foreach (byte[] name in names)
         {
-            client.ApplySide.Channels.Unsubscribe(client.ApplySide, kind, name);
+            subscriber.Channels.Unsubscribe(subscriber, kind, name);
             WriteConfirmationHeader(reply, word);
             reply.BulkString(name);
-            reply.Integer(client.ApplySide.Subscriptions.CountShownWith(kind));
+            reply.Integer(subscriber.Subscriptions.CountShownWith(kind));
         }
 
         reply.IsMuted = wasMuted;

@@ -34,7 +34,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
 
         if (args.Is(2, "off"u8))
         {
-            client.ApplySide.EndTracking();
+            LocalClient.Of(client).EndTracking();
             reply.Ok();
         }
         else if (!args.Is(2, "on"u8))
@@ -78,7 +78,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
 
     private ClientTracker Enable(ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {
-        ClientTracker tracker = client.Requests.Tracking ??= new ClientTracker(client.ApplySide);
+        ClientTracker tracker = client.Requests.Tracking ??= new ClientTracker(LocalClient.Of(client));
         tracker.Modes = modes;
         tracker.Redirect = redirect;
         tracker.Relay = null;

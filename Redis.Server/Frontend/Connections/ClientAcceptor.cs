@@ -13,7 +13,8 @@ namespace Redis.Server.Frontend.Connections;
 /// Turns an accepted socket into a client: runs the TLS handshake, and enforces protected mode, maxclients and the
 /// <see cref="TlsMemory"/>, if the node has one.
 /// </summary>
-internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsMemory? memory, Func<byte[]> healthReply)
+internal sealed class ClientAcceptor(
+    ConnectionContext connections, PipelineContext node, TlsEndpoint tls, TlsMemory? memory, Func<byte[]> healthReply)
 {
     private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
 
@@ -137,7 +138,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
 
     private void StartClient(Transport transport, bool isTcp, bool isOverLimit)
     {
-        ClientConnection client = new(node, transport, new ClientInfo
+        ClientConnection client = new(connections, transport, new ClientInfo
         {
             Id = node.Clients.NextId(),
             Address = isTcp ? $"{transport.Remote}" : $"{node.Options.UnixSocket}:0",

@@ -44,10 +44,12 @@ internal sealed class NodeFrontend : IDisposable
 
         ConnectionContext connections = new(node.Options, node.Commands, handlers, node.Engine, node.ApplyLoop,
             node.Users, node.Clients, node.Meter, node.Hooks, node.Group, _logger);
-        PipelineContext pipelines = new(connections, node.ReadBarrier, node.Submitter, node.Control, node.Status,
-            node.Capacity, userEntries, _logins.Authenticator, _logins.Peers, _services.Subscriptions);
+        PipelineContext pipelines = new(node.Options, node.Commands, handlers,
+            new EngineFacts(node.Engine, node.ApplyLoop), node.Users, node.Clients, node.Meter, node.Hooks, node.Group,
+            _logger, node.ReadBarrier, node.Submitter, node.Control, node.Status, node.Capacity, userEntries,
+            _logins.Authenticator, _logins.Peers, _services.Subscriptions);
         Listener = new Listener(node.Options, node.Control, node.Status, node.Hooks, _logger,
-            new ClientAcceptor(pipelines, node.Tls, _services.TlsMemory, families.Health.Reply));
+            new ClientAcceptor(connections, pipelines, node.Tls, _services.TlsMemory, families.Health.Reply));
     }
 
     public Listener Listener { get; }

@@ -51,8 +51,8 @@ internal sealed class DebugPopulate
         for (long i = 0; i < populate!._count; i++)
         {
             byte[] key = populate.Key(i);
-            if (client.Keyspace.Peek(key).IsNone)
-                client.Keyspace.SetString(key, populate.Value(i));
+            if (LocalClient.Of(client).Keyspace.Peek(key).IsNone)
+                LocalClient.Of(client).Keyspace.SetString(key, populate.Value(i));
         }
 
         databases.EndEntry(); // no log entry runs here, so do its cleanup explicitly

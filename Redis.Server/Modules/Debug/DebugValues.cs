@@ -15,8 +15,9 @@ internal sealed class DebugValues(ServerOptions options, Databases databases, IG
     public static void DigestValue(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         reply.ArrayHeader(args.Count - 2);
+        Keyspace keyspace = LocalClient.Of(client).Keyspace;
         for (int i = 2; i < args.Count; i++)
-            reply.SimpleString(Encoding.ASCII.GetBytes(RedisDigest.Of(client.Keyspace, args[i]).ToString()));
+            reply.SimpleString(Encoding.ASCII.GetBytes(RedisDigest.Of(keyspace, args[i]).ToString()));
     }
 
     public void Object(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -25,7 +26,7 @@ internal sealed class DebugValues(ServerOptions options, Databases databases, IG
             return;
 
         using DumpPayload dump = new();
-        int idle = client.Keyspace.IdleSeconds(args[2], group.Time);
+        int idle = LocalClient.Of(client).Keyspace.IdleSeconds(args[2], group.Time);
         // Redis's LRU clock: the time of the last access in seconds, truncated to 24 bits.
         long lruClock = ((Platform.UnixMilliseconds / 1000) - idle) & 0xFFFFFF;
         string list = value.Object is QuickList quickList && value.Encoding == "quicklist"
@@ -121,7 +122,7 @@ internal sealed class DebugValues(ServerOptions options, Databases databases, IG
 
     private static bool TryFind(ClientConnection client, CommandArgs args, RespWriter reply, out RedisValue value)
     {
-        value = client.Keyspace.Peek(args[2]);
+        value = LocalClient.Of(client).Keyspace.Peek(args[2]);
         if (value.IsNone)
             reply.Error(Errors.NoSuchKey);
 

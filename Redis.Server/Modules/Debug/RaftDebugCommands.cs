@@ -85,7 +85,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
                 DebugPopulate.RunLocally(proposer, databases, client, args, reply);
                 return LocalResult.Replied;
             default:
-                return client.ApplySide.Run(command, args, reply);
+                return LocalClient.Of(client).Run(command, args, reply);
         }
     }
 

@@ -64,10 +64,10 @@ internal sealed class SentinelService : IModuleService
     {
         foreach (ClientConnection client in _node.Clients.All)
         {
-            bool stays = client.Info.ModulePort is not null || client.ApplySide.ReceivesPushes
+            bool stays = client.Info.ModulePort is not null || client.ReceivesPushes
                 || client.Info.LastCommand.StartsWith("raft", StringComparison.Ordinal);
             if (!stays)
-                client.ApplySide.CloseAfterPending();
+                LocalClient.Of(client).CloseAfterPending();
         }
     }
 }

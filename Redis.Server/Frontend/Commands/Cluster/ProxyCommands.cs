@@ -122,7 +122,7 @@ internal sealed class ProxyCommands(
     {
         long ago = 0;
         bool isAgo = args.Count == 3 && args.Is(1, "ago"u8) && Numbers.TryParseInteger(args[2], out ago) && ago >= 0;
-        Subscriptions subscriptions = client.ApplySide.Subscriptions;
+        Subscriptions subscriptions = LocalClient.Of(client).Subscriptions;
         if (args.Count > 2 && !isAgo)
         {
             reply.Error(Errors.Syntax);

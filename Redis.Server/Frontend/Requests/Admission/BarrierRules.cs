@@ -40,7 +40,7 @@ internal readonly struct BarrierRules(PipelineContext node, ClientConnection cli
     private bool IsRedirectTarget => client.FetchInvalidationsAsync is not null;
 
     private bool ReceivesMessagesOfWrites =>
-        client.Requests.Tracking is not null || client.ApplySide.Subscriptions.Total > 0 || IsRedirectTarget;
+        client.Requests.Tracking is not null || client.HasSubscriptions || IsRedirectTarget;
 
     /// <summary>Whether the request needs the current state, and must wait for a new barrier to get it.</summary>
     public bool MustWait(Command command, CommandArgs args, AccessVerdict access)

@@ -169,7 +169,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         client.Requests.IsSubmitting = false;
 
         if (EndsOnceIdle)
-            node.ApplyLoop.Post(client.EndIfIdle);
+            client.EndIfIdleSoon();
 
         return needsInput;
     }
@@ -289,10 +289,6 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     {
         await client.DrainAsync(continuesInline: false).ConfigureAwait(false);
         client.Transaction.Close();
-        if (client.Requests.Watches is { } watches)
-            node.ApplyLoop.Post(() => node.ApplyLoop.Unwatch(watches));
-
-        if (client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null || client.Lifecycle.IsBehindProxy)
-            node.ApplyLoop.Post(client.ApplySide.EndPushes);
+        client.UnregisterSoon();
     }
 }

@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
-using Redis.Server.Frontend.Loading;
 using Redis.Server.Frontend.Memory;
 using Redis.Server.Frontend.Peers;
 using Redis.Server.Frontend.Security;
@@ -59,12 +58,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// Whether the state of the connection or the node may refuse a data command. If false, both the fast path and
     /// RefusalOf skip their rules for data commands, so each such rule needs its condition here.
     /// </summary>
-    private bool MayRefuseDataCommands => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
-        || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null
+    private bool MayRefuseDataCommands => client.Transaction.IsOpen || client.ReceivesPushes
+        || node.Capacity.IsOutOfMemory || node.Engine.IsReadOnly || node.Engine.BusyError is not null
         || node.Capacity.Replicas.IsMissed;
-
-    // The BUSY reply while a long script runs; otherwise null.
-    private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
 
     /// <summary>
     /// Whether this node is loading data and tells clients so with LOADING. At startup it does so at once. A node that
@@ -269,7 +265,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     /// <summary>Stages an error reply. Inside MULTI, it also makes the transaction fail.</summary>
     private void Refuse(Command command, byte[] error) =>
-        pipeline.Transactions.Refuse(command, error, error == BusyError ? Refusal.Busy : null);
+        pipeline.Transactions.Refuse(command, error, error == node.Engine.BusyError ? Refusal.Busy : null);
 
     /// <summary>Stops CLIENT UNBLOCK at a barrier if its target has sent a command that may yet block.</summary>
     private bool TryWaitForUnblockTarget(Command command, CommandArgs args)
@@ -331,7 +327,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // A proxy queues a transaction that has run in the mode RAFT.ASOF, and its token comes last.
         hasIdempotencyToken |= client.AsOf is not null && client.Transaction.IsOpen;
         if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken && !TryAdmitResumption(command, args))
-            return OutOfMemoryReply.Build(node.Engine.Databases);
+            return node.Engine.BuildOutOfMemoryError();
 
         if (!hasIdempotencyToken && WouldGetReadOnly(command))
             return ReadOnly;
@@ -345,7 +341,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
                 $"-ERR Can't execute '{command.FullName}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n");
         }
 
-        if (client.ApplySide.IsMonitor && AccessesData(command))
+        if (client.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
         // The last check is BUSY, which has an exemption. While the node cannot commit (an outage), a long script
@@ -355,11 +351,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (isPatient && node.Group.Is(NodeCondition.CannotCommit))
             return null;
 
-        return command.Has(CommandFlags.AllowBusy) ? null : BusyError;
+        return command.Has(CommandFlags.AllowBusy) ? null : node.Engine.BusyError;
     }
 
     public bool WouldGetReadOnly(Command command) =>
-        DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && MayReplyReadOnly;
+        node.Engine.IsReadOnly && ChangesKeys(command) && MayReplyReadOnly;
 
     /// <summary>
     /// Whether this node may reply READONLY itself. The cluster is read-only during a restore, or while it follows
@@ -384,7 +380,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// </summary>
     private bool TryAdmitResumption(Command command, CommandArgs args)
     {
-        if (!command.ChangesSubscriptions || client.ApplySide.Subscriptions.Resumption is null)
+        if (!command.ChangesSubscriptions || !client.IsResuming)
             return false;
 
         long bytes = 0;

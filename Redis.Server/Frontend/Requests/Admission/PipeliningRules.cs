@@ -23,7 +23,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </code>
 /// The <see cref="IConnectionRoute"/> adds the waits for requests that another shard group may answer.
 /// </remarks>
-internal readonly struct PipeliningRules(ConnectionContext node, ClientConnection client)
+internal readonly struct PipeliningRules(PipelineContext node, ClientConnection client)
 {
     /// <summary>Whether requests may be staged after a call that does not block, before it is answered.</summary>
     public bool AllowsPipelining(Command command, CommandArgs args) => command switch
@@ -78,7 +78,7 @@ internal readonly struct PipeliningRules(ConnectionContext node, ClientConnectio
         if (queue.IsOpen)
             return true; // it is only queued
         if (command is ScriptCommand script)
-            return script.IsRead(Scripts.Of(node.Engine), args);
+            return node.Engine.IsRead(script, args);
         return !command.EntersLog && !command.MayWait(args);
     }
 }

@@ -83,7 +83,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         }
 
         staged.HasToken = hasToken;
-        staged.Classify(OutageRules.PolicyOf(command, args, node.Engine));
+        staged.Classify(node.Engine.PolicyOf(command, args));
     }
 
     /// <summary>
@@ -178,7 +178,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     {
         // While writes are held back, the call was admitted as a read. It stays one if its script has changed since.
         bool mustRead = pipeline.HoldsBackWrites;
-        if (!mustRead && !script.IsRead(Scripts.Of(node.Engine), args))
+        if (!mustRead && !node.Engine.IsRead(script, args))
         {
             pipeline.Stage(RequestKind.Write, script, frame);
         }
@@ -210,7 +210,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         TransactionQueue queue = client.Transaction;
         if (ExceedsQueueMemory(command, mayBeRetry: queue.HasIdempotencyToken || client.AsOf is not null))
         {
-            pipeline.Transactions.Refuse(command, OutOfMemoryReply.Build(node.Engine.Databases));
+            pipeline.Transactions.Refuse(command, node.Engine.BuildOutOfMemoryError());
             return;
         }
 
@@ -230,17 +230,17 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     private void UpdateTransaction(Command command, CommandArgs args)
     {
         TransactionQueue queue = client.Transaction;
-        queue.Policy = OutageRules.Max(queue.Policy, OutageRules.PolicyOf(command, args, node.Engine));
+        queue.Policy = OutageRules.Max(queue.Policy, node.Engine.PolicyOf(command, args));
         queue.NeedsDrain |= !pipeline.Rules.AllowsPipeliningInTransaction(command, args);
 
         // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that
         // have arrived before it.
-        bool mayUnsubscribe = command.ChangesSubscriptions && client.ApplySide.Subscriptions.Total > 0;
+        bool mayUnsubscribe = command.ChangesSubscriptions && client.HasSubscriptions;
         queue.HasWrite |= mayUnsubscribe;
 
         // Only an entry caches a script, so the first EVAL_RO of one needs an entry, as it does outside a transaction.
         bool cachesScript = !queue.HasWrite && command is ScriptCommand script
-            && !script.IsRead(Scripts.Of(node.Engine), args);
+            && !node.Engine.IsRead(script, args);
         queue.HasWrite |= cachesScript && MayLogReadingTransaction(queue);
     }
 

@@ -6,20 +6,6 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Extends a connection's context with the parts that check and submit requests, which commands and modules cannot
-/// reach.
-/// </summary>
-internal sealed record PipelineContext(
-    ConnectionContext Connections, IReadBarrier ReadBarrier, IRequestSubmitter Submitter,
-    INodeControl Control, NodeStatus Status, NodeCapacity Capacity, UserEntries UserEntries, Authenticator Logins,
-    PeerAcceptor Peers, SubscriptionBarrier Subscriptions) : ConnectionContext(Connections)
-{
-    /// <summary>The commands that rename-command has disabled, in the form that log entries carry.</summary>
-    public byte[] DisabledCommands { get; } =
-        CallerCache.FormatDisabled(RenamedCommands.FindDisabled(Connections.Users.Table, Connections.Commands));
-}
-
-/// <summary>
 /// Turns a connection's input into batches, so that pipelined requests are submitted together. It parses each request,
 /// and the <see cref="Gate"/> checks it (arity, login, permissions, memory) and calls back to stage it, which adds it
 /// to the batch. A batch ends early when the next request has to wait (<see cref="WaitReason"/>). Network thread only.
@@ -73,7 +59,7 @@ internal sealed class RequestPipeline
         _requests = client.Requests;
         Transactions = new TransactionControl(node, client, this);
         _gate = new Gate(node, client, this);
-        _userHeaders = new UserHeaders(node.Group, node.ApplyLoop, node.Status, node.Users);
+        _userHeaders = new UserHeaders(node.Group, node.Status, node.Users);
         _arrival = new ArrivalPlaceKeeper(node.Clients.Order, node.Group, client, this);
         _parser.MaxBulkLength = node.Options.ProtoMaxBulkLength;
     }
@@ -312,7 +298,7 @@ internal sealed class RequestPipeline
     {
         Task fetched = _client.FetchInvalidationsAsync?.Invoke() ?? Task.CompletedTask;
         if (!await _gate.Barrier.WaitAsync(BytesReceived).ConfigureAwait(false))
-            _node.ApplyLoop.Post(() => _node.ApplyLoop.Observers.Invalidations.InvalidateAllOf(_client.ApplySide));
+            _client.InvalidateCacheSoon();
 
         await fetched.ConfigureAwait(false);
     }
@@ -332,11 +318,11 @@ internal sealed class RequestPipeline
 
         // Later writes wait for its report, so that must not wait for the replies before it.
         if (pipelinesSubscription && _client.Info.ModulePort is null)
-            _node.ApplyLoop.Post(() => _node.Subscriptions.AddPipelined(_client));
+            _node.Subscriptions.AddPipelinedSoon(_client);
 
         IGroupView group = _node.Group;
         if (_client.Place.BlocksWrites && group.Is(NodeCondition.NoLeader) && !group.Is(NodeCondition.NotUp))
-            _node.Clients.Order.AwaitReportAttempt(_node.ApplyLoop);
+            _node.Subscriptions.AwaitReportAttempt();
     }
 
     private void RefreshUserAndRoute()
@@ -570,7 +556,15 @@ internal sealed class RequestPipeline
             return;
         }
 
-        _requests.UserHeader = _userHeaders.ForClient(info.User.Name, info.Logins.AdmissionTime,
+        // A lagging node may not yet have applied an entry that sets a password, and so may accept a connection without
+        // one. To detect this, the header carries admittedAt, which is compared with that entry's timestamp. The header
+        // can omit admittedAt once the last applied entry's timestamp (ClusterTime) has reached it. Timestamps never
+        // decrease, so any password change that is still unapplied is then newer than the connection.
+        long admittedAt = info.Logins.AdmissionTime;
+        if (admittedAt <= _node.Engine.ClusterTime)
+            admittedAt = 0;
+
+        _requests.UserHeader = _userHeaders.ForClient(info.User.Name, admittedAt,
             _gate.LoginGuard.PasswordForHeader, info.Logins.Current.Needs);
     }
 }

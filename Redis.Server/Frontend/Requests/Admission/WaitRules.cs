@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Requests;
 internal readonly struct WaitRules(PipelineContext node, ClientConnection client, RequestPipeline pipeline, Gate gate)
 {
     // Whether the client is a subscriber or a monitor (ReceivesPushes), or uses CLIENT TRACKING.
-    private bool ObservesWrites => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
+    private bool ObservesWrites => client.ReceivesPushes || client.Requests.Tracking is not null;
 
     /// <summary>
     /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
@@ -83,7 +83,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
             return client.Transaction.MayWrite;
 
         if (command is ScriptCommand script)
-            return script.MayWrite && !script.RunsDuringWritePause(Scripts.Of(node.Engine), args);
+            return script.MayWrite && !node.Engine.RunsDuringWritePause(script, args);
 
         return command.MayWrite;
     }
@@ -108,7 +108,7 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
         _ when client.Transaction.IsOpen => TransactionControl.IsExec(command)
             && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1),
         LocalCommand local => client.Info.ModulePort is null && (local.Subscription is not null
-            || (local.Role == LocalRole.Reset && client.ApplySide.Subscriptions.Total > 0)),
+            || (local.Role == LocalRole.Reset && client.HasSubscriptions)),
         _ => command.EntersLog || !client.Requests.AllowsFollowerReads,
     };
 }

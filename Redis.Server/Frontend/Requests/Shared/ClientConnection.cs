@@ -43,6 +43,7 @@ internal sealed class ClientConnection
     private static readonly TimeSpan GraceForReplies = TimeSpan.FromSeconds(1);
 
     private readonly ConnectionContext _node;
+    private readonly LocalClient _applySide;
     private volatile WaitReason _waitsFor;
     private volatile TaskCompletionSource? _drained;
 
@@ -61,8 +62,8 @@ internal sealed class ClientConnection
         Socket = new ClientSocket(transport, info, Counted, node.Options, () => Lifecycle.ReadsAfterEnd,
             () => LogOutOfMemory("reply"));
         Info = info;
-        ApplySide = new LocalClient(node, this);
-        Requests = new RequestQueue(ApplySide, Output);
+        _applySide = new LocalClient(node, this);
+        Requests = new RequestQueue(_applySide, Output);
         Place = new ArrivalOrder.Place(Requests);
         Transaction = new TransactionQueue(node.Clients.CountQueued);
     }
@@ -98,8 +99,16 @@ internal sealed class ClientConnection
 
     public bool IsReplica => Replica is not null;
 
-    /// <summary>The side of the connection that the apply thread uses.</summary>
-    public LocalClient ApplySide { get; }
+    // Of its apply side (LocalClient), the connection shows only the next four facts, which any thread may read.
+    public bool HasSubscriptions => _applySide.Subscriptions.Total > 0;
+
+    public bool IsMonitor => _applySide.IsMonitor;
+
+    /// <summary>Whether the client is a subscriber or a monitor, and so receives unsolicited messages.</summary>
+    public bool ReceivesPushes => HasSubscriptions || IsMonitor;
+
+    /// <summary>Whether a proxy is moving subscriptions here (RAFT.RESUME).</summary>
+    public bool IsResuming => _applySide.Subscriptions.Resumption is not null;
 
     public ServerOptions Options => _node.Options;
 
@@ -116,9 +125,6 @@ internal sealed class ClientConnection
     /// <see cref="RequestQueue.Database"/> takes the same value later, once the earlier requests have run.
     /// </summary>
     public int NextDatabase { get; set; }
-
-    /// <summary>The database of the running request.</summary>
-    public Keyspace Keyspace => _node.Engine.Databases[Requests.Database];
 
     /// <summary>Commands queued by MULTI.</summary>
     public TransactionQueue Transaction { get; }
@@ -140,14 +146,14 @@ internal sealed class ClientConnection
     {
         if (IsReplica)
             return type is "replica" or "slave";
-        return type == (ApplySide.Subscriptions.Total > 0 ? "pubsub" : "normal");
+        return type == (HasSubscriptions ? "pubsub" : "normal");
     }
 
     public bool IsPaused => WaitsFor == WaitReason.Pause;
 
     /// <summary>Whether the timeout option may disconnect the client for being idle.</summary>
     private bool MayTimeOut =>
-        !AwaitsReply && !ApplySide.ReceivesPushes && !IsReplica && !IsHeldBackByServer && !Requests.IsFlushPending;
+        !AwaitsReply && !ReceivesPushes && !IsReplica && !IsHeldBackByServer && !Requests.IsFlushPending;
 
     // A client that is backed up with unread replies causes its own wait.
     private bool AwaitsReply => Requests.InFlight != 0 && !Requests.IsBackedUp;
@@ -158,7 +164,7 @@ internal sealed class ClientConnection
     /// <summary>
     /// A RESP2 client with subscriptions may call only a few commands, because messages would be taken for replies.
     /// </summary>
-    public bool IsInSubscribedMode => ApplySide.Subscriptions.Total > 0 && Requests.ProtocolVersion == 2;
+    public bool IsInSubscribedMode => HasSubscriptions && Requests.ProtocolVersion == 2;
 
     public SendQueue Output => Socket.Output;
 
@@ -170,19 +176,19 @@ internal sealed class ClientConnection
 
     /// <summary>The bytes received and not yet run, and the free space after them.</summary>
     public (int Used, int Free) QueryBuffer =>
-        (Socket.Length + ApplySide.RequestBytes,
-            Math.Max(0, Socket.Capacity - Socket.Length - ApplySide.RequestBytes));
+        (Socket.Length + _applySide.RequestBytes,
+            Math.Max(0, Socket.Capacity - Socket.Length - _applySide.RequestBytes));
 
     /// <summary>The memory that the client uses on this node (CLIENT LIST tot-mem, maxmemory-clients).</summary>
     public long MemoryBytes => BaseBytes + Socket.Capacity + Output.Capacity + Transaction.Bytes +
-        ApplySide.ArgumentBytes + ApplySide.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0) +
+        _applySide.ArgumentBytes + _applySide.Subscriptions.Bytes + (Requests.Tracking?.PrefixBytes ?? 0) +
         (Requests.Watches?.Bytes ?? 0);
 
     /// <summary>
     /// Whether the client has no unanswered request and gets no push messages, so that a reply can bypass the apply
     /// loop.
     /// </summary>
-    public bool IsIdle => Requests.IsEmpty && !Requests.WantsNoReply && !ApplySide.ReceivesPushes
+    public bool IsIdle => Requests.IsEmpty && !Requests.WantsNoReply && !ReceivesPushes
         && !Transaction.IsOpen && Requests.Tracking is null;
 
     /// <summary>
@@ -371,12 +377,29 @@ internal sealed class ClientConnection
             return;
 
         bool sparesWaitingClients = state is ConnectionState.Retiring or ConnectionState.Stopping;
-        if (sparesWaitingClients && (IsPaused || ApplySide.ReceivesPushes))
+        if (sparesWaitingClients && (IsPaused || ReceivesPushes))
             return;
 
         // A stopping node has already paused new requests.
         if (state == ConnectionState.Stopping || TryBeginLingering(state))
             Lifecycle.EndStream(state); // shuts the output down after the queued replies
+    }
+
+    /// <summary>Posts <see cref="EndIfIdle"/>. Thread-safe.</summary>
+    public void EndIfIdleSoon() => _node.ApplyLoop.Post(EndIfIdle);
+
+    /// <summary>Tells a client with CLIENT TRACKING to flush its cache. Thread-safe.</summary>
+    public void InvalidateCacheSoon() =>
+        _node.ApplyLoop.Post(() => _node.ApplyLoop.Observers.Invalidations.InvalidateAllOf(_applySide));
+
+    /// <summary>Ends the watches, subscriptions and tracking of a closed connection. Thread-safe.</summary>
+    public void UnregisterSoon()
+    {
+        if (Requests.Watches is { } watches)
+            _node.ApplyLoop.Post(() => _node.ApplyLoop.Unwatch(watches));
+
+        if (ReceivesPushes || Requests.Tracking is not null || Lifecycle.IsBehindProxy)
+            _node.ApplyLoop.Post(_applySide.EndPushes);
     }
 
     /// <summary>Stops further requests, and gives the client a limited time to read its replies.</summary>

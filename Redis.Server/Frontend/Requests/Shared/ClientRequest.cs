@@ -197,7 +197,7 @@ internal sealed class ClientRequest(ConnectionLifecycle lifecycle)
             CopyIntoSlot();
     }
 
-    /// <summary>Copies a staged request and its headers into a buffer of this slot, which becomes the payload.</summary>
+    /// <summary>Copies a staged request and its headers into this slot's buffer, which becomes the payload.</summary>
     public void CopyIntoSlot()
     {
         int length = Length;

@@ -8,7 +8,7 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>The parts of a node that a connection needs to run local commands and to deliver replies.</summary>
-internal record ConnectionContext(
+internal sealed record ConnectionContext(
     ServerOptions Options, CommandTable Commands, LocalHandlers Handlers, CommandContext Engine,
     ServerApplyLoop ApplyLoop, UserDirectory Users, ClientRegistry Clients, CommandMeter Meter, ModuleHooks Hooks,
     IGroupView Group, ILogger Logger);

@@ -180,13 +180,6 @@ internal static class OutageRules
         _ => OutagePolicy.Plain,
     };
 
-    /// <summary>The same, but a script that may pop counts as a pop.</summary>
-    public static OutagePolicy PolicyOf(Command command, in CommandArgs args, CommandContext engine)
-    {
-        OutagePolicy policy = PolicyOf(command, args);
-        return policy == OutagePolicy.Script && ScriptPops.MayPop(engine, command, args) ? OutagePolicy.Pop : policy;
-    }
-
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 
     private static bool OwesLaterReply(RequestQueue queue, IGroupView group, bool isLastToRun)

@@ -17,8 +17,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </code>
 /// isShared means that the user is replicated through the log, and not only in one node's configuration.
 /// </remarks>
-internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus,
-    UserDirectory users)
+internal sealed class UserHeaders(IGroupView group, NodeStatus nodeStatus, UserDirectory users)
 {
     private (string? User, long Revision, long AdmittedAt, string? Password, LoginNeeds Needs) _key;
     private byte[]? _header;
@@ -38,13 +37,6 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
     {
         if (group.AppliedVersion < GroupVersion.OrderedRights || !users.AreReplicated(nodeStatus))
             return null;
-
-        // A lagging node may not yet have applied an entry that sets a password, and so may accept a connection without
-        // one. To detect this, the header carries admittedAt, which is compared with that entry's timestamp. The header
-        // can omit admittedAt once the last applied entry's timestamp (ClusterTime) has reached it. Timestamps never
-        // decrease, so any password change that is still unapplied is then newer than the connection.
-        if (admittedAt <= applyLoop.ClusterTime)
-            admittedAt = 0;
 
         long revision = users.Replicated.Revision;
         if (_key != (user, revision, admittedAt, password, needs))

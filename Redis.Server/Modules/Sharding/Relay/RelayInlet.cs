@@ -18,7 +18,7 @@ internal sealed class RelayInlet(Transport transport, string address, ModuleCont
     // By circuit, the last credentials that this node has accepted.
     private readonly Dictionary<long, RemoteLogin> _acceptedLogins = [];
 
-    private readonly UserHeaders _userHeaders = new(node.Group, node.ApplyLoop, node.Status, node.Users);
+    private readonly UserHeaders _userHeaders = new(node.Group, node.Status, node.Users);
     private readonly PayloadCommands _commands = new(node.Engine.Table);
     private readonly List<RelayedRequest> _requests = [];
 

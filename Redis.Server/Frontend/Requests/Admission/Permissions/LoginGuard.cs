@@ -189,7 +189,7 @@ internal sealed class LoginGuard(PipelineContext node, ClientConnection client, 
     private bool IsRead(Command command, CommandArgs args) => command switch
     {
         LocalCommand => false,
-        ScriptCommand script => script.IsRead(Scripts.Of(node.Engine), args),
+        ScriptCommand script => node.Engine.IsRead(script, args),
         _ => TransactionControl.IsExec(command) ? !client.Transaction.HasWrite : !command.EntersLog,
     };
 
