@@ -148,7 +148,8 @@ internal sealed class TlsTransportTests
         Task<Transport> accepting = TlsHandshake.AcceptAsync(_accepted, server, CancellationToken.None);
 
         Assert.That(async () => await ConnectAndReadAsync().WaitAsync(MaxWait), Throws.InstanceOf<IOException>()
-            .With.Message.Match("^TLS handshake: .* alert .*; if the other side has refused a certificate"));
+            .With.Message.Match(
+                "^TLS handshake: .* alert .*; if the other side has refused a certificate, its log says why$"));
         Assert.That(async () => await accepting.WaitAsync(MaxWait), Throws.InstanceOf<IOException>());
 
         async Task ConnectAndReadAsync()
