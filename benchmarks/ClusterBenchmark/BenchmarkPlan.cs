@@ -33,8 +33,7 @@ internal sealed record BenchmarkPlan
     public (string Host, int Port)? Address { get; private init; }
 
     /// <summary>The server program that makes up the cluster.</summary>
-    public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
+    public string Server { get; private init; } = PlanArguments.DefaultServer;
 
     /// <summary>The server program of another build to compare with, or null.</summary>
     public string? Baseline { get; private init; }

@@ -18,8 +18,7 @@ internal sealed record EndurancePlan
     public string Output { get; private init; } = Path.Combine("artifacts", "endurance.json");
 
     /// <summary>The server program that makes up the cluster.</summary>
-    public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
+    public string Server { get; private init; } = PlanArguments.DefaultServer;
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static EndurancePlan Parse(IReadOnlyList<string> arguments) =>

@@ -16,8 +16,7 @@ internal sealed record LargePlan
     /// <summary>For Bystander: the number of interleaved rounds.</summary>
     public int Rounds { get; private init; } = 3;
 
-    public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
+    public string Server { get; private init; } = PlanArguments.DefaultServer;
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static LargePlan Parse(string benchmark, IReadOnlyList<string> arguments) =>

@@ -6,6 +6,10 @@ namespace Benchmarks.Measuring;
 /// </summary>
 internal static class PlanArguments
 {
+    /// <summary>The server's Release build, if the working directory is the root of the repository.</summary>
+    public static string DefaultServer =>
+        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
+
     /// <summary>Applies each option to a plan.</summary>
     /// <param name="benchmark">The benchmark's name, for messages.</param>
     /// <param name="plan">The defaults.</param>

@@ -15,8 +15,7 @@ internal sealed record MemoryPlan
     public int Wait { get; private init; } = 8;
 
     /// <summary>The server program to measure.</summary>
-    public string Server { get; private init; } =
-        Path.GetFullPath(Path.Combine("Redis.Server", "bin", "Release", "net11.0", "Redis.Server"));
+    public string Server { get; private init; } = PlanArguments.DefaultServer;
 
     /// <exception cref="ArgumentException">An argument is unknown or lacks its value.</exception>
     public static MemoryPlan Parse(IReadOnlyList<string> arguments) =>
