@@ -31,11 +31,11 @@ public sealed class Jobs() : RaftStateMachine<ImmutableList<string>, JobCommand,
 
     protected override string Apply(JobCommand command) => command switch
     {
+        null or { Job: null } => throw new ArgumentException("The command names no job."), // refused; nodes continue
         JobCommand.Schedule schedule => Schedule(schedule.Job, schedule.Seconds),
         JobCommand.Cancel cancel => CancelTimer(cancel.Job) ? "cancelled" : "not scheduled",
         JobCommand.Release release => Release(release.Job),
         JobCommand.Finish finish => Finish(finish.Job),
-        null => throw new ArgumentNullException(nameof(command)), // refused; the nodes continue
     };
 
     private string Schedule(string job, uint seconds)

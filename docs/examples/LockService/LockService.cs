@@ -31,6 +31,7 @@ public sealed class Locks()
 
     protected override Holder? Apply(LockCommand command) => command switch
     {
+        LockCommand.Acquire { Owner: null } => State.GetValueOrDefault(command.Name), // changes nothing
         LockCommand.Acquire acquire => Acquire(acquire.Name, acquire.Owner, acquire.Seconds),
         LockCommand.Release release => Release(release.Name, release.Fence),
     };
