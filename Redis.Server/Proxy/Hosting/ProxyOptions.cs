@@ -44,10 +44,9 @@ internal abstract class NodeDialer
             if (TlsOptionsFor(host) is not { } options)
                 return stream;
 
-            SslStream secure = CreateTlsStream(stream);
-            stream = secure;
-            await AuthenticateAsync(secure, options, cancellation).ConfigureAwait(false);
-            return secure;
+            (stream, Task handshake) = BeginTls(stream, options, cancellation);
+            await handshake.ConfigureAwait(false);
+            return stream;
         }
         catch
         {
@@ -83,11 +82,12 @@ internal abstract class NodeDialer
     /// <summary>Null for plain TCP.</summary>
     protected abstract SslClientAuthenticationOptions? TlsOptionsFor(string host);
 
-    protected virtual SslStream CreateTlsStream(Stream plain) => new(plain);
-
-    protected virtual Task AuthenticateAsync(
-        SslStream stream, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
-        stream.AuthenticateAsClientAsync(options, cancellation);
+    protected virtual (Stream Secure, Task Handshake) BeginTls(
+        Stream plain, SslClientAuthenticationOptions options, CancellationToken cancellation)
+    {
+        SslStream secure = new(plain);
+        return (secure, secure.AuthenticateAsClientAsync(options, cancellation));
+    }
 
     protected abstract ValueTask<Stream> ConnectAsync(
         Socket socket, IPEndPoint address, CancellationToken cancellation);

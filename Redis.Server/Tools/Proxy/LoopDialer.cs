@@ -18,18 +18,22 @@ internal sealed class LoopDialer(Func<string, SslClientAuthenticationOptions>? t
 
     protected override SslClientAuthenticationOptions? TlsOptionsFor(string host) => tls?.Invoke(host);
 
-    protected override SslStream CreateTlsStream(Stream plain) => new TlsHandshake.TlsStream(plain);
-
-    protected override async Task AuthenticateAsync(
-        SslStream stream, SslClientAuthenticationOptions options, CancellationToken cancellation)
+    protected override (Stream Secure, Task Handshake) BeginTls(
+        Stream plain, SslClientAuthenticationOptions options, CancellationToken cancellation)
     {
-        try
+        TlsHandshake.TlsStream secure = new(plain);
+        return (secure, AuthenticateAsync());
+
+        async Task AuthenticateAsync()
         {
-            await stream.AuthenticateAsClientAsync(options, cancellation).ConfigureAwait(false);
-        }
-        catch (AuthenticationException) when (stream is TlsHandshake.TlsStream { RefusalReason: { } reason })
-        {
-            throw new AuthenticationException(reason); // the proxy reports the innermost exception
+            try
+            {
+                await secure.AuthenticateAsClientAsync(options, cancellation).ConfigureAwait(false);
+            }
+            catch (AuthenticationException) when (secure.RefusalReason is { } reason)
+            {
+                throw new AuthenticationException(reason); // the proxy reports the innermost exception
+            }
         }
     }
 
