@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 using NUnit.Framework;
 using Redis.Server.Engine.Arithmetic;
 using Redis.Server.Engine.Formats;
@@ -56,18 +57,18 @@ internal sealed class PortableMathTests
     [Test]
     public void TheBits_AreThoseOfGroupVersion4()
     {
-        ulong sum = 0;
+        Crc64 sum = new(RdbFormat.Crc);
         byte[] bytes = new byte[sizeof(long)];
         foreach (Function function in Functions.Values)
         {
             foreach ((double x, double y) in function.Arguments())
             {
                 BinaryPrimitives.WriteInt64LittleEndian(bytes, Bits(function.Portable(x, y)));
-                sum = Crc64.Update(sum, bytes);
+                sum.Append(bytes);
             }
         }
 
-        Assert.That(sum, Is.EqualTo(4706766808751814132UL));
+        Assert.That(sum.GetCurrentHashAsUInt64(), Is.EqualTo(4706766808751814132UL));
     }
 
     [Test]

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 
 namespace Redis.Server.Snapshots;
 
@@ -106,11 +107,11 @@ internal sealed class SnapshotSink : ISnapshotSink
     {
         try
         {
-            ulong checksum = 0;
+            Crc64 crc = new(RdbFormat.Crc);
             while (TryTake(out byte[] chunk, out int length))
             {
                 ReadOnlySpan<byte> bytes = chunk.AsSpan(0, length);
-                checksum = Crc64.Update(checksum, bytes);
+                crc.Append(bytes);
                 destination.Write(bytes);
                 BufferPool.Return(chunk);
                 Written?.Invoke(length);
@@ -118,6 +119,7 @@ internal sealed class SnapshotSink : ISnapshotSink
 
             if (IsAborted)
                 return null;
+            ulong checksum = crc.GetCurrentHashAsUInt64();
             Span<byte> footer = stackalloc byte[8];
             BinaryPrimitives.WriteUInt64LittleEndian(footer, checksum);
             destination.Write(footer);

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 using Raft.Storage;
 using Redis.Server.Tools.Subcommands;
 
@@ -65,7 +66,7 @@ internal sealed class BadKeyRemover(string directory, ToolContext context)
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
         using FileStream file = new(path, options);
-        ulong checksum = 0;
+        Crc64 crc = new(RdbFormat.Crc);
         byte[] buffer = new byte[64 * 1024];
         Append(header);
         foreach (FileRange range in ranges)
@@ -80,6 +81,7 @@ internal sealed class BadKeyRemover(string directory, ToolContext context)
         }
 
         Append(footer);
+        ulong checksum = crc.GetCurrentHashAsUInt64();
         BinaryPrimitives.WriteUInt64LittleEndian(buffer, checksum);
         file.Write(buffer, 0, RdbChecksum.Length);
         FileSync.Sync(file);
@@ -87,7 +89,7 @@ internal sealed class BadKeyRemover(string directory, ToolContext context)
 
         void Append(ReadOnlySpan<byte> bytes)
         {
-            checksum = Crc64.Update(checksum, bytes);
+            crc.Append(bytes);
             file.Write(bytes);
         }
     }

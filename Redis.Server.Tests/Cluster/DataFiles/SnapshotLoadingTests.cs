@@ -57,7 +57,7 @@ internal sealed class SnapshotLoadingTests : FreshSimulation
     public void AReceivedFileOfAnotherSize_IsNotIntact([Values(-1, 0, 1)] int excess)
     {
         byte[] file = CreateFile("foreign");
-        SnapshotId id = new(default, file.Length + excess, Crc64.Update(0, file.AsSpan(..^8)));
+        SnapshotId id = new(default, file.Length + excess, RdbFormat.ChecksumOf(file.AsSpan(..^8)));
 
         Assert.That(RdbLoader.IsIntact(new MemoryStream(file), id), Is.EqualTo(excess == 0));
     }
@@ -108,7 +108,7 @@ internal sealed class SnapshotLoadingTests : FreshSimulation
         if (traits.Contains("newer"))
             "REDIS0099"u8.CopyTo(file);
         if (!traits.Contains("unchecked"))
-            BinaryPrimitives.WriteUInt64LittleEndian(file.AsSpan(^8), Crc64.Update(0, file.AsSpan(..^8)));
+            BinaryPrimitives.WriteUInt64LittleEndian(file.AsSpan(^8), RdbFormat.ChecksumOf(file.AsSpan(..^8)));
         if (traits.Contains("damaged"))
             file[^10] ^= 1; // the last byte of the value
 

@@ -96,7 +96,7 @@ internal sealed class Redis88DetailsTests
     public void APayloadOfRdb15_IsRestoredOrRefusedByName(int group, int version, RdbType type, string reply)
     {
         byte[] payload = [(byte)type, 1, (byte)'v', (byte)version, 0, .. new byte[sizeof(ulong)]];
-        BinaryPrimitives.WriteUInt64LittleEndian(payload.AsSpan(5), Crc64.Update(0, payload.AsSpan(0, 5)));
+        BinaryPrimitives.WriteUInt64LittleEndian(payload.AsSpan(5), RdbFormat.ChecksumOf(payload.AsSpan(0, 5)));
         using LocalExecutor local = Begin(group);
         Assert.That(ReplyText.Of(local.Run(new Request([[.. "RESTORE"u8], [.. "k"u8], [.. "0"u8], payload]))),
             Does.Contain(reply));

@@ -145,7 +145,7 @@ internal sealed class EncodingsTests
         output.Byte((byte)type);
         write(output);
         output.Raw([RdbFormat.Version, 0]);
-        output.Int64LittleEndian((long)Crc64.Update(0, output.Written));
+        output.Int64LittleEndian((long)RdbFormat.ChecksumOf(output.Written));
         return new Request(
             ["RESTORE"u8.ToArray(), "key"u8.ToArray(), "0"u8.ToArray(), output.Written.ToArray(),
                 "REPLACE"u8.ToArray()]);

@@ -24,7 +24,7 @@ internal sealed class FuturePayloadTests
     {
         byte[] bytes = payload.ToArray();
         BinaryPrimitives.WriteUInt16LittleEndian(bytes.AsSpan(^RdbFormat.DumpFooterLength), (ushort)version);
-        BinaryPrimitives.WriteUInt64LittleEndian(bytes.AsSpan(^8), Crc64.Update(0, bytes.AsSpan(..^8)));
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes.AsSpan(^8), RdbFormat.ChecksumOf(bytes.AsSpan(..^8)));
         return Encoding.Latin1.GetString(bytes);
     }
 

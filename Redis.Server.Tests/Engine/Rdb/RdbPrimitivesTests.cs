@@ -92,7 +92,7 @@ internal sealed class RdbPrimitivesTests
         new Random(1).NextBytes(bytes);
         RdbInput input = new(new MemoryStream(bytes));
         input.ReadExactly(new byte[200_000]);
-        Assert.That(input.UpdateChecksum(), Is.EqualTo(Crc64.Update(0, bytes.AsSpan(0, 200_000))));
+        Assert.That(input.UpdateChecksum(), Is.EqualTo(RdbFormat.ChecksumOf(bytes.AsSpan(0, 200_000))));
         Assert.That(input.Offset, Is.EqualTo(200_000));
     }
 

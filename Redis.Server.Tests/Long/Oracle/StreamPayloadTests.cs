@@ -128,7 +128,7 @@ internal sealed class StreamPayloadTests
         output.Length(1);
         output.Raw([0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0]);
         output.Raw([RdbFormat.Version, 0]);
-        output.Int64LittleEndian((long)Crc64.Update(0, output.Written));
+        output.Int64LittleEndian((long)RdbFormat.ChecksumOf(output.Written));
         return output.Written.ToArray();
     }
 

@@ -33,7 +33,7 @@ internal static class BadSnapshots
 
     public static byte[] WithChecksum(byte[] file)
     {
-        BinaryPrimitives.WriteUInt64LittleEndian(file.AsSpan(^8), Crc64.Update(0, file.AsSpan(..^8)));
+        BinaryPrimitives.WriteUInt64LittleEndian(file.AsSpan(^8), RdbFormat.ChecksumOf(file.AsSpan(..^8)));
         return file;
     }
 

@@ -1,3 +1,5 @@
+using System.IO.Hashing;
+
 namespace Redis.Server.Engine.Formats;
 
 /// <summary>The first byte of an RDB record that is not a key-value pair.</summary>
@@ -166,6 +168,12 @@ internal static class RdbFormat
 
     /// <summary>First byte of a length in eight bytes, big endian.</summary>
     public const byte Length64 = 0x81;
+
+    /// <summary>The checksum of RDB files and DUMP payloads: CRC-64 with the Jones polynomial.</summary>
+    public static Crc64ParameterSet Crc { get; } =
+        Crc64ParameterSet.Create(0xad93d23594c935a9, initialValue: 0, finalXorValue: 0, reflectValues: true);
+
+    public static ulong ChecksumOf(ReadOnlySpan<byte> bytes) => Crc64.HashToUInt64(Crc, bytes);
 }
 
 /// <summary>The input is not an RDB file, is corrupt, or contains something unsupported.</summary>

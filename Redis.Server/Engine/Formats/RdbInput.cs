@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Globalization;
+using System.IO.Hashing;
 using System.Numerics;
 
 namespace Redis.Server.Engine.Formats;
@@ -26,7 +27,7 @@ internal sealed class RdbInput
     // The position in the buffer up to which _checksum is computed.
     private int _checksummed;
     private long _bufferOffset;
-    private ulong _checksum;
+    private Crc64? _checksum;
 
     public RdbInput(Stream source)
     {
@@ -62,9 +63,10 @@ internal sealed class RdbInput
     /// <summary>CRC-64 of the bytes consumed so far.</summary>
     public ulong UpdateChecksum()
     {
-        _checksum = Crc64.Update(_checksum, _buffer.AsSpan(_checksummed, _position - _checksummed));
+        _checksum ??= new Crc64(RdbFormat.Crc); // an input in memory, such as a DUMP payload, needs none
+        _checksum.Append(_buffer.AsSpan(_checksummed, _position - _checksummed));
         _checksummed = _position;
-        return _checksum;
+        return _checksum.GetCurrentHashAsUInt64();
     }
 
     /// <summary>Validates and loads a listpack from a string that was read.</summary>

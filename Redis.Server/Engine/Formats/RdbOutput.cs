@@ -67,7 +67,7 @@ internal sealed class RdbOutput : IDisposable
     }
 
     /// <summary>Appends the CRC-64 of the buffered bytes.</summary>
-    public void Checksum() => Int64LittleEndian((long)Crc64.Update(0, Written));
+    public void Checksum() => Int64LittleEndian((long)RdbFormat.ChecksumOf(Written));
 
     /// <summary>Ends the payload of a DUMP: the version of its format, and the checksum.</summary>
     public void EndPayload()

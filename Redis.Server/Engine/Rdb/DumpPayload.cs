@@ -43,7 +43,7 @@ internal sealed class DumpPayload : IDisposable
         int version = VersionOf(payload);
         bool isAccepted = groupVersion >= GroupVersion.FuturePayloads || version <= RdbFormat.NewestCommonPayloadVersion
             || (groupVersion >= GroupVersion.NewerPayloads && RdbFormat.IsKnown(version, groupVersion));
-        return isAccepted && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
+        return isAccepted && (options.IgnoresChecksums || checksum == RdbFormat.ChecksumOf(payload[..^8]));
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 
 namespace Redis.Server.Frontend.Loading;
 
@@ -33,14 +34,14 @@ internal static class RdbChecksum
     public static ulong Compute(Stream file)
     {
         byte[] buffer = new byte[256 * 1024];
-        ulong checksum = 0;
+        Crc64 checksum = new(RdbFormat.Crc);
         for (long left = file.Length - Length; left > 0; left -= buffer.Length)
         {
             Span<byte> chunk = buffer.AsSpan(0, (int)Math.Min(left, buffer.Length));
             file.ReadExactly(chunk);
-            checksum = Crc64.Update(checksum, chunk);
+            checksum.Append(chunk);
         }
 
-        return checksum;
+        return checksum.GetCurrentHashAsUInt64();
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 
 namespace Redis.Server.Modules.Backups;
 
@@ -9,10 +10,10 @@ internal sealed class GroupFileStream(
     private const int ChunkSize = 1024 * 1024;
     private const int CrcLength = RdbChecksum.Length;
 
+    private readonly Crc64 _checksum = new(RdbFormat.Crc);
     private readonly byte[] _chunk = new byte[Math.Min(ChunkSize, group.Size)];
     private ReadOnlyMemory<byte> _unread;
     private long _remaining = group.Size;
-    private ulong _checksum;
 
     public override int Read(Span<byte> buffer)
     {
@@ -42,16 +43,16 @@ internal sealed class GroupFileStream(
         _remaining -= count;
         bool isLast = _remaining <= 0;
         int summed = isLast ? Math.Max(0, count - CrcLength) : count;
-        _checksum = Crc64.Update(_checksum, _chunk.AsSpan(0, summed));
-        if (isLast && !EndsWithCrc(_chunk.AsSpan(0, count)))
+        _checksum.Append(_chunk.AsSpan(0, summed));
+        if (isLast && !EndsWithCrc(_chunk.AsSpan(0, count), _checksum.GetCurrentHashAsUInt64()))
             throw new InvalidDataException($"the file of group {group.Id} is damaged");
 
         _unread = _chunk.AsMemory(0, count);
         onChunk?.Invoke(group, _unread);
     }
 
-    private bool EndsWithCrc(ReadOnlySpan<byte> lastChunk) =>
+    private static bool EndsWithCrc(ReadOnlySpan<byte> lastChunk, ulong checksum) =>
         lastChunk.Length > CrcLength
-        && BinaryPrimitives.ReadUInt64LittleEndian(lastChunk[^CrcLength..]) == _checksum
-        && _checksum != 0; // a zero-filled file would otherwise pass
+        && BinaryPrimitives.ReadUInt64LittleEndian(lastChunk[^CrcLength..]) == checksum
+        && checksum != 0; // a zero-filled file would otherwise pass
 }

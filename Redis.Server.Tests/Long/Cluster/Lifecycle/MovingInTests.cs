@@ -68,7 +68,7 @@ internal sealed class MovingInTests() : FreshCluster(0)
         output.Raw("REDIS0010"u8);
         write(output);
         output.Byte((byte)RdbOpcode.Eof);
-        output.Int64LittleEndian(hasChecksum ? (long)Crc64.Update(0, output.Written) : 0);
+        output.Int64LittleEndian(hasChecksum ? (long)RdbFormat.ChecksumOf(output.Written) : 0);
         return output.Written.ToArray();
     }
 

@@ -65,7 +65,7 @@ internal sealed class SnapshotDeliveryTests() : FreshCluster(0)
         // Another release would have written another version into the file for the same entry.
         await follower.TerminateAsync();
         first[first.AsSpan().IndexOf("redis-ver"u8) + "redis-ver"u8.Length + 1] = (byte)'7';
-        BinaryPrimitives.WriteUInt64LittleEndian(first.AsSpan(^8), Crc64.Update(0, first.AsSpan(..^8)));
+        BinaryPrimitives.WriteUInt64LittleEndian(first.AsSpan(^8), RdbFormat.ChecksumOf(first.AsSpan(..^8)));
         await File.WriteAllBytesAsync(Path.Combine(follower.Directory, "dump.rdb"), first);
         follower.Start();
         await follower.ReadyAsync();

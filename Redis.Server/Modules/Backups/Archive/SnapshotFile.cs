@@ -1,3 +1,5 @@
+using System.IO.Hashing;
+
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>Reads and verifies a node's snapshot, which is an RDB file, without loading its keys.</summary>
@@ -25,19 +27,19 @@ internal static class SnapshotFile
     public static void Copy(Stream from, Stream to, CancellationToken stop)
     {
         byte[] buffer = new byte[256 * 1024];
-        ulong residue = 0;
+        Crc64 residue = new(RdbFormat.Crc);
         bool hasContent = false;
         while (from.Read(buffer) is > 0 and int count)
         {
             stop.ThrowIfCancellationRequested();
             hasContent = hasContent || buffer.AsSpan(0, count).ContainsAnyExcept((byte)0);
-            residue = Crc64.Update(residue, buffer.AsSpan(0, count));
+            residue.Append(buffer.AsSpan(0, count));
             to.Write(buffer, 0, count);
         }
 
         // The CRC of a message followed by its own CRC is zero. The CRC of an empty or zero-filled file is zero too, so
         // such a file is rejected separately.
-        if (residue != 0 || !hasContent)
+        if (residue.GetCurrentHashAsUInt64() != 0 || !hasContent)
             throw new InvalidDataException("it is damaged: its checksum does not match");
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 
 namespace Redis.Server.Modules.RedisReplication;
 
@@ -15,8 +16,8 @@ internal sealed class ExportConverter : IKeyLoader, IRdbChunkSink
     private readonly RdbOutput _output;
     private readonly RdbValueWriter _values =
         new(new RdbDialect(IsDump: false, HasFieldExpiries: true, HasStreamState: true));
+    private readonly Crc64 _checksum = new(RdbFormat.Crc);
     private int _database = -1;
-    private ulong _checksum;
 
     private ExportConverter(Action<ReadOnlyMemory<byte>> send)
     {
@@ -41,7 +42,7 @@ internal sealed class ExportConverter : IKeyLoader, IRdbChunkSink
 
     void IRdbChunkSink.Add(byte[] chunk, int length)
     {
-        _checksum = Crc64.Update(_checksum, chunk.AsSpan(0, length));
+        _checksum.Append(chunk.AsSpan(0, length));
         _send(chunk.AsMemory(0, length));
         BufferPool.Return(chunk);
     }
@@ -70,7 +71,7 @@ internal sealed class ExportConverter : IKeyLoader, IRdbChunkSink
         _output.Byte((byte)RdbOpcode.Eof);
         _output.Flush();
         byte[] checksum = new byte[sizeof(ulong)];
-        BinaryPrimitives.WriteUInt64LittleEndian(checksum, _checksum);
+        BinaryPrimitives.WriteUInt64LittleEndian(checksum, _checksum.GetCurrentHashAsUInt64());
         _send(checksum);
     }
 
