@@ -178,15 +178,16 @@ internal sealed class Node : INode
     /// <summary>Forms a cluster of this node alone, unless its files or a caller show that it has had one.</summary>
     private async Task StartAloneAsync()
     {
-        FoundingWatch watch = new();
-        _host.Status.Founding = watch;
+        FoundingGate gate = new(_host.Membership);
+        _host.Status.Founding = gate;
         try
         {
             _frontend.Listener.Open();
             _frontend.Start();
             _frontend.Listener.StartAccepting();
             string? obstacle = _host.Startup.FindFormerMember();
-            if (obstacle is null && await watch.ListenAsync().ConfigureAwait(false) is { } caller)
+            if (obstacle is null
+                && await _host.Membership.ListenForFormerMembersAsync().ConfigureAwait(false) is { } caller)
             {
                 obstacle = $"The node at {caller} takes this one for a member of its cluster, so this one forms none "
                     + "of its own. Send it RAFT.CLUSTER JOIN, or RAFT.CLUSTER INIT if that cluster is unrelated";
@@ -208,7 +209,7 @@ internal sealed class Node : INode
         finally
         {
             _host.Status.Founding = null;
-            watch.End();
+            gate.End();
         }
     }
 

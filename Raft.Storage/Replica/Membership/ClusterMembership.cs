@@ -215,6 +215,16 @@ internal sealed class ClusterMembership : IDisposable
         }
     }
 
+    /// <inheritdoc cref="ClusterFormation.OnHandshakeBegun"/>
+    internal void OnHandshakeBegun() => _formation.OnHandshakeBegun();
+
+    /// <inheritdoc cref="ClusterFormation.OnCalled"/>
+    internal void OnCalled(string caller) => _formation.OnCalled(caller);
+
+    /// <inheritdoc cref="ClusterFormation.ListenForFormerMembersAsync"/>
+    internal Task<string?> ListenForFormerMembersAsync(TimeSpan? limit = null) =>
+        _formation.ListenForFormerMembersAsync(limit);
+
     /// <inheritdoc cref="ClusterFormation.WaitForSeedsAsync"/>
     internal Task WaitForSeedsAsync() => _formation.WaitForSeedsAsync(_stopping);
 

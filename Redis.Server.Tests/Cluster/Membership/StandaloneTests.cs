@@ -1,3 +1,4 @@
+using System.Text;
 using NUnit.Framework;
 using Redis.Server.Tests.Simulation;
 
@@ -86,6 +87,25 @@ public sealed class StandaloneTests
         Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 1"), Is.EqualTo("OK"));
         Assert.That(founder.Call($"RAFT.CLUSTER JOIN {cluster.Leader.Address}"), Does.StartWith("OK"));
         cluster.RunUntil(() => founder.Call("GET lock") == "first");
+    }
+
+    [Test]
+    public void ACallThatEndsLate_PreventsTheCluster_OnlyIfItBeganInTime([Values] bool beginsInTime)
+    {
+        byte[] handshake = Encoding.ASCII.GetBytes("*6\r\n$9\r\nraft.peer\r\n$2\r\n13\r\n"
+            + $"$32\r\n{new string('a', 32)}\r\n$1\r\n2\r\n$1\r\n1\r\n$13\r\n10.0.0.2:6379\r\n");
+        int early = beginsInTime ? handshake.Length - 1 : 1;
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        cluster.RunFor(100);
+        SimulatedClient caller = node.Connect();
+
+        caller.SendBytes(handshake.AsMemory(..early));
+        cluster.RunFor(600);
+        caller.SendBytes(handshake.AsMemory(early..));
+
+        Assert.That(FirstCall(cluster, node, "SET a 1"), Does.StartWith(beginsInTime ? "-NOCLUSTER" : "OK"));
     }
 
     [Test]

@@ -64,7 +64,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
             membership.ReportForeignCluster(handshake.ClusterId, handshake.Address);
 
         if (handshake.Purpose == PeerPurpose.Raft && HostPort.TryParse(handshake.Address, out _, out _))
-            nodeStatus.Founding?.OnCalled(handshake.Address);
+            membership.OnCalled(handshake.Address);
 
         if (refusal is not null)
             return false;

@@ -91,7 +91,7 @@ internal sealed class NodeStatus
     public bool HasStarted => (NodeState)_state == NodeState.Up;
 
     /// <summary>Set while this node finds out whether it may form a cluster alone. Thread-safe.</summary>
-    public FoundingWatch? Founding { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    public FoundingGate? Founding { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     public FreezeDetector Freezes { get; } = new();
 

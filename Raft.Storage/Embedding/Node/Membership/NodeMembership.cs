@@ -15,9 +15,6 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     // Nodes that are started together need a moment to find each other; only a longer wait deserves a warning.
     private static readonly TimeSpan WarningDelay = TimeSpan.FromSeconds(2);
 
-    // Members call a missing one every 100 ms.
-    private static readonly TimeSpan ListeningTime = TimeSpan.FromMilliseconds(500);
-
     private readonly RaftNodeOptions _options;
     private readonly NodeMember _member;
     private readonly Action _startRaft;
@@ -41,6 +38,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         Cluster = new ClusterMembership(member.Replica, network.Mesh, this, protocol, Translate(options), logger);
         Cluster.PauseBeforeSteppingDown(member.Leadership.Work);
         member.MembershipHandler = protocol.AnswerAsync;
+        member.CalledWithoutCluster = Cluster.OnCalled;
     }
 
     public ClusterMembership Cluster { get; }
@@ -184,19 +182,15 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public void Dispose() => Cluster.Dispose();
 
-    /// <summary>
-    /// A founder that has lost its disk looks like a new node, but its former members still call it. A running node is
-    /// never stopped for such a call, because it has served, and any stray caller could end it.
-    /// </summary>
     private async Task EnsureNobodyCallsAsync()
     {
         // The program's first call must not time out meanwhile.
-        TimeSpan wait = _options.Timeout / 2 < ListeningTime ? _options.Timeout / 2 : ListeningTime;
-        await Task.WhenAny(Platform.Delay(wait), Platform.Share(_member.Ended)).ConfigureAwait(false);
+        Task<string?> caller = Cluster.ListenForFormerMembersAsync(limit: _options.Timeout / 2);
+        await Task.WhenAny(caller, Platform.Share(_member.Ended)).ConfigureAwait(false);
         if (_member.Ended.IsCompleted)
             throw new OperationCanceledException();
 
-        if (_member.CallingCluster is { } cluster)
+        if (await caller.ConfigureAwait(false) is { } cluster)
         {
             throw RaftUnavailableException.Permanent(
                 $"This node has an empty directory, but members of cluster {cluster} expect one of theirs at "

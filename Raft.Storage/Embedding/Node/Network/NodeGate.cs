@@ -23,7 +23,7 @@ internal static class NodeGate
         // Frames are dropped until Raft runs, and a peer sends some of them only once on each connection.
         (string clusterId, int nodeId) = member.Identity;
         if (clusterId.Length == 0)
-            member.CallingCluster = greeting.ClusterId;
+            member.CalledWithoutCluster?.Invoke(greeting.ClusterId);
 
         if (clusterId.Length == 0 || !member.Replica.IsStarted)
             return new NodeAnswer(NodeReply.Refused, "it belongs to no cluster yet");

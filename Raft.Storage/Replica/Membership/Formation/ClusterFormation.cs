@@ -19,6 +19,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan ForeignClusterInterval = TimeSpan.FromSeconds(10);
 
+    // By default, members call a missing one every 100 ms.
+    private static readonly TimeSpan ListeningTime = TimeSpan.FromMilliseconds(500);
+
     // One seed with an expected number of nodes is a DNS name for all of them. Without seeds, formation is manual.
     private readonly IBootstrapPolicy? _policy = context.Options switch
     {
@@ -31,6 +34,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     private readonly long _createdAt = Platform.TickCount;
     private (string? Reason, LogLevel Level) _logged;
     private volatile string? _waitReason;
+    private volatile string? _caller;
+    private volatile bool _hasSeenHandshake;
     private volatile bool _isAutomatic;
     private volatile bool _isJoining;
     private volatile bool _isComplete;
@@ -115,6 +120,31 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         {
             context.Host.Fail(exception);
         }
+    }
+
+    /// <summary>Reports that a peer has begun a handshake, which is not authenticated yet.</summary>
+    public void OnHandshakeBegun() => _hasSeenHandshake = true;
+
+    /// <summary>Reports that a peer takes this node for a member. The text names the peer for the operator.</summary>
+    public void OnCalled(string caller) => _caller ??= caller;
+
+    /// <summary>
+    /// Listens before this node bootstraps without asking any other. A founder that has lost its disk looks like a new
+    /// node, except that its former members still call it. A later call changes nothing, because a stray caller must
+    /// not stop a node that has served.
+    /// </summary>
+    /// <param name="limit">Shortens the wait for a call.</param>
+    /// <returns>The first caller; null if nobody has called, so that the node may bootstrap.</returns>
+    public async Task<string?> ListenForFormerMembersAsync(TimeSpan? limit)
+    {
+        TimeSpan wait = limit < ListeningTime ? limit.Value : ListeningTime;
+        await Platform.Delay(wait).ConfigureAwait(false);
+
+        // A process that has just started may be slow to check the first login.
+        if (_hasSeenHandshake && _caller is null)
+            await Platform.Delay(wait).ConfigureAwait(false);
+
+        return _caller;
     }
 
     /// <summary>On the node that has bootstrapped, waits until all seeds are voters, or Raft has stopped.</summary>
