@@ -230,6 +230,22 @@ public sealed class StoredBytesTests
         Assert.That(hosts[2].Raft.Status().Warnings.Single(), Does.Contain("another cluster"));
     }
 
+    /// <summary>The snapshot has the first 54 commands, and the entries after it have eight more.</summary>
+    [Test]
+    public void TheNodeOfRelease0140_Opens_WithItsSnapshotAndTheEntriesAfterIt()
+    {
+        Dictionary<int, ListHost> hosts = Start(ReadArchive("simple-69ccd185.tar.gz"), "alone", [1]);
+        RaftStatus stored = hosts[1].Raft.Status();
+        Assert.That(stored.Snapshot?.Last, Is.EqualTo(new EntryId(2, 56)));
+        Assert.That(stored.LastEntry, Is.EqualTo(new EntryId(2, 64)));
+
+        Run(hosts);
+        hosts[1].Propose("ticket 62");
+        Run(hosts);
+        Assert.That(hosts[1].State, Is.EqualTo(Enumerable.Range(0, 63).Select(number => $"ticket {number}")));
+        Assert.That(hosts[1].Raft.AddressOf(1), Is.EqualTo("one:7001"));
+    }
+
     private static Dictionary<int, ListHost> Start(Dictionary<string, byte[]> files, string name, int[] ids) =>
         ids.ToDictionary(id => id, id =>
         {

@@ -50,7 +50,7 @@ public abstract class StoredRelease(string commit)
     }
 
     /// <summary>Stays five minutes after the data was written, so that no timer fires and no token expires.</summary>
-    private sealed class ShiftedTime : TimeProvider
+    protected sealed class ShiftedTime : TimeProvider
     {
         public override DateTimeOffset GetUtcNow() => new(2026, 1, 1, 0, 5, 0, TimeSpan.Zero);
     }
