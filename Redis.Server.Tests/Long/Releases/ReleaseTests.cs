@@ -23,6 +23,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf0110 = "+292a815e41ca54023fa3b966ab5c57edea9603ef";
     private const string DigestOf0120 = "+6ad1fe2f4ed88a6710e9f8d9a1495465ef91de02";
     private const string DigestOf0130 = "+d85592ba1bd2d2b90c4a5266e1411e7afa93ccc3";
+    private const string DigestOf0140 = "+2e2ca57e027dd62390d415996acb579b68b681b8";
     private const string SeenBy0110 = "$3/49c1e4 64/5c4f16 62/dd0b08 200/5c4f16 600/5c4f16 64/5c4f16 1/148 4098 2";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
@@ -203,6 +204,18 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE kept-v12p:log INCR v12p:visits", ":2"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf0140 =
+    [
+        ("DBSIZE", ":1040"),
+        ("MGET v13p:snap:n v13p:log:n", "[$3, $3]"), // each has five increments, of which fences stop two
+        ("MGET v13p:snap:t v13p:log:t", "[$12, $12]"),
+        ("HGETALL v13p:log:h", "[$f, $v]"),
+        ("LRANGE v13p:log:q 0 -1", "[$b]"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE kept-v13p:snap INCR v13p:visits", ":1"),
+        ("RAFT.ONCE kept-v13p:log INCR v13p:visits", ":2"),
+    ];
+
     [TestCase(Released.V010, "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase(Released.V010Later, "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase(Released.V020, "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -266,6 +279,19 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     public Task TheLogOfRelease050_ReplaysToTheSameResults() =>
         AssertReplayAsync(Released.V050, DigestOf050, ReadsOf050, "v6:waiting");
 
+    /// <summary>Below group version 7, the nodes have not announced that option.</summary>
+    [Test]
+    public async Task TheRaiseOfRelease050_KeepsTheNumberOfDatabases()
+    {
+        await StartUpgradedAsync(Released.V050, "--databases", "32");
+        await Eventually.TrueAsync("the new version",
+            async () => await RollingUpgrade.VersionAsync(Cluster.Nodes[0]) == GroupVersion.Newest);
+        await Cluster.Nodes[0].AskAsync("CONFIG", "SET", "timeout", "600"); // follows the announcements in the log
+
+        foreach (TestNode node in Cluster.Nodes)
+            Assert.That(await node.AskAsync("COPY", "none", "none", "DB", "31"), Is.EqualTo(":0"));
+    }
+
     /// <summary>
     /// Upgraded once more. The log ran at maxmemory: about half of its writes were refused, and others evicted keys.
     /// </summary>
@@ -318,9 +344,31 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. All its writes came through the proxy, with tokens and their releases.</summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease0130_ReplaysToTheSameResults() =>
         AssertReplayAsync(Released.V0130, DigestOf0130, ReadsOf0130, "v12p:none");
+
+    /// <summary>Upgraded once more. A node froze under a pipeline of the proxy, so the log has fences.</summary>
+    [Test]
+    [Category("Smoke")]
+    public async Task TheLogOfRelease0140_ReplaysToTheSameResults()
+    {
+        await AssertReplayAsync(Released.V0140, DigestOf0140, ReadsOf0140, "v13p:none");
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "log", "show", Cluster.Nodes[0].Directory, "--grep", "v13p"),
+            Does.Contain("RAFT.VOID 0 v13p:log:n"));
+    }
+
+    [Test]
+    public async Task TheBackupOfRelease0140_IsRestored()
+    {
+        await UnpackAsync(Released.V0140);
+        TestNode node = await Cluster.AddAsync("--once-retention", "1000000000");
+
+        await Tool.RunAsync(ExitCode.Success, "restore", node.Address, "--from", Path.Combine(Cluster.Root, "backups"));
+
+        Assert.That(await node.AskAsync("DBSIZE"), Is.EqualTo(":1035"));
+        Assert.That(await node.AskAsync("MGET", "v13p:snap:n", "v13p:log:n"), Is.EqualTo("[$3, (nil)]"));
+        Assert.That(await node.AskAsync("RAFT.ONCE", "kept-v13p:snap", "INCR", "v13p:visits"), Is.EqualTo(":1"));
+    }
 
     [Test]
     public async Task TheBackupOfRelease0130_IsRestored()
@@ -420,13 +468,13 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
             async () => await first.AskAsync("LRANGE", awaitedKey, "0", "-1") == "[$stays]");
     }
 
-    private async Task StartUpgradedAsync(string commit)
+    private async Task StartUpgradedAsync(string commit, params string[] options)
     {
         await UnpackAsync(commit);
         for (int id = 1; id <= 3; id++)
         {
-            Cluster.Place($"d{id}", 7410 + id)
-                .Start("--dbfilename", "r.rdb", "--raft.log-filename", "l.db", "--once-retention", "1000000000");
+            Cluster.Place($"d{id}", 7410 + id).Start(
+                ["--dbfilename", "r.rdb", "--raft.log-filename", "l.db", "--once-retention", "1000000000", .. options]);
         }
 
         await Task.WhenAll(Cluster.Nodes.Select(node => node.ReadyAsync()));
