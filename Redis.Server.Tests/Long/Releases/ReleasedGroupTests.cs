@@ -39,6 +39,7 @@ internal sealed class ReleasedGroupTests
     [TestCase(Released.V070, "da3aea30ebebaaf560d0cffbdfe107b1340aad44", Importing)]
     [TestCase(Released.V0100, "41a73346ee329acdfd26e43c67e5d97b89d743b6", Stable)]
     [TestCase(Released.V0110, "6d0861e187f70c6096d9bcb40e41972689b69b46", Importing)]
+    [TestCase(Released.V0120, "fe93c00e8f23bb10c9391fe997117b341832c024", Importing)]
     public async Task TheGroupsOfARelease_OpenWhole_AndMoveSlots(string commit, string firstDigest, string secondDigest)
     {
         await OpenAsync(commit);
