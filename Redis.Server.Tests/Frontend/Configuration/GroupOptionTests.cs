@@ -376,6 +376,29 @@ internal sealed class GroupOptionTests
     }
 
     [Test]
+    public void AValueThatAwaitsItsCommit_GetsItsError_WhenTheNodeStops(
+        [Values(1, 2)] int id, [Values] bool isFirstOption)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        if (!isFirstOption)
+            Assert.That(cluster[id].Call("CONFIG SET timeout 60"), Is.EqualTo("OK"));
+
+        SimulatedNode node = cluster[id];
+        SimulatedClient client = node.Connect();
+        cluster.Network.Partition(id);
+        client.Send("CONFIG SET timeout 70");
+        cluster.RunFor(10);
+        Assert.That(client.Available, Is.Zero);
+
+        // A real process does this before it exits. A simulated one that is stopped just ends.
+        node.Post(node.Server.Host.Consensus.Stop);
+        cluster.RunFor(10);
+
+        Assert.That(client.Available, Is.EqualTo(1));
+        Assert.That(client.Read(), Does.Contain("no majority has confirmed it"));
+    }
+
+    [Test]
     public void AValueSetWithoutAMajority_AppliesAtOnce_AndSpreadsLater()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();

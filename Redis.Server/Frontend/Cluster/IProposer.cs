@@ -44,5 +44,6 @@ internal interface IReadBarrier
     bool TryBegin(Action<bool> done);
 
     /// <summary>Like <see cref="TryBegin"/>, but waits for an election, up to raft.proxy-response-timeout.</summary>
-    void BeginAcrossElections(Action<bool> done);
+    /// <returns>False, without calling back, if Raft is not running.</returns>
+    bool BeginAcrossElections(Action<bool> done);
 }
