@@ -9,7 +9,7 @@ namespace Redis.Server.InProcess;
 /// <summary>How the application wants a node to be reached. Equal settings can share their connections.</summary>
 /// <param name="Tls">Null for plain TCP.</param>
 /// <param name="BeforeConnect">The application's BeforeSocketConnect.</param>
-internal sealed record DialSettings(NodeTls? Tls, Action<EndPoint, ConnectionType, Socket>? BeforeConnect)
+internal sealed record DialSettings(ApplicationTls? Tls, Action<EndPoint, ConnectionType, Socket>? BeforeConnect)
 {
     /// <summary>Returns a dialer that reads the settings for each connection.</summary>
     public static NodeDialer CreateDialer(Func<DialSettings> current) => new Dialer(current);

@@ -84,7 +84,7 @@ internal sealed class NodeSettings(ConfigurationOptions options)
         return [.. nodes.Select(node => NameOf(node, _usesTls ? DefaultTlsPort : DefaultPort))];
     }
 
-    public DialSettings ReadDialSettings() => new(_usesTls ? NodeTls.Of(options) : null, _beforeConnect);
+    public DialSettings ReadDialSettings() => new(_usesTls ? ApplicationTls.Of(options) : null, _beforeConnect);
 
     public static NotSupportedException CloneDiffers(string setting) => new(
         $"These options are a clone, and have got {setting} after the call of UseRedisOnRaft. Call it on the clone, "

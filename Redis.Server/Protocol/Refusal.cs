@@ -36,6 +36,8 @@ internal enum RefusalTraits
 /// Other releases rely on those words too, so they must not change.
 /// </summary>
 /// <remarks>
+/// The rest of a text is an interface as well: the proxy, and applications that retry by themselves, tell a refusal
+/// from a script's own error by the words that follow.
 /// </remarks>
 internal sealed class Refusal
 {

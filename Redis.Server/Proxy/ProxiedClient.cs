@@ -173,7 +173,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         Advance();
     }
 
-    void INodeLinkOwner.OnStatus(NodeLink link, NodeStatus status)
+    void INodeLinkOwner.OnStatus(NodeLink link, ReportedStatus status)
     {
         core.Dials.Leave(this);
         _probe = link.Address.FindProbeOrAdopt(link);

@@ -33,7 +33,7 @@ internal sealed class RetriedProposalTests
         alone.Start();
         RaftNodeOptions options = alone.Begin(_ => new RaftNodeOptions { Directory = "", Address = "" });
         Request? abandoned = null;
-        RequestQueue queue = alone.Begin(node => new RequestQueue(node.Member, options, static _ => false, request =>
+        SubmissionQueue queue = alone.Begin(node => new SubmissionQueue(node.Member, options, static _ => false, request =>
             (abandoned = request).MayBeApplied
                 ? new RaftOutcomeUnknownException("") : new RaftUnavailableException("")));
 

@@ -11,7 +11,8 @@ namespace Redis.Server.Proxy;
 /// subscriptions, and then begins at the oldest call.
 /// </remarks>
 internal sealed class CallSender(
-    ProxyCore core, CallQueue calls, ConnectionSettings settings, Watches watches, Subscriptions subscriptions)
+    ProxyCore core, CallQueue calls, ConnectionSettings settings, Watches watches,
+    ProxiedSubscriptions subscriptions)
 {
     private const int MaxCallsInFlight = 4096;
     private const int MaxBytesInFlight = 8 * 1024 * 1024;

@@ -167,7 +167,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
             Remove(Probes[0]);
     }
 
-    public void OnStatus(NodeLink link, NodeStatus status)
+    public void OnStatus(NodeLink link, ReportedStatus status)
     {
         _dial = null;
         _dialTimeouts = 0;
@@ -191,7 +191,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
     /// <summary>Whether the node will not serve this proxy until an operator acts.</summary>
     private bool IsUnusable(Probe probe) =>
-        probe.Answers && (core.Nodes.IsForeign(probe.Status) || probe.Status.Reason == NodeStatus.TooOld);
+        probe.Answers && (core.Nodes.IsForeign(probe.Status) || probe.Status.Reason == ReportedStatus.TooOld);
 
     private void LogFailure(string reason)
     {

@@ -33,7 +33,7 @@ internal sealed class ParkedLinks : INodeLinkOwner
         _links.RemoveAll(static link => link.IsClosed);
     }
 
-    public void OnStatus(NodeLink link, NodeStatus status)
+    public void OnStatus(NodeLink link, ReportedStatus status)
     {
         if (status.Serves)
             link.Close();

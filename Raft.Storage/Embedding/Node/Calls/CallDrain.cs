@@ -2,7 +2,7 @@ namespace Raft.Storage.Node;
 
 /// <summary>Lets the calls in flight finish before a <see cref="RaftNode{TResult}"/> stops. Thread-safe.</summary>
 /// <remarks>It uses real time, so that a node also stops while a test does not advance its clock.</remarks>
-internal sealed class CallDrain(NodeMember member, RequestQueue requests, TimeSpan limit)
+internal sealed class CallDrain(NodeMember member, SubmissionQueue requests, TimeSpan limit)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 

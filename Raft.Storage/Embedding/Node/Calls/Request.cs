@@ -46,7 +46,7 @@ internal enum Verdict
 /// </code>
 /// <para>
 /// Threads: the phase and the verdict change atomically, so any thread may begin, withdraw or answer an attempt. The
-/// <see cref="RequestQueue"/> calls Reset and the public setters under its own lock. MarkInDoubtAndCheckRetry and
+/// <see cref="SubmissionQueue"/> calls Reset and the public setters under its own lock. MarkInDoubtAndCheckRetry and
 /// ForbidRetry each set a flag without taking that lock.
 /// </para>
 /// <para>
@@ -82,7 +82,7 @@ internal abstract class Request : IThreadPoolWorkItem
     public bool IsLocal { get; set; }
 
     /// <summary>The queue that completes the caller's task. Null if nobody awaits it.</summary>
-    public RequestQueue? Queue { get; set; }
+    public SubmissionQueue? Queue { get; set; }
 
     /// <summary>
     /// The request's element in the queue's linked list of deadlines. The element is removed when the request expires.

@@ -12,7 +12,7 @@ namespace Raft.Storage.Node;
 /// </remarks>
 internal sealed class MembershipCalls<TResult>(
     RaftNode<TResult> node, RaftNodeOptions options, NodeMember member, ClusterMembership cluster,
-    RequestQueue requests, CallDrain drain, CallFailures<TResult> failures, CancellationToken stopping)
+    SubmissionQueue requests, CallDrain drain, CallFailures<TResult> failures, CancellationToken stopping)
 {
     private const int MostUpToDateVoter = 0; // in place of a node id
 

@@ -69,7 +69,7 @@ internal sealed class ClusterReplay(
         }
 
         // If the cluster that is restored into existed at the target time, use its own history.
-        ClusterSurvey survey = new(history, target, TryReplay);
+        ArchiveSurvey survey = new(history, target, TryReplay);
         if (!target.IsLatest && survey.FindClusters(destinationGroups, destinations) is [var destination]
             && !MayBeEmptyReplacement(destination, groups))
         {

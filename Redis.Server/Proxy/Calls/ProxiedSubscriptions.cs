@@ -7,7 +7,7 @@ namespace Redis.Server.Proxy;
 /// that were confirmed, and the position before which it has all messages and after which it has none.
 /// </summary>
 /// <remarks>A node sends a position after each batch of messages, so these are held back until it arrives.</remarks>
-internal sealed class Subscriptions(CallQueue calls, ILink client)
+internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
 {
     // A longer batch is passed on as it arrives. Its subscriber cannot move before the next position.
     private const int MaxHeldBytes = 4 * 1024 * 1024;

@@ -25,7 +25,7 @@ namespace Raft.Storage.Node;
 /// applied, and still be appended. Lock order: the consensus lock first, then this queue's.
 /// </para>
 /// </remarks>
-internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
+internal sealed class SubmissionQueue : IThreadPoolWorkItem, IDisposable
 {
     /// <summary>A full batch is submitted at once, so that followers and disks can start on it.</summary>
     private const int BatchSize = 256;
@@ -72,7 +72,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     /// not recovered yet.
     /// </param>
     /// <param name="describeFailure">Creates the exception for a request that is abandoned.</param>
-    public RequestQueue(
+    public SubmissionQueue(
         NodeMember member, RaftNodeOptions options, Func<Request, bool> tryReadLocally,
         Func<Request, Exception> describeFailure)
     {

@@ -6,7 +6,7 @@ namespace Raft.Core.Tests.Storage.Node;
 /// <summary>Batching, pooling and the shared deadline timer change no call's order, result or outcome.</summary>
 [NonParallelizable] // a test that listens to the meter makes every call allocate
 [Category("Threads")]
-public sealed class RequestQueueTests
+public sealed class SubmissionQueueTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 

@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Backups;
 /// MayHaveKeys starts as true, and becomes false only if neither the replay nor the backups suggest any key.
 /// ClusterChoice then prefers the other clusters, because this may be a new, empty one that awaits the restore.
 /// </remarks>
-internal sealed class ClusterSurvey(
+internal sealed class ArchiveSurvey(
     History history, RecoveryTarget target, Func<string, RecoveryTarget, ReplayedGroup?> tryReplay)
 {
     /// <summary>Returns one item for each cluster.</summary>

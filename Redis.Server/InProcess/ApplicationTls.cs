@@ -6,15 +6,15 @@ using StackExchange.Redis;
 namespace Redis.Server.InProcess;
 
 /// <summary>The TLS settings of the application's options, at one moment.</summary>
-internal sealed record NodeTls(
+internal sealed record ApplicationTls(
     string? SslHost, SslProtocols Protocols, bool ChecksRevocation,
     Func<string, SslClientAuthenticationOptions>? GivenOptions, CertificateCallbacks Callbacks)
 {
-    public static NodeTls Of(ConfigurationOptions options)
+    public static ApplicationTls Of(ConfigurationOptions options)
     {
         // Version 2 derives a default SslHost from the endpoints.
         bool hasHost = options.SslHost != ClusterEndPoint.Name && !string.IsNullOrWhiteSpace(options.SslHost);
-        return new NodeTls(hasHost ? options.SslHost : null, options.SslProtocols ?? SslProtocols.None,
+        return new ApplicationTls(hasHost ? options.SslHost : null, options.SslProtocols ?? SslProtocols.None,
             options.CheckCertificateRevocation, options.SslClientAuthenticationOptions,
             CertificateCallbacks.Of(options));
     }
