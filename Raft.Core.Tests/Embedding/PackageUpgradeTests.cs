@@ -20,7 +20,6 @@ namespace Raft.Core.Tests.Embedding;
 [TestFixture("typed", Released.Previous, Released.PreviousProtocol, Released.PreviousRuntime)]
 [TestFixture("dictionary", Released.Previous, Released.PreviousProtocol, Released.PreviousRuntime,
     Category = "Nightly")]
-[TestFixture("typed", Released.V0130, 8, 10, Category = "Nightly")]
 public sealed class PackageUpgradeTests(string kind, string release, int protocol, int runtime)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
@@ -96,7 +95,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
-        string old = await BuildEarlierAsync();
+        string old = await BuildEarlierAsync(release);
         string current = WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
         using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
@@ -167,7 +166,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
-        string old = await BuildEarlierAsync();
+        string old = await BuildEarlierAsync(release);
         string current = WithCurrentAssemblies(old, directory["current"]);
         using CounterProcesses counter = new("dotnet", [old], TestCluster.FreeAddresses(3), directory.Path);
         for (int node = 0; node < 3; node++)
@@ -181,6 +180,52 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
 
         counter.Ask(isFirstOld ? 0 : 1, "runtime", $"{runtime}");
         counter.Ask(isFirstOld ? 1 : 0, "runtime", $"{Environment.Version.Major}");
+    }
+
+    [TestCase(Released.V0140, true)]
+    [TestCase(Released.V0130, false, Category = "Nightly")]
+    public async Task AClusterAtProtocol8_LeavesOutAnUpgradedNode_UntilTheOthersAreUpgradedToo(
+        string commit, bool allowsDowngrade)
+    {
+        using TemporaryDirectory directory = new();
+        await File.WriteAllTextAsync(directory["kind"], kind);
+        if (allowsDowngrade)
+            await File.WriteAllTextAsync(directory["hold"], "");
+
+        string old = await BuildEarlierAsync(commit);
+        string current = WithCurrentAssemblies(old, directory["current"]);
+        string[] addresses = TestCluster.FreeAddresses(3);
+        using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
+        for (int node = 0; node < 3; node++)
+            counter.Start(node);
+
+        counter.Ask(2, "5", "5");
+        counter.Kill(2);
+        using (LogLines log = new())
+        {
+            RaftNodeOptions options = new()
+            {
+                Directory = directory[$"node-{addresses[2].Split(':')[1]}"],
+                Address = addresses[2],
+                Members = addresses,
+                LoggerFactory = log,
+            };
+
+            // No entry is applied, so the type of the state machine does not matter.
+            await using RaftNode<long> upgraded = await RaftNode.StartAsync(options, new TestCounters());
+            await log.SeenAsync("it speaks protocol 8, and this cluster requires protocol 9. Restart it with this");
+            counter.Ask(0, "1", "6");
+            Assert.That(upgraded.Status!.Cursors.Committed, Is.Zero);
+        }
+
+        for (int node = 0; node < 3; node++)
+            counter.Kill(node);
+
+        for (int node = 0; node < 3; node++)
+            counter.Start(node, current);
+
+        for (int node = 0; node < 3; node++)
+            counter.Ask(node, "1", $"{node + 7}");
     }
 
     /// <summary>Reads a copy, because the running node has locked its directory.</summary>
@@ -208,16 +253,16 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         return copy;
     }
 
-    private async Task<string> BuildEarlierAsync()
+    private static async Task<string> BuildEarlierAsync(string commit)
     {
         string source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(TypedProgram)))[..8];
-        string name = $"{release}-counter-{source}";
+        string name = $"{commit}-counter-{source}";
         string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", name);
         string program = Path.Combine(directory, "published", "counter.dll");
         if (File.Exists(program))
             return program;
 
-        await GitHistory.ExtractAsync(release, directory);
+        await GitHistory.ExtractAsync(commit, directory);
         Directory.CreateDirectory(Path.Combine(directory, "counter"));
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
         await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);

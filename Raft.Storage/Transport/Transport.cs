@@ -34,7 +34,7 @@ internal abstract class Transport : IDuplexPipe, ISendTarget
     public TransportReader Reader => field ??= new TransportReader(this);
 
     /// <summary>
-    /// Whether frames have checksums from here on, in both directions. The handshake between two nodes sets it.
+    /// Whether frames are sent with checksums from here on. Only those of the handshake between two nodes have none.
     /// </summary>
     internal bool HasFrameChecksums { get; set; }
 

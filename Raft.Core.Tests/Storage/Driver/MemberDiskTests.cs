@@ -112,15 +112,15 @@ internal sealed class MemberDiskTests : IDisposable
     public void AReportOfTheDisks_CountsOnlyFromThePresentLeader(int from, int replies, DiskState expected)
     {
         FollowSecond();
-        ReceiveReportOnThird(from, states: [(byte)DiskState.Stalled]);
+        ReceiveReportOnThird(from, DiskState.Stalled);
         Assert.That((Replica.Durability.ReplyCount, StateOf(3)), Is.EqualTo((replies, expected)));
     }
 
     [Test]
-    public void AReportOfAnEarlierRelease_NeedsNoStates()
+    public void TheLeadersReport_GivesAMembersSyncedIndex()
     {
         FollowSecond();
-        ReceiveReportOnThird(from: 2, states: []);
+        ReceiveReportOnThird(from: 2);
         Assert.That(Step(server => Acknowledgers.SyncedBy(server, 3)), Is.EqualTo(Log.Last.Index));
     }
 
@@ -221,7 +221,7 @@ internal sealed class MemberDiskTests : IDisposable
         long committed = Log.Last.Index;
         Replica.Step(static server => server.Propose(new byte[1], out _));
         FollowSecond();
-        ReceiveReportOnThird(from: 2, states: []);
+        ReceiveReportOnThird(from: 2);
         Assert.That(Replica.CountCopies(committed + 1).Others, Is.EqualTo(1));
 
         LogEntry[] replacement = [new(new EntryId(Replica.State.Term + 1, committed + 1), EntryType.Noop, 0, default)];
@@ -231,9 +231,9 @@ internal sealed class MemberDiskTests : IDisposable
         Assert.That(Replica.CountCopies(committed + 1).Others, Is.Zero);
         Assert.That(Replica.CountCopies(committed).Others, Is.EqualTo(1));
 
-        ReceiveReportOnThird(from: 2, states: []);
+        ReceiveReportOnThird(from: 2);
         Assert.That(Replica.CountCopies(committed + 1).Others, Is.Zero, "a late report");
-        ReceiveReportOnThird(from: 3, states: []);
+        ReceiveReportOnThird(from: 3);
         Assert.That(Replica.CountCopies(committed + 1).Others, Is.EqualTo(1));
     }
 
@@ -270,10 +270,10 @@ internal sealed class MemberDiskTests : IDisposable
         Log.LookForRoom();
     }
 
-    private void ReceiveReportOnThird(int from, byte[] states)
+    private void ReceiveReportOnThird(int from, DiskState state = DiskState.Healthy)
     {
-        byte[] frame = new byte[PeerCodec.HeaderSize + (2 * sizeof(int)) + sizeof(long) + states.Length];
-        PeerCodec.Begin(frame, PeerFrame.SyncedReply).Put(1).Put(3).Put(Log.Last.Index).Put(states).End();
+        byte[] frame = new byte[PeerCodec.HeaderSize + (2 * sizeof(int)) + sizeof(long) + sizeof(byte)];
+        PeerCodec.Begin(frame, PeerFrame.SyncedReply).Put(1).Put(3).Put(Log.Last.Index).Put((byte)state).End();
         Replica.Receive(from, frame, new PeerFrameContext());
     }
 

@@ -267,14 +267,13 @@ internal sealed class RaftDriverTests
     }
 
     [Test]
-    public void TheTimeOfALeaderThatSendsNone_IsUnknown()
+    public void TheTimeOfTheLeader_IsUnknown_UntilItAnswersARead()
     {
         _node.Follow(2);
-        foreach (long? time in (long?[])[5000, null])
-        {
-            _node.Receive(queue => PeerCodec.Write(queue, new ReadIndexReply(2, 1, 1), time ?? 0));
-            Assert.That(_node.Driver.LeaderTime.Now, Is.EqualTo(time));
-        }
+        Assert.That(_node.Driver.LeaderTime.Now, Is.Null);
+
+        _node.Receive(queue => PeerCodec.Write(queue, new ReadIndexReply(2, 1, 1), leaderTime: 5000));
+        Assert.That(_node.Driver.LeaderTime.Now, Is.EqualTo(5000));
     }
 
     [Test]

@@ -82,13 +82,13 @@ internal sealed class FrameChecksumTests
 
     private static IEnumerable<byte[]> Receive(byte[] sent, int piece)
     {
-        FrameVerifier verifier = new(isRequired: true);
+        FrameVerifier verifier = new();
         for (int start = 0, end = 0; end < sent.Length;)
         {
             end = Math.Min(sent.Length, end + piece);
             while (verifier.Measure(sent.AsSpan(start..end)) is > 0 and int length && start + length <= end)
             {
-                yield return verifier.FrameIn(sent.AsMemory(start, length)).ToArray();
+                yield return FrameVerifier.FrameIn(sent.AsMemory(start, length)).ToArray();
                 start += length;
             }
         }

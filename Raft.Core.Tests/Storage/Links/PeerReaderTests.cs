@@ -12,6 +12,7 @@ namespace Raft.Core.Tests.Storage.Links;
 internal sealed class PeerReaderTests
 {
     private const int Megabyte = 1024 * 1024;
+    private const int Checksums = 2 * sizeof(uint);
 
     /// <summary>Otherwise a few connections that announce long frames and send nothing could exhaust memory.</summary>
     [Test]
@@ -29,7 +30,7 @@ internal sealed class PeerReaderTests
     public async Task FramesOfAnyLength_ArriveWhole([Values(5, 70_000, 20 * Megabyte)] int length)
     {
         FrameCounter frames = new();
-        await PeerReader.RunAsync(new FrameSource(length, 3 * length), 2, frames, NullLogger.Instance);
+        await PeerReader.RunAsync(new FrameSource(length, 3 * (length + Checksums)), 2, frames, NullLogger.Instance);
         Assert.That(frames.Lengths, Is.EqualTo(new[] { length, length, length }));
         Assert.That(frames.Kept, Has.Count.EqualTo(length > 4 * Megabyte ? 3 : 0), "only large frames are handed over");
         foreach (ReadOnlyMemory<byte> kept in frames.Kept)
@@ -64,6 +65,7 @@ internal sealed class PeerReaderTests
     {
         private const int LargestPiece = 100_000;
 
+        private readonly byte[] _frame = FrameOf(announced, Math.Min(announced, sent));
         private int _position;
 
         public int CapacityAtEnd { get; private set; }
@@ -77,16 +79,26 @@ internal sealed class PeerReaderTests
 
         public override void Close() => CapacityAtEnd = Reader.Capacity;
 
+        /// <summary>As much of a frame as will be sent, between its checksums.</summary>
+        private static byte[] FrameOf(int announced, int length)
+        {
+            byte[] bytes = new byte[length + Checksums];
+            Span<byte> frame = bytes.AsSpan(sizeof(uint), length);
+            for (int i = 0; i < length; i++)
+                frame[i] = (byte)i;
+
+            BinaryPrimitives.WriteInt32LittleEndian(frame, announced - sizeof(int));
+            uint ofHeader = Raft.Storage.Crc32C.Of(frame[..PeerCodec.HeaderSize]);
+            BinaryPrimitives.WriteUInt32LittleEndian(bytes, ofHeader | FrameVerifier.Mark);
+            BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(^sizeof(uint)), Raft.Storage.Crc32C.Of(frame));
+            return bytes;
+        }
+
         private ValueTask<int> Receive(Memory<byte> buffer)
         {
-            Span<byte> header = stackalloc byte[4];
-            BinaryPrimitives.WriteInt32LittleEndian(header, announced - header.Length);
             int length = Math.Min(Math.Min(buffer.Length, LargestPiece), sent - _position);
             for (int i = 0; i < length; i++)
-            {
-                int place = (_position + i) % announced;
-                buffer.Span[i] = place < header.Length ? header[place] : (byte)place;
-            }
+                buffer.Span[i] = _frame[(_position + i) % _frame.Length];
 
             _position += length;
             return ValueTask.FromResult(length);

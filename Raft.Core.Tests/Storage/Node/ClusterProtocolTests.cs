@@ -6,14 +6,17 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Nodes of an older release take part only while they understand every entry.</summary>
+/// <remarks>Nodes that speak one protocol more than this release stand for the next release.</remarks>
 [Category("Long")]
 public sealed class ClusterProtocolTests
 {
+    private const int Later = NodeCodec.NewestProtocol + 1;
+
     [Test]
     public async Task OlderNodes_AreAccepted_UntilTheLastMemberIsUpgraded()
     {
         await using TestCluster cluster = new(4);
-        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3] };
+        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3], NewestProtocol = Later };
         cluster.Options = current;
         await cluster.StartAsync(0, 1);
         cluster.Options = current with { AllowDowngrade = true };
@@ -26,22 +29,22 @@ public sealed class ClusterProtocolTests
         }
 
         await cluster.StopAsync(2);
-        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(8), "the previous release opens it");
+        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(NodeCodec.OldestProtocol), "the previous release opens it");
         cluster.Options = current;
         await cluster.StartAsync(2);
         await TestCluster.UntilAsync(
             () => Enumerable.Range(0, 3)
-                .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
+                .All(node => cluster[node].Member.Protocol.Required == Later));
         await cluster.StopAsync(2);
-        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(9), "the previous release refuses it");
+        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(Later), "the previous release refuses it");
 
         cluster.Options = current with { AllowDowngrade = true };
         await cluster.StartAsync(2);
         Assert.That(await cluster[2].ProposeAsync(TestCounters.Add(1, 1)), Is.EqualTo(2), "an upgrade is not undone");
-        NodeAnswer answer =
-            await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 8));
+        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
+            new(MembershipChange.Join, cluster.Addresses[3], NodeCodec.OldestProtocol));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain($"requires protocol {NodeCodec.NewestProtocol}"));
+        Assert.That(answer.Text, Does.Contain($"requires protocol {Later}"));
     }
 
     [Test]
@@ -49,32 +52,33 @@ public sealed class ClusterProtocolTests
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
-        cluster.Options = cluster.Options with { LoggerFactory = log };
+        cluster.Options = cluster.Options with { LoggerFactory = log, NewestProtocol = Later };
         await cluster.StartAsync(0, 1, 2);
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
         await TestCluster.UntilAsync(
             () => Enumerable.Range(0, 3)
-                .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
+                .All(node => cluster[node].Member.Protocol.Required == Later));
         await cluster.StopAsync(2);
         using (ReplicaFiles files = OpenFiles(cluster, 2))
             files.RequireProtocol(NodeCodec.OldestProtocol);
 
         cluster.Options = cluster.Options with { AllowDowngrade = true };
         await cluster.StartAsync(2);
-        await log.SeenAsync($"at {cluster.Addresses[2]}: it speaks protocol 8");
-        await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: it speaks protocol 8");
+        string reason = $"it speaks protocol {NodeCodec.OldestProtocol}";
+        await log.SeenAsync($"at {cluster.Addresses[2]}: {reason}");
+        await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: {reason}");
         Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), default), Is.EqualTo(2));
         Assert.That(cluster[2].Status!.Cursors.Committed, Is.Zero);
     }
 
     [Test]
-    public async Task ANodeBeforeProtocol8_IsRefused_AlsoWhileADowngradeIsAllowed()
+    public async Task ANodeBeforeProtocol9_IsRefused_AlsoWhileADowngradeIsAllowed()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
-        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, "other:1", 7));
+        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, "other:1", 8));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain("requires protocol 8"));
+        Assert.That(answer.Text, Does.Contain("requires protocol 9. Restart it with this release"));
     }
 
     [Test]

@@ -139,7 +139,7 @@ public sealed class VersionCoordinatorTests
     }
 
     [Test]
-    public void AReport_IsRepeatedForAMembersFirstOne_ButNotForItsSecond()
+    public void AMembersReport_IsKept_AndGetsNoReply()
     {
         LoneMember lone = new();
         lone.Lead();
@@ -151,7 +151,7 @@ public sealed class VersionCoordinatorTests
             lone.Replica.Step(_ => reports.Receive(2, new VersionReport(1, oldest, 0)));
             lone.Replica.Step(reports.Send);
 
-            Assert.That((lone.Sent.Count, reports.Of(2).Oldest), Is.EqualTo((1, oldest)));
+            Assert.That((lone.Sent.Count, reports.Of(2).Oldest), Is.EqualTo((0, oldest)));
         }
     }
 

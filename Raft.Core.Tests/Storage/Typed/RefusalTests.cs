@@ -96,34 +96,28 @@ public sealed class RefusalTests
     }
 
     [Test]
-    public void WhileADowngradeIsAllowed_TheOldRulesHold_AndTheirResultsStay()
+    public void EntriesWithoutMarks_FollowTheOldRules_AndTheirResultsStay()
     {
-        using SimulatedNodes<long> cluster = SimulatedNodes.Start(
-            3, _ => new Script(), options => options with { AllowDowngrade = options.Address == options.Members[2] });
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Script());
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+            node.Node.Member.RefusalRules = null; // it leads as a node did before protocol 9
+
         for (int attempt = 1; attempt <= 2; attempt++)
             Assert.That(() => Run(cluster[attempt], "add refuse", Token), Throws.ArgumentException);
 
-        cluster[3].ConfigureNode = options => options;
-        Restart(cluster[3]);
-        cluster.RunUntil(() => cluster[1].Node.Member.Protocol.Required == NodeCodec.RefusalsProtocol);
+        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
+            Restart(node);
+
         Assert.That(() => Run(cluster[3], "add refuse"), Throws.ArgumentException);
         Restart(cluster[2]);
         Assert.That(cluster.Nodes.Select(LinesOf), Is.All.EqualTo("add add"));
     }
 
     [Test]
-    public void TheFirstCommandAfterAnUpgrade_IsUndone([Values(1, 3)] int count)
+    public void ACommand_IsUndone_AlsoWhileADowngradeIsAllowed([Values(1, 3)] int count)
     {
         using SimulatedNodes<long> cluster =
             SimulatedNodes.Start(count, _ => new Script(), options => options with { AllowDowngrade = true });
-        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
-        {
-            node.Stop();
-            node.ConfigureNode = options => options;
-        }
-
-        foreach (SimulatedRaftNode<long> node in cluster.Nodes)
-            node.Start();
 
         Assert.That(() => Run(cluster[1], "add refuse"), Throws.ArgumentException);
         Assert.That(cluster.Nodes.Select(LinesOf), Is.All.Empty);
@@ -189,7 +183,7 @@ public sealed class RefusalTests
         await RaftNode.RestoreAsync(options, backup);
         await using RaftNode<long> node = await RaftNode.StartAsync(options, script = new Script());
         Assert.That(() => script.ProposeAsync("need add", Token), Throws.TypeOf<ShortageException>());
-        Assert.That(node.Member.Protocol.Required, Is.EqualTo(NodeCodec.RefusalsProtocol));
+        Assert.That(node.Member.Protocol.Required, Is.EqualTo(NodeCodec.OldestProtocol));
     }
 
     [Test]

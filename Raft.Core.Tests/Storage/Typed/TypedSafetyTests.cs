@@ -170,9 +170,11 @@ public sealed class TypedSafetyTests
         [Values(1, 11)] int amount, [Values("not applied", "applied", "without a token")] string later,
         [Values] bool keepsPlace, [Values] bool forgetsRefusals)
     {
-        _options = _options with { AllowDowngrade = forgetsRefusals };
         Counter counter = Limited(10);
         await using RaftNode<int> node = await StartAsync(counter);
+        if (forgetsRefusals)
+            node.Member.RefusalRules = null; // it leads as a node did before protocol 9
+
         (Guid token, Guid laterToken) = (Guid.NewGuid(), Guid.NewGuid());
         await Task.WhenAny(counter.ProposeAsync(amount, token));
         if (later == "applied")

@@ -14,8 +14,8 @@ internal readonly record struct ComputedDigest(long Version, UInt128 Value, Time
 internal interface IDigestSource
 {
     /// <summary>
-    /// Whether all members run a release that compares digests (0.3.0 or later). An older member would close the
-    /// connection if it were asked for a digest. Read under the consensus lock.
+    /// Whether all members compute their digests alike, which they may not while they replay the log of an older
+    /// release. Read under the consensus lock.
     /// </summary>
     bool IsSupportedByAll { get; }
 

@@ -22,8 +22,7 @@ internal enum DiskState : byte
 /// <remarks>
 /// Another member counts as stalled if its synced index stays below ExpectedOf, without moving, for StallTime. The
 /// leader gets that index from each AppendEntries reply. A follower gets it only by asking the leader
-/// (<see cref="DurabilityTracker"/>), which since release 0.9.0 also sends its "verdict": the DiskState that it sees
-/// for each member.
+/// (<see cref="DurabilityTracker"/>), which also sends its "verdict": the DiskState that it sees for each member.
 /// </remarks>
 internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvider time)
 {

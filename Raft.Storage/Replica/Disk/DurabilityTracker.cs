@@ -81,8 +81,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
         foreach ((int node, long match) in members)
         {
             acknowledgers.OnSynced(server, node, match);
-            if (!reader.IsAtEnd) // releases before 0.9.0 send no states
-                acknowledgers.OnVerdict(server, node, (DiskState)reader.Byte());
+            acknowledgers.OnVerdict(server, node, (DiskState)reader.Byte());
         }
     }
 

@@ -46,9 +46,7 @@ internal enum EchoFlags : byte
     /// <summary>It leads, and its answers may queue behind what it sends to a member that is catching up.</summary>
     SendsCatchUp = 64,
 
-    /// <summary>
-    /// Its own echoes take longer than the pauses of its process explain. Release 0.8.0 neither sets nor reads this.
-    /// </summary>
+    /// <summary>Its own echoes take longer than the pauses of its process explain.</summary>
     SeesNetworkDelay = 128,
 }
 

@@ -22,9 +22,7 @@ internal sealed class LeaderTime(TimeProvider time)
 
     private long ElapsedTicks => time.Elapsed().Ticks;
 
-    /// <summary>
-    /// Records the time in a reply from the leader; 0 means that the leader runs an older release, which sends no time.
-    /// </summary>
-    public void OnReceived(long leaderTime) => Volatile.Write(
-        ref _offset, leaderTime == 0 ? Unknown : (leaderTime * TimeSpan.TicksPerMillisecond) - ElapsedTicks);
+    /// <summary>Records the time in a reply from the leader.</summary>
+    public void OnReceived(long leaderTime) =>
+        Volatile.Write(ref _offset, (leaderTime * TimeSpan.TicksPerMillisecond) - ElapsedTicks);
 }

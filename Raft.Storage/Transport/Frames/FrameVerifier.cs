@@ -10,16 +10,13 @@ namespace Raft.Storage.Links;
 /// checksum of the header, with the highest bit set (4) | header (5) | body | checksum of header and body (4)
 /// </code>
 /// The first reveals a damaged length at once; the receiver would otherwise wait for bytes that never come. Its highest
-/// bit makes it invalid as the length of a frame without checksums, so the two forms cannot be confused.
+/// bit makes it invalid as the length of a handshake's frame, which has no checksums, so the two cannot be confused.
 /// </remarks>
-/// <param name="isRequired">Whether the handshake has settled on checksums. If not, the first one does.</param>
-internal sealed class FrameVerifier(bool isRequired)
+internal sealed class FrameVerifier
 {
     public const uint Mark = 0x8000_0000;
 
     private const int ChecksumSize = sizeof(uint);
-
-    private bool _hasChecksums = isRequired;
 
     // A long frame is verified as it arrives, while its bytes are in the processor's cache.
     private int _verifiedLength;
@@ -32,20 +29,12 @@ internal sealed class FrameVerifier(bool isRequired)
     /// <exception cref="FormatException">The frame is damaged.</exception>
     public int Measure(ReadOnlySpan<byte> unread)
     {
-        if (unread.Length < ChecksumSize)
+        if (unread.Length < ChecksumSize + PeerCodec.HeaderSize)
             return 0;
-
-        uint first = BinaryPrimitives.ReadUInt32LittleEndian(unread);
-        _hasChecksums |= first >= Mark;
-        if (!_hasChecksums)
-            return PeerCodec.FrameLength(unread);
 
         ReadOnlySpan<byte> frame = unread[ChecksumSize..];
-        if (frame.Length < PeerCodec.HeaderSize)
-            return 0;
-
         if (_verifiedLength == 0)
-            VerifyHeader(frame[..PeerCodec.HeaderSize], first);
+            VerifyHeader(frame[..PeerCodec.HeaderSize], BinaryPrimitives.ReadUInt32LittleEndian(unread));
 
         int length = PeerCodec.FrameLength(frame);
         int arrived = Math.Min(length, frame.Length);
@@ -61,11 +50,10 @@ internal sealed class FrameVerifier(bool isRequired)
     }
 
     /// <summary>A whole frame, without its checksums.</summary>
-    public ReadOnlyMemory<byte> FrameIn(ReadOnlyMemory<byte> measured) =>
-        _hasChecksums ? measured[ChecksumSize..^ChecksumSize] : measured;
+    public static ReadOnlyMemory<byte> FrameIn(ReadOnlyMemory<byte> measured) => measured[ChecksumSize..^ChecksumSize];
 
     /// <summary>What has arrived of an incomplete frame whose length is known.</summary>
-    public ReadOnlyMemory<byte> StartIn(ReadOnlyMemory<byte> unread) => _hasChecksums ? unread[ChecksumSize..] : unread;
+    public static ReadOnlyMemory<byte> StartIn(ReadOnlyMemory<byte> unread) => unread[ChecksumSize..];
 
     private void VerifyHeader(ReadOnlySpan<byte> header, uint sent)
     {

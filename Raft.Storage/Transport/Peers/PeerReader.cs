@@ -63,7 +63,7 @@ internal static class PeerReader
         TransportReader input = transport.Reader;
         input.ExpectFrames(MinCapacity, MaxReusedCapacity);
         PeerFrameContext scratch = new();
-        FrameVerifier verifier = new(transport.HasFrameChecksums);
+        FrameVerifier verifier = new();
         try
         {
             int needed;
@@ -74,7 +74,7 @@ internal static class PeerReader
                 needed = DispatchFrames(input, verifier, from, receiver, scratch);
                 // No frame was completed, so the new bytes belong to one that is still arriving.
                 if (needed > 0 && input.Length == unread)
-                    receiver.Receiving(from, verifier.StartIn(input.Unread));
+                    receiver.Receiving(from, FrameVerifier.StartIn(input.Unread));
 
                 await receiver.ReadyAsync().ConfigureAwait(false);
             }
@@ -112,7 +112,7 @@ internal static class PeerReader
 
             input.Consume(length);
             scratch.MayKeepFrame = length > MaxReusedCapacity && input.TryDetachConsumed();
-            receiver.Receive(from, verifier.FrameIn(unread[..length]), scratch);
+            receiver.Receive(from, FrameVerifier.FrameIn(unread[..length]), scratch);
         }
     }
 }

@@ -7,10 +7,13 @@ namespace Raft.Core.Tests.Harness.Machines;
 internal sealed class SentFrames
 {
     private readonly ArrayBufferWriter<byte> _unfinished = new();
-    private readonly FrameVerifier _verifier = new(isRequired: false);
+    private readonly FrameVerifier _verifier = new();
     private bool _hasSent;
     private bool _isLink;
     private bool _hasFrames;
+
+    /// <summary>Whether the unfinished frame has the mark of a checksum, which those of a handshake lack.</summary>
+    private bool HasChecksums => _unfinished.WrittenSpan is [_, _, _, >= 0x80, ..];
 
     /// <summary>Returns the frames that end in these bytes. Each is valid until the next one is taken.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Split(ReadOnlyMemory<byte> bytes, SentFrames otherEnd)
@@ -29,7 +32,7 @@ internal sealed class SentFrames
             if (CountMissing() > 0)
                 continue;
 
-            yield return _verifier.FrameIn(_unfinished.WrittenMemory);
+            yield return HasChecksums ? FrameVerifier.FrameIn(_unfinished.WrittenMemory) : _unfinished.WrittenMemory;
             _unfinished.ResetWrittenCount();
         }
     }
@@ -56,6 +59,10 @@ internal sealed class SentFrames
         return bytes;
     }
 
-    private int CountMissing() =>
-        _verifier.Measure(_unfinished.WrittenSpan) is > 0 and int length ? length - _unfinished.WrittenCount : 1;
+    private int CountMissing()
+    {
+        ReadOnlySpan<byte> arrived = _unfinished.WrittenSpan;
+        int length = HasChecksums ? _verifier.Measure(arrived) : PeerCodec.FrameLength(arrived);
+        return length > 0 ? length - arrived.Length : 1;
+    }
 }

@@ -20,7 +20,7 @@ internal sealed class ProposalEntries(RaftReplica<Request> replica, bool poolsPa
 
     /// <summary>The entry for the leader's own proposal, which needs no proposal id.</summary>
     /// <param name="payload">The request's bytes. They stay unchanged, as they may be in the log already.</param>
-    /// <param name="rules">Marks the entry; null if the cluster's protocol has no marks.</param>
+    /// <param name="rules">Marks the entry; null leaves it unmarked.</param>
     public ReadOnlyMemory<byte> ForLocalAppend(ReadOnlyMemory<byte> payload, RefusalRules? rules)
     {
         // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver

@@ -3,12 +3,12 @@ using Raft.Storage.Typed;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Marks the entries whose refusal is remembered by its token, or is undone. Both rules begin with
-/// <see cref="NodeCodec.RefusalsProtocol"/>; an entry without a mark is refused as in earlier releases.
+/// Marks the entries whose refusal is remembered by its token, or is undone. Both rules begin with protocol 9. An
+/// entry of an older log has no mark, and is refused as it was then.
 /// </summary>
 /// <remarks>
-/// Members learn of a protocol at different entries, and their builds may disagree on whether the state is immutable.
-/// So the leader decides when it appends an entry, and all members and replays follow the entry.
+/// The members' builds may disagree on whether the state is immutable. So the leader decides when it appends an entry,
+/// and all members and replays follow the entry.
 /// </remarks>
 /// <param name="undoesCommands">Whether the state machine is typed, and its state is immutable.</param>
 internal sealed class RefusalRules(bool undoesCommands)

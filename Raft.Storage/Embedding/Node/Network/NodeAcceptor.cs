@@ -52,7 +52,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         {
             using NodeConnection connection = new(await open(limit.Token).ConfigureAwait(false));
             byte[] greeting = await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
-            if (await AnswerAsync(connection, greeting, limit.Token).ConfigureAwait(false) is not var (peer, offered))
+            if (await AnswerAsync(connection, greeting, limit.Token).ConfigureAwait(false) is not { } peer)
             {
                 // Wait for the peer to close. Closing first could discard the reply.
                 await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false);
@@ -61,12 +61,11 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
 
             // A peer has a main connection, and may open extra ones (lanes) for large frames. Its protocol
             // version is checked on the main connection, so a lane relies on the version that all members speak.
-            int protocol = host.Protocol.Required;
             if (peer.Lane == PeerLane.Main)
             {
                 // The first frame after the greeting shows the peer's version. No Raft message is handled before
                 // this check.
-                protocol = NodeCodec.ProtocolOf(await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false));
+                int protocol = NodeCodec.ProtocolOf(await connection.ReadFrameAsync(limit.Token).ConfigureAwait(false));
                 if (host.Protocol.GetRefusalReason(protocol) is { } refusal)
                 {
                     WarnOnce($"node {peer.From}", refusal);
@@ -74,7 +73,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
                 }
             }
 
-            connection.Transport.HasFrameChecksums = Math.Min(protocol, offered) >= NodeCodec.ChecksumsProtocol;
+            connection.Transport.HasFrameChecksums = true;
             await ReceiveAsync(connection, peer).ConfigureAwait(false);
         }
         catch (CertificateRefusedException exception)
@@ -101,21 +100,20 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
 
     /// <summary>
     /// Replies to the first frame, which is either a member's greeting or a membership request (join, remove, change of
-    /// role). If the peer is admitted, returns its greeting and the protocol that it was offered.
+    /// role). If the peer is admitted, returns its greeting.
     /// </summary>
-    private async Task<(Greeting Peer, int Offered)?> AnswerAsync(
-        NodeConnection connection, byte[] frame, CancellationToken limit)
+    private async Task<Greeting?> AnswerAsync(NodeConnection connection, byte[] frame, CancellationToken limit)
     {
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame);
-        (Greeting, int)? admitted = null;
+        Greeting? admitted = null;
         if (kind is PeerFrame.Greeting or PeerFrame.GreetingForLong)
         {
             Greeting greeting = NodeCodec.ReadGreeting(
                 ref reader, kind == PeerFrame.Greeting ? PeerLane.Main : PeerLane.Long);
             NodeAnswer answer = host.AdmitPeer(greeting);
             NodeCodec.Write(connection.Queue, PeerFrame.GreetingReply, answer);
-            admitted = answer.Reply == NodeReply.Done ? (greeting, answer.Number) : null;
+            admitted = answer.Reply == NodeReply.Done ? greeting : null;
         }
         else if (kind is PeerFrame.Question or PeerFrame.NamedJoin or PeerFrame.ChangeRequest
             or PeerFrame.VersionedJoin)
