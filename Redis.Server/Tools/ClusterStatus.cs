@@ -27,14 +27,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static readonly Reading NoLeaderThoughAllRun = new(1, "The cluster has no leader: it refuses reads and "
         + "writes. All nodes seem to run, so check the network between them, and read their logs");
 
-    // The INFO fields of the warnings that existed before release 0.8.0. Each keeps its position and format in the
-    // output. All other warnings are printed last.
-    private static readonly string[] WarningsAboveTable = FieldsOf("restore", "archive");
-    private static readonly string[] NodeWarnings =
-        FieldsOf("cluster", "access", "digest", "backup", "held", "options");
-    private static readonly string[] GroupWarnings = FieldsOf("maxmemory", "memory", "time");
-    private static readonly string[] WarningsWithFixedPosition =
-        [.. WarningsAboveTable, "raft_source_warning", .. NodeWarnings, .. GroupWarnings];
+    // The group's warnings of which a follower that lags has an outdated view.
+    private static readonly string[] WarningsOfLeader = FieldsOf("restore", "archive", "source");
+
+    // The group's warnings in which each member may name a cause of its own.
+    private static readonly string[] WarningsOfAnyMember = FieldsOf("maxmemory", "memory", "time");
 
     public static Subcommand Subcommand => new("status", "Shows all members of a cluster.", Define);
 
@@ -122,7 +119,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 
     /// <summary>
     /// Detects a member's stalled disk from two readings of INFO: the reported sync time grows while the count of syncs
-    /// does not. FindRefusalForDisks knows more, but not if the seed runs 0.8.0 or this user may not send RAFT.NODE.
+    /// does not. FindRefusalForDisks knows more, but not if this user may not send RAFT.NODE.
     /// </summary>
     private DiskState ProbeDisk(string address, RaftInfo? earlier)
     {
@@ -212,7 +209,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         {
             ShowTable(output, seed, members, leader, lastIndex);
             ShowShardGroups(output);
-            ShowOtherWarnings(output, members, leader);
+            ShowWarnings(output, seed, members, leader);
             if (leader == 0 && seed.Number("raft_num_nodes") > 0)
             {
                 // Without a leader, the members do not check whether their connections still work.
@@ -276,49 +273,36 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         output.WriteLine(seed.IsUninitialized
             ? "not a member of a cluster yet"
             : $"cluster {seed.Field("raft_dbid")}{name}  term {seed.Term}  leader {leading}");
-        // A follower that lags or is cut off has an outdated view of restores and of the log archive.
-        RaftInfo newest = members.Find(member => member.Id == leader)?.Info ?? seed;
-        Array.ForEach(WarningsAboveTable, field => ShowGroupWarning(output, newest.Field(field)));
         int width = MemberStatus.WidthOf(members.Select(member => member.Address));
         int roleWidth = MemberStatus.RoleWidthOf(members);
         output.WriteLine(MemberStatus.Headings(width, roleWidth));
         foreach (MemberStatus member in members)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width, roleWidth));
-        if (newest.Field("raft_source") is { Length: > 0 } source)
+        if (NewestView(seed, members, leader).Field("raft_source") is { Length: > 0 } source)
             output.WriteLine($"source {source}");
-        ShowGroupWarning(output, newest.Field("raft_source_warning"));
-        ShowWarningsBelowTable(output, members);
     }
 
-    private static void ShowWarningsBelowTable(TextWriter output, List<MemberStatus> members)
-    {
-        foreach (MemberStatus member in members)
-            Array.ForEach(NodeWarnings, field => ShowNodeWarning(output, member, field));
-        foreach (string field in GroupWarnings)
-        {
-            // Members may report different warnings, so print each distinct one.
-            foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "").Distinct())
-                ShowGroupWarning(output, warning);
-        }
-    }
+    private static RaftInfo NewestView(RaftInfo seed, List<MemberStatus> members, long leader) =>
+        members.Find(member => member.Id == leader)?.Info ?? seed;
 
-    /// <summary>
-    /// Prints the warnings that have no fixed position, including those that only later releases know.
-    /// </summary>
-    private static void ShowOtherWarnings(TextWriter output, List<MemberStatus> all, long leader)
+    /// <summary>Prints all warnings, including those that only later releases know.</summary>
+    internal static void ShowWarnings(TextWriter output, RaftInfo seed, List<MemberStatus> all, long leader)
     {
         MemberStatus[] members = [.. all.Where(member => member.Info is not null)];
 
-        // A warning about the group is taken only from members that know the current leader. Of their texts the longest
-        // is printed, because it includes the cause.
+        // Most warnings about the group are taken only from members that know the current leader. Of their texts the
+        // longest is printed, because it includes the cause.
         RaftInfo[] awareOfLeader =
             [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
-        IEnumerable<string> otherFields = members.SelectMany(member => member.Info!.Fields.Keys)
-            .Except(WarningsWithFixedPosition)
+        IEnumerable<string> fields = members.SelectMany(member => member.Info!.Fields.Keys).Distinct()
             .Where(field => field.EndsWith("_warning", StringComparison.Ordinal));
-        foreach (string field in otherFields)
+        foreach (string field in fields)
         {
-            if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
+            if (WarningsOfLeader.Contains(field))
+                ShowGroupWarning(output, NewestView(seed, all, leader).Field(field));
+            else if (WarningsOfAnyMember.Contains(field))
+                ShowDistinctWarnings(output, members, field);
+            else if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
                 ShowGroupWarning(output, awareOfLeader.Select(info => info.Field(field)).MaxBy(text => text.Length));
             else if (field == Conditions.MemberSilent.Field)
                 Array.ForEach(members, member => ShowSilence(output, member, all));
@@ -355,6 +339,12 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         if (warning is [_, ..])
             output.WriteLine($"WARNING: {warning}");
+    }
+
+    private static void ShowDistinctWarnings(TextWriter output, MemberStatus[] members, string field)
+    {
+        foreach (string warning in members.Select(member => member.Info!.Field(field)).Distinct())
+            ShowGroupWarning(output, warning);
     }
 
     private static void ShowNodeWarning(TextWriter output, MemberStatus member, string field)

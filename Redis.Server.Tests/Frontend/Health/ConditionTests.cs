@@ -253,7 +253,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void ReleasedWarnings_KeepTheirPlaces_AndOthersComeLast()
+    public void Warnings_ComeLast_InStatusAndInInfo()
     {
         using HealthViews views = new(Cluster);
         Cluster[2].FillDisk(1_000_000);
@@ -261,10 +261,12 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         Cluster[1].Call("RAFT.RESTORE BEGIN REPLACE");
         Cluster.RunFor(1000);
 
-        Assert.That(views.Status(Cluster[1]).Text, Does.Match("(?s)WARNING: a restore.*fsync avg.*node 3: its "
-            + "configuration.*WARNING: maxmemory is[^\n]*\nWARNING of node 2: The disk[^\n]*\n$"));
-        Assert.That(Cluster[2].Call("INFO raft"), Does.Match(
-            "(?s)raft_maxmemory_warning.*raft_restore_warning.*# raft_stats.*raft_disk_full_warning:[^\n]*\n$"));
+        Assert.That(views.Status(Cluster[1]).Text, Does.Match("^((?!WARNING).*\n)+(WARNING.*\n)+$")
+            .And.Contain("WARNING: a restore").And.Contain("node 3: its configuration")
+            .And.Contain("WARNING: maxmemory is").And.Contain("WARNING of node 2: The disk"));
+        Assert.That(Cluster[2].Call("INFO raft"), Does.Match("^((?!.*_warning:).*\n)+(.*_warning:.*\n)+$")
+            .And.Contain("raft_maxmemory_warning").And.Contain("raft_restore_warning")
+            .And.Contain("raft_disk_full_warning"));
     }
 
     [Test]
@@ -291,6 +293,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         using StringWriter output = new() { NewLine = "\n" };
 
         ClusterStatus.ShowTable(output, members[0].Info!, members, leader: 1, lastIndex: 0);
+        ClusterStatus.ShowWarnings(output, members[0].Info!, members, leader: 1);
 
         Assert.That(output.ToString(), Does.Match("77 µs.*\nWARNING: node 1 is small\nWARNING: node 3 is small\n$"));
     }

@@ -30,7 +30,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
 
         WriteSnapshot(text, figures.Scrubber);
         WriteClients(text);
-        WriteWarningsAndStats(text, figures);
+        WriteStatsAndWarnings(text, figures);
     }
 
     private void WriteClients(StringBuilder text)
@@ -47,19 +47,14 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
             Field(text, "held_command", held.Command);
             Field(text, "held_user", held.User);
         }
+
+        // Optional features of the server insert their own fields at named places like this one.
+        hooks.InfoRows.Write("raft_clients", text);
     }
 
-    private void WriteWarningsAndStats(StringBuilder text, ReplicaStatistics figures)
+    private void WriteStatsAndWarnings(StringBuilder text, ReplicaStatistics figures)
     {
         long? diskFreeBytes = group.DiskFreeBytes;
-
-        // The order of released output must not change. So the warnings of releases before 0.8.0 are taken from this
-        // table at their original places, and the remaining ones are written last.
-        OrderedDictionary<string, string> warnings = getWarnings(diskFreeBytes);
-        TakeAndWriteWarnings("held", "access", "cluster", "options", "maxmemory", "memory", "time");
-        // Optional features of the server insert their own fields at named places like this one.
-        hooks.InfoRows.Write("raft_warnings", text);
-        TakeAndWriteWarnings("source", "restore", "archive", "backup");
         Section(text, "stats");
         Field(text, "appendreq_received", figures.Counters.AppendsReceived);
         Field(text, "appendreq_with_entry_received", figures.Counters.AppendsWithEntriesReceived);
@@ -74,24 +69,14 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         StateComparison? latest = control.Digests.Latest;
         Field(text, "digest_index", latest?.Index ?? 0);
         Field(text, "digest_outcome", NameOf(latest?.Outcome));
-        TakeAndWriteWarnings("digest");
         hooks.InfoRows.Write("raft_stats", text);
         Field(text, "fsync_recent_microseconds", (long)(figures.Syncs?.Recent.TotalMicroseconds ?? 0));
         Field(text, "clock_unix_milliseconds", Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset);
         if (changes.IsRecording || changes.IsStalled)
             Field(text, "change_stream", changes.IsStalled ? "stalled" : "recording");
 
-        foreach ((string name, string warning) in warnings)
+        foreach ((string name, string warning) in getWarnings(diskFreeBytes))
             InfoText.Fields(text, (name, warning));
-
-        void TakeAndWriteWarnings(params ReadOnlySpan<string> names)
-        {
-            foreach (string name in names)
-            {
-                if (warnings.Remove($"raft_{name}_warning", out string? warning))
-                    Field(text, $"{name}_warning", warning);
-            }
-        }
     }
 
     public static string NameOf(ComparisonOutcome? outcome) => outcome switch

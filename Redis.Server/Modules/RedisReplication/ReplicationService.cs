@@ -34,7 +34,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         node.Hooks.CheckRequest = filter.Refusal;
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
-        node.Hooks.InfoRows.Add("raft_warnings", WriteSourceStatus);
+        node.Hooks.InfoRows.Add("raft_clients", WriteSourceStatus);
         node.Health.RegisterMeasurement(Conditions.SourceLost, MeasureSource);
         node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
