@@ -65,9 +65,9 @@ internal sealed class ReshardGuardTests
             old = variant == "old" ? name : old;
             string group = $"*3 +{new string(name, 32)} {(role == 0 ? "*0" : $"*1 *3 :0 :0 :{role}")} "
                 + $"*1 *2 +{new string(name, 40)} +{cluster.Outsiders[name - 'a'].Address}";
-            string rest = $":{(name == 'a' ? 9 : 5)} :{(variant == "restored" ? 1 : 0)}";
-            return (name == old ? $"*2 :1 {group}" : $"*4 :1 {group} {rest}")
-                .Replace(" ", "\r\n", StringComparison.Ordinal);
+            int highest = name == 'a' ? 9 : 5;
+            string rest = $":{(name == old ? 0 : highest)} :{(variant == "restored" ? 1 : 0)}";
+            return $"*4 :1 {group} {rest}".Replace(" ", "\r\n", StringComparison.Ordinal);
         }
 
         string Replace(char name, string[] words)

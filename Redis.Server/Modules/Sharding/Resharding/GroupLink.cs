@@ -54,7 +54,7 @@ internal sealed class GroupLink : IDisposable
     /// <summary>Whether the group was restored from a backup, and does not know its current slots yet.</summary>
     public bool IsRestored { get; private set; }
 
-    /// <summary>The highest slot version that the group knows; 0 if it runs release 0.1.0.</summary>
+    /// <summary>The highest slot version that the group knows; 0 if its table has none.</summary>
     public long HighestSlotVersion { get; private set; }
 
     public ShardGroup Group { get; private set; }
@@ -131,12 +131,17 @@ internal sealed class GroupLink : IDisposable
                 (reply.Text == Refusal.NoSharding.Text ? " (set raft.sharding to yes on all nodes)" : ""));
         }
 
-        // The reply: revision, group, highest slot version, restored flag. Older releases omit the last items.
-        _revision = long.Parse(reply.Items[0].Text, CultureInfo.InvariantCulture);
-        HighestSlotVersion = reply.Items.Count > 2 ? long.Parse(reply.Items[2].Text, CultureInfo.InvariantCulture) : 0;
-        IsRestored = reply.Items is [_, _, _, { Text: "1" }, ..];
-        Group = ShardGroup.Parse(reply.Items[1])
-            ?? throw new IOException($"{_leader.Address} does not answer with a shard group: {reply}");
+        // The reply: revision, group, highest slot version, restored flag.
+        if (reply.Items is not [var revision, var group, var highest, var restored, ..]
+            || ShardGroup.Parse(group) is not { } parsed)
+        {
+            throw new IOException($"{_leader.Address} does not answer with a shard group: {reply}");
+        }
+
+        _revision = long.Parse(revision.Text, CultureInfo.InvariantCulture);
+        HighestSlotVersion = long.Parse(highest.Text, CultureInfo.InvariantCulture);
+        IsRestored = restored.Text == "1";
+        Group = parsed;
         _leader.Addresses = [.. Group.Nodes.Select(node => node.Address)];
     }
 
@@ -165,7 +170,7 @@ internal sealed class GroupLink : IDisposable
         long start = Platform.Timestamp;
         while (true)
         {
-            // Send no slot version to a group of release 0.1.0, which has none.
+            // A table without slot versions, such as one that release 0.1.0 has stored, is replaced without one.
             string slotVersionSuffix = HighestSlotVersion == 0 ? "" : $"/{versionToExceed}";
             RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", $"{_revision}{slotVersionSuffix}", .. groups]);
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
