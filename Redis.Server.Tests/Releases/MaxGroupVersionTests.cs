@@ -133,7 +133,9 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [TestCase(Previous, GroupVersion.Newest + 1)]
     public void AChangedLimit_NeverLowersTheVersion_OrExceedsTheRelease(int before, int limit)
     {
-        Form(before);
+        Form(Previous);
+        Cluster.VersionLimit = before;
+        AssertVersion(before);
 
         Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Is.EqualTo("OK"));
 
@@ -143,7 +145,7 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [Test]
     public void ALimitBelowTheOldestPeer_IsRefused([Values(1, GroupVersion.OldestPeer - 1)] int limit)
     {
-        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Does.StartWith("-ERR").And.Contain("0.13.0"));
+        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Does.StartWith("-ERR").And.Contain("0.14.0"));
         Assert.That(() => CommandLine.Parse(ModuleList.All, [$"--{Option}", $"{limit}"], TextReader.Null),
             Throws.TypeOf<ConfigurationException>().With.Property("Report").Contains("lift the limit"));
     }
@@ -166,12 +168,44 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         AssertVersion(limit);
     }
 
+    /// <summary>Node 1 has raised the version already, so it serves on like a leader of an earlier release.</summary>
+    [Test]
+    public void AFollower_StopsAndNamesTheStep_IfItsLeaderServesAtAnOlderVersion()
+    {
+        Cluster.ComparesStatesAtEnd = false;
+        Cluster[2].MayFailOnDisk = true;
+        Cluster.Converge();
+        Cluster[2].Server.Context.Version = GroupVersion.OldestPeer - 1;
+
+        Cluster.RunUntil(() => !Cluster[2].IsUp);
+
+        Assert.That(Cluster[2].StorageFailure?.Message, Does.Contain("The group is at version 12")
+            .And.Contain("release 0.14.0, set raft.max-group-version to 0"));
+    }
+
+    /// <summary>All nodes have opened older data, and the followers have replayed it before their leader.</summary>
+    [Test]
+    public void Followers_WaitForALeaderThatIsStillReplayingOlderData()
+    {
+        Cluster.Converge();
+        Cluster[2].StallApply();
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+        Assert.That(Cluster[1].Call("RAFT.TRANSFER_LEADER 2"), Is.EqualTo("OK"));
+        Cluster.ApplyAsOf(GroupVersion.OldestPeer - 1);
+
+        Cluster.RunFor(Cluster.Settings.ElectionTimeout * 8);
+        Assert.That(Cluster[3].Server.Context.Version, Is.EqualTo(GroupVersion.OldestPeer - 1));
+        Cluster[2].StallApply(false);
+
+        AssertVersion(GroupVersion.Newest);
+    }
+
     [Test]
     public void ConfigRewrite_StoresALimit_AndLeavesNoLineOfALiftedOne()
     {
-        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "12"], TextReader.Null).Table;
+        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "13"], TextReader.Null).Table;
         string file = ConfigRewrite.Rewrite("port 6379\n", table);
-        Assert.That(file, Does.Contain($"{Option} 12"));
+        Assert.That(file, Does.Contain($"{Option} 13"));
 
         table.Set([(Option, "0")]);
 

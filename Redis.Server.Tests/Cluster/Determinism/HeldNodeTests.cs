@@ -201,7 +201,7 @@ internal sealed class HeldNodeTests
     public void AnEntryOfAnEarlierGroupVersion_IsSkipped_AndTheVersionRisesAfterwards()
     {
         _cluster = new SimulatedCluster(new ClusterSettings { Options = FatalEntries.Options });
-        _cluster.VersionLimit = GroupVersion.OldestPeer;
+        _cluster.VersionLimit = GroupVersion.Newest - 1;
         _cluster.Form();
         _cluster.Leader.Call("SET kept 1");
         long index = HoldAll("SET fatal:oom x");

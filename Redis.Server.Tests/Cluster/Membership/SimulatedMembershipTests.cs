@@ -112,13 +112,13 @@ public sealed class SimulatedMembershipTests
     [Test]
     public void TheGroupVersionRisesOnlyOnceEveryMemberHasNamedItsOwn()
     {
-        using SimulatedCluster cluster = SimulatedCluster.Start();
+        const int previous = GroupVersion.Newest - 1;
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = previous });
         Assert.That(cluster[1].Call("RAFT.NODE ADD 9 10.0.0.4:6379"), Does.Not.StartWith("-"));
         cluster.AddNode(); // never started
-        cluster.ApplyAsOf(GroupVersion.OldestPeer);
-        cluster[2].Call("RAFT.TIMEOUT_NOW");
+        cluster.VersionLimit = GroupVersion.Newest;
         cluster.RunFor(3000);
-        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(GroupVersion.OldestPeer));
+        Assert.That(cluster.Leader.Server.Context.Version, Is.EqualTo(previous));
 
         Assert.That(cluster.Leader.Call("RAFT.NODE REMOVE 9"), Is.EqualTo("OK"));
 
@@ -175,9 +175,9 @@ public sealed class SimulatedMembershipTests
     }
 
     [Test]
-    public void AnOlderGroupVersion_SurvivesTheLoadingAndInstallingOfSnapshots(
-        [Range(GroupVersion.OldestPeer, GroupVersion.Newest - 1)] int version)
+    public void AnOlderGroupVersion_SurvivesTheLoadingAndInstallingOfSnapshots()
     {
+        const int version = GroupVersion.Newest - 1;
         using SimulatedCluster cluster = new(new ClusterSettings()) { VersionLimit = version };
         cluster.Form();
         cluster[3].Crash();

@@ -173,7 +173,7 @@ internal sealed class GroupOptionTests
     public void ALaterUpgrade_KeepsTheNumberOfDatabases()
     {
         using SimulatedCluster cluster = new(new ClusterSettings { Options = "--databases 32" });
-        cluster.VersionLimit = GroupVersion.OldestPeer;
+        cluster.VersionLimit = GroupVersion.Newest - 1;
         cluster.Form();
         cluster.RunFor(1000);
         RestartAll(cluster, "--databases 32");

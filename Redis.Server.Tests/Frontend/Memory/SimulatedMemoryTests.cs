@@ -86,7 +86,7 @@ internal sealed class SimulatedMemoryTests
     public void ASmallLeader_CostsNoKey_WhenItRaisesTheVersion()
     {
         using SimulatedCluster cluster = new(new ClusterSettings { Options = Cache });
-        (cluster.VersionLimit, cluster[1].Memory) = (GroupVersion.OldestPeer, Small);
+        (cluster.VersionLimit, cluster[1].Memory) = (GroupVersion.Newest - 1, Small);
         cluster.Form();
         cluster[1].Call("SETRANGE data 2000000 x");
 

@@ -107,7 +107,7 @@ internal sealed class DeploymentTests() : FreshCluster(0, TestCluster.ProductTim
         string id = (await node.InfoAsync()).Field("raft_dbid");
         string spoken = $"{GroupVersion.Newest}";
         Assert.That(await node.AskAsync("RAFT.PEER", "0", id, "2", "1", "127.0.0.1:1"),
-            Does.StartWith($"-ERR peer protocol 0 is not spoken here any more, only {GroupVersion.Newest} to "));
+            Does.StartWith($"-ERR peer protocol 0 is not spoken here any more, only {GroupVersion.Newest}: "));
         Assert.That(await node.AskAsync("RAFT.PEER", "99", id, "2", "1", "127.0.0.1:1"),
             Does.Match("^\\+OK [1-9]\\d*$"), "a newer node is told what is spoken here");
         string other = (id[0] == '1' ? '2' : '1') + id[1..];

@@ -4,7 +4,7 @@ using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Releases;
 
-/// <summary>Release 0.13.0 can hold a group at a version in which this release does not run.</summary>
+/// <summary>Releases 0.13.0 and 0.14.0 can hold a group at a version in which this release does not run.</summary>
 [Category("Long")]
 internal sealed class HeldGroupTests() : FreshCluster(0)
 {
@@ -13,21 +13,21 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     [Test]
     public async Task AnUpgradedFollower_SaysWhatToDo_AndJoinsOnceThatIsDone()
     {
-        await FormHeldAsync(nodes: 3, GroupVersion.OldestPeer - 1);
+        await FormHeldAsync(Released.V0140, nodes: 3, GroupVersion.OldestPeer - 1);
         TestNode leader = await Cluster.LeaderAsync();
         TestNode node = await Cluster.FollowerAsync();
         await leader.AskAsync("SET", "count", "0");
         await node.TerminateAsync();
         node.Program = null;
 
-        node.Start(Limit, "11");
+        node.Start(Limit, "12");
         Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.BadOptions));
         Assert.That(node.Output, Does.Contain("lift the limit on all nodes"));
 
         node.Start();
         Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.DataDamaged));
-        Assert.That(node.Output, Does.Contain("The group is at version 11").And.Contain("raft.max-group-version to 0"));
-        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(11));
+        Assert.That(node.Output, Does.Contain("The group is at version 12").And.Contain("raft.max-group-version to 0"));
+        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(12));
 
         await RestartAsync(node, Cluster.Program);
         await leader.AskAsync("CONFIG", "SET", "raft.max-group-version", "0");
@@ -38,9 +38,31 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     }
 
     [Test]
-    public async Task AMajorityThatIsUpgradedTogether_ServesAtEveryNode_AndTheRestFollows()
+    public async Task AnUpgradedFollower_IsRefusedByAnOlderRelease_SaysWhatToDo_AndCanGoBack()
     {
-        await FormHeldAsync(nodes: 3, GroupVersion.ScriptMicroseconds - 1);
+        await FormHeldAsync(Released.V0130, nodes: 3, GroupVersion.OldestPeer - 1);
+        TestNode leader = await Cluster.LeaderAsync();
+        TestNode node = await Cluster.FollowerAsync();
+        await node.TerminateAsync();
+        node.Program = null;
+
+        node.Start();
+        await Eventually.TrueAsync("the step in the log", () => Task.FromResult(
+            node.Output.Contains("upgrade to release 0.14.0 first, or stop all nodes", StringComparison.Ordinal)));
+        Assert.That(await leader.AskAsync("INCR", "count"), Is.EqualTo(":1"));
+
+        await node.TerminateAsync();
+        await RestartAsync(node, Cluster.Program);
+        await Cluster.SettledAsync();
+        Assert.That(await node.AskAsync("INCR", "count"), Is.EqualTo(":2"));
+    }
+
+    [TestCase(Released.V0130, GroupVersion.ScriptMicroseconds - 1)]
+    [TestCase(Released.V0130, GroupVersion.OldestPeer - 1)]
+    [TestCase(Released.V0140, GroupVersion.OldestPeer - 1)]
+    public async Task AMajorityThatIsUpgradedTogether_ServesAtEveryNode_AndTheRestFollows(string release, int version)
+    {
+        await FormHeldAsync(release, nodes: 3, version);
         IReadOnlyList<TestNode> nodes = Cluster.Nodes;
         await KillAllAsync();
 
@@ -60,11 +82,12 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
         Assert.That(await nodes[2].AskAsync("INCR", "n"), Is.EqualTo(":3"));
     }
 
-    /// <summary>Below version 7, the nodes have not announced that option.</summary>
+    /// <summary>Below version 7, the nodes have not announced that option. Later, none may withdraw it.</summary>
     [Test]
-    public async Task TheRaise_KeepsTheNumberOfDatabases()
+    public async Task TheRaise_KeepsTheNumberOfDatabases(
+        [Values(GroupVersion.StableOptions - 1, GroupVersion.OldestPeer - 1)] int version)
     {
-        await FormHeldAsync(nodes: 3, GroupVersion.StableOptions - 1, "--databases", "32");
+        await FormHeldAsync(Released.V0130, nodes: 3, version, "--databases", "32");
         Assert.That(await Cluster.Nodes[0].AskAsync("COPY", "none", "none", "DB", "31"), Is.EqualTo(":0"));
         await KillAllAsync();
 
@@ -87,7 +110,7 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
             "XADD s 1-0 f v", "XADD s 9-0 f v", "XDEL s 9-0", "XSETID s 9-0 MAXDELETEDID 0-1", "XSETID s 1-0",
             "XADD s 2-0 f v",
         ];
-        await FormHeldAsync(nodes: 1, GroupVersion.WholeSnapshots - 1);
+        await FormHeldAsync(Released.V0130, nodes: 1, GroupVersion.WholeSnapshots - 1);
         TestNode node = Cluster.Nodes[0];
         foreach (string line in hiding)
             await node.AskAsync(line.Split(' '));
@@ -123,9 +146,9 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     }
 
     /// <summary>The limit and the options apply only to the nodes' first run.</summary>
-    private async Task FormHeldAsync(int nodes, int version, params string[] options)
+    private async Task FormHeldAsync(string release, int nodes, int version, params string[] options)
     {
-        string earlier = await ReleaseBuild.ServerAsync(Released.V0130);
+        string earlier = await ReleaseBuild.ServerAsync(release);
         Cluster = new TestCluster(TestCluster.ProductTiming) { Program = earlier };
         for (int id = 1; id <= nodes; id++)
             Cluster.Place($"node{id}", LoopbackPorts.Next());

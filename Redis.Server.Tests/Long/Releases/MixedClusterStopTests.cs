@@ -5,7 +5,6 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Releases;
 
 /// <summary>A clean stop loses no job even while older members keep the group on their version.</summary>
-[TestFixture(Released.V0120, Category = "Nightly")]
 [TestFixture(Released.Previous)]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)

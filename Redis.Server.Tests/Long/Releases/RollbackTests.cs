@@ -12,8 +12,6 @@ namespace Redis.Server.Tests.Releases;
 [Category("Long")]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion, 1)]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion, 2, Category = "Nightly")]
-[TestFixture(Released.V0120, 12, 1, Category = "Nightly")]
-[TestFixture(Released.V0120, 12, 2, Category = "Nightly")]
 internal sealed class RollbackTests(string release, int version, int groupCount)
 {
     // A hash tag of each group's slots.

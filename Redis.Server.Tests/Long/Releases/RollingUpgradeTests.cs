@@ -9,7 +9,6 @@ namespace Redis.Server.Tests.Releases;
 /// differ between group versions work at every node, and all nodes keep the same data.
 /// </summary>
 [Category("Long")]
-[TestFixture(Released.V0120, 12, Category = "Nightly")]
 [TestFixture(Released.Previous, Released.PreviousGroupVersion)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {

@@ -29,7 +29,7 @@ internal sealed class BackupStateTests : FreshSimulation
     [TestCase(GroupVersion.ArchiveInspection - 1, "OK")]
     public void ASubcommandThatAMemberMayLack_IsRefused(int version, string archived)
     {
-        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1 }) { VersionLimit = GroupVersion.OldestPeer };
+        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1 });
         Cluster.Form();
         Cluster[1].Server.Context.Version = version; // as in the replay of an old log
         Assert.That(Backup("ARCHIVED 1 1 1", "MISSING 3 5"), Is.EqualTo(new[] { archived, Syntax }));

@@ -43,7 +43,7 @@ internal sealed class PresentUsersTests : FreshSimulation, IDisposable
     }
 
     [Test]
-    public void AHeldGroupVersion_RefusesOnlyARestoreThatCouldUndoARevocation()
+    public void AGroupThatCannotKeepItsUsers_IsRestoredOnlyWithTheFlag()
     {
         Cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = GroupVersion.KeptUsers - 1 });
         (string saved, string present) = BackUpAndRevoke();
@@ -51,7 +51,6 @@ internal sealed class PresentUsersTests : FreshSimulation, IDisposable
         Assert.That(Restore(ExitCode.CommandFailed), Does.Contain("--restore-users"));
         Assert.That(Cluster[1].Connect().Pipeline("SET k v", "ACL LIST"), Is.EqualTo(["OK", present]));
         Restore(ExitCode.Success, "--restore-users");
-        Restore(ExitCode.Success);
         Assert.That(Cluster[1].Call("ACL LIST"), Is.EqualTo(saved));
     }
 

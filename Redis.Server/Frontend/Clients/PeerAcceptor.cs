@@ -112,7 +112,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
             if (group.WasRemoved(peer.NodeId))
                 return; // removed after its handshake
 
-            transport.HasFrameChecksums = peer.Version >= GroupVersion.FrameChecksums;
+            transport.HasFrameChecksums = true;
             Task receiving = ReceiveAsync(transport, peer.NodeId, peer.Address, peer.Purpose);
             if (peer.UnverifiedLogin is { } login)
                 _ = authenticator.VerifyLoginAsync(login, transport, receiving);

@@ -20,7 +20,6 @@ internal sealed class EarlierClusterWalkTests
 
     /// <summary>Only a release with a lower group version needs the steps that keep a rollback possible.</summary>
     [TestCase(Released.Previous, Released.PreviousGroupVersion)]
-    [TestCase(Released.V0120, 12, Category = "Nightly")]
     public async Task AnEarlierRelease_IsUpgraded_WithARollback(string release, int version)
     {
         bool needsLimit = version < GroupVersion.Newest;
