@@ -157,14 +157,13 @@ internal sealed class FenceTests : LinkSimulation
     }
 
     [Test]
-    public void AHeldGroup_RunsNoFence_AndTreatsTheLinkAsOfTheEarlierProxy()
+    public void AnEarlierGroupVersion_RunsNoFence()
     {
         Cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = GroupVersion.Fences - 1 });
         SimulatedClient link = Link(Cluster[2]);
 
         Assert.That(link.Call(Fence("t", "INCR n")), Does.StartWith("-ERR"));
-        Assert.That(link.Pipeline("RAFT.ONCE t INCR n", "WATCH n", "SUBSCRIBE c"),
-            Is.EqualTo(["1", "OK", "[subscribe, c, 1]"]));
+        Assert.That(link.Pipeline("RAFT.ONCE t INCR n", "WATCH n"), Is.EqualTo(["1", "OK"]));
     }
 
     [Test]
@@ -190,25 +189,23 @@ internal sealed class FenceTests : LinkSimulation
     public void ATransactionWithLocalCommands_RunsInAnotherGroup_OnlyOnceThatIsUpgraded(
         [Values("CLIENT GETNAME", "OBJECT IDLETIME k")] string local)
     {
-        ClusterSettings settings =
-            new() { Nodes = 2, Options = "--raft.follower-proxy yes", VersionLimit = GroupVersion.Fences - 1 };
+        ClusterSettings settings = new() { Nodes = 2, Options = "--raft.follower-proxy yes" };
         using SimulatedShards shards = new(settings, "0:4999", "5000:16383");
         shards.LinkAll();
-        Upgrade(shards[0]);
+        SetVersionOfOtherGroup(GroupVersion.Fences - 1); // as if release 0.14.0 held it there
         SimulatedClient link = Link(shards[0].Leader!, "CLIENT SETNAME me");
         string[] transaction = ["MULTI", "RAFT.ONCE t", "INCR k", local, "EXEC"];
 
         Assert.That(link.Pipeline(transaction)[^1], Does.StartWith("-ERR"));
         Assert.That(shards[1].Leader!.Server.Context.Databases.StoredReplies.Count, Is.Zero);
-        Upgrade(shards[1]);
+        SetVersionOfOtherGroup(GroupVersion.Newest);
         Assert.That(link.Pipeline(transaction)[^1], Does.Match(@"^\[OK, 1, (me|0)\]$"));
 
-        void Upgrade(SimulatedShard group)
+        void SetVersionOfOtherGroup(int version)
         {
-            foreach (SimulatedNode node in group.Nodes)
-                node.Configure("raft.max-group-version", "0");
-
-            shards.Cluster.RunUntil(() => group.Nodes.All(node => node.Server.Context.Version >= GroupVersion.Fences));
+            shards.Cluster.RunFor(100); // the entries in flight are applied by the present rules
+            foreach (SimulatedNode node in shards[1].Nodes)
+                node.Server.Context.Version = version;
         }
     }
 

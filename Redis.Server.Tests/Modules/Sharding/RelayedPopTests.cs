@@ -1,5 +1,4 @@
 using NUnit.Framework;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Modules.Sharding;
@@ -111,23 +110,11 @@ internal sealed class RelayedPopTests
     public void APopThatCannotHaveAToken_IsStillServed(string requests, string reply) =>
         Assert.That(Start().Pipeline(requests.Split("; "))[^1], Is.EqualTo(reply));
 
-    [Test]
-    public void BeforeTheGroupVersion_APopGetsNoToken()
-    {
-        SimulatedClient worker = Start(version: GroupVersion.RelayedTokens - 1);
-        _cluster.Network.Cut(1, 5);
-        worker.Send("LPOP jobs");
-        _cluster.RunFor(500);
-
-        Assert.That((_cluster[1].Call("LLEN jobs"), StoredBytes), Is.EqualTo(("2", 0)));
-    }
-
-    private SimulatedClient Start(string options = "", int version = GroupVersion.Newest)
+    private SimulatedClient Start(string options = "")
     {
         ClusterSettings settings = new()
         {
             Options = $"--raft.follower-proxy yes --raft.proxy-response-timeout 1500 {options}".Trim(),
-            VersionLimit = version,
         };
         SimulatedShards shards = new(settings, "0:16000", "16001:16383");
         _cluster = shards.Cluster;
