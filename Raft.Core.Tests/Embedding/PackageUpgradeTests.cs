@@ -201,28 +201,27 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
 
         counter.Ask(2, "5", "5");
         counter.Kill(2);
+        using (TemporaryDirectory copy = new())
         using (LogLines log = new())
         {
-            RaftNodeOptions options = new()
-            {
-                Directory = directory[$"node-{addresses[2].Split(':')[1]}"],
-                Address = addresses[2],
-                Members = addresses,
-                LoggerFactory = log,
-            };
+            // The program has no logger. So a node runs here, on a copy, because it has another state machine.
+            foreach (string file in Directory.GetFiles(directory[$"node-{addresses[2].Split(':')[1]}"]))
+                File.Copy(file, copy[Path.GetFileName(file)]);
 
-            // No entry is applied, so the type of the state machine does not matter.
-            await using RaftNode<long> upgraded = await RaftNode.StartAsync(options, new TestCounters());
+            RaftNodeOptions options =
+                new() { Directory = copy.Path, Address = addresses[2], Members = addresses, LoggerFactory = log };
+            await using RaftNode<byte[]> upgraded = await RaftNode.StartAsync(options, new ScriptedMachine());
             await log.SeenAsync("it speaks protocol 8, and this cluster requires protocol 9. Restart it with this");
             counter.Ask(0, "1", "6");
-            Assert.That(upgraded.Status!.Cursors.Committed, Is.Zero);
+            Assert.That(upgraded.Status!.Leader, Is.Zero);
         }
 
-        for (int node = 0; node < 3; node++)
-            counter.Kill(node);
-
-        for (int node = 0; node < 3; node++)
-            counter.Start(node, current);
+        counter.Start(2, current);
+        counter.Ask(1, "", "6");
+        counter.Kill(0);
+        counter.Kill(1);
+        counter.Start(0, current);
+        counter.Start(1, current);
 
         for (int node = 0; node < 3; node++)
             counter.Ask(node, "1", $"{node + 7}");
