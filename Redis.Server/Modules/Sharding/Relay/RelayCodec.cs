@@ -45,10 +45,10 @@ internal enum RelayTraits : byte
     /// <summary>A blocking command whose sender answers <see cref="RelayFrame.Probe"/>.</summary>
     MayBlock = 16,
 
-    /// <summary>Its token, if it has one, will be released. Earlier releases ignore this bit.</summary>
+    /// <summary>Its token, if it has one, will be released.</summary>
     ReleasesToken = 32,
 
-    /// <summary>Its client's earlier requests are all answered. Earlier releases ignore this bit.</summary>
+    /// <summary>Its client's earlier requests are all answered.</summary>
     BeginsPipeline = 64,
 
     /// <summary>It follows unanswered requests, which it must not overtake. A retry has neither bit.</summary>
@@ -160,7 +160,7 @@ internal static class RelayCodec
 
     /// <summary>
     /// Ends a circuit whose requests have timed out. The trailing byte distinguishes this from an ordinary End note,
-    /// after which the client's pending writes must still run. Earlier releases ignore that byte.
+    /// after which the client's pending writes must still run.
     /// </summary>
     public static void WriteAbandonment(SendQueue queue, long circuit) => queue.Append(
         NoteSize + 1,
