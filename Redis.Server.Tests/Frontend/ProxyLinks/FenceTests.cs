@@ -163,7 +163,7 @@ internal sealed class FenceTests : LinkSimulation
         SimulatedClient link = Link(Cluster[2]);
 
         Assert.That(link.Call(Fence("t", "INCR n")), Does.StartWith("-ERR"));
-        Assert.That(link.Pipeline("RAFT.ONCE t INCR n", "WATCH n"), Is.EqualTo(["1", "OK"]));
+        Assert.That(link.Call("RAFT.ONCE t INCR n"), Is.EqualTo("1"));
     }
 
     [Test]

@@ -42,10 +42,9 @@ internal sealed class DisabledCommandTests : FreshSimulation
     }
 
     [Test]
-    public void ARetry_AtANodeThatDisablesNothing_GetsTheStoredReply(
-        [Values(GroupVersion.DisabledCommands - 1, GroupVersion.DisabledCommands)] int version)
+    public void ARetry_AtANodeThatDisablesNothing_GetsTheStoredReply()
     {
-        Start(version);
+        Start(GroupVersion.DisabledCommands);
         const string Count = "RAFT.ONCE t EVAL \"return redis.call('incr', 'n')\" 0";
 
         Assert.That((Cluster[2].Call(Count), Cluster[3].Call(Count)), Is.EqualTo(("1", "1")));

@@ -12,7 +12,7 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 internal sealed class CommandContext
 {
-    private CurrentRequest _request = new();
+    private CurrentRequest _request;
 
     public CommandContext()
     {

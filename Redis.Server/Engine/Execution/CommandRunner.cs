@@ -209,7 +209,7 @@ internal sealed class CommandRunner
     /// </summary>
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
-        _context.Request = new CurrentRequest();
+        _context.Request = default;
         Observers.BeginStep(entry.Index, ordinal: 0, time);
         _context.Step.BeginApply(entry, time);
         if (beginsTerm)
@@ -270,7 +270,7 @@ internal sealed class CommandRunner
         int before = _context.Keyspace.Number;
         _context.Select(database);
         _context.Step.BeginRead(at, clusterTime);
-        _context.Request = new CurrentRequest();
+        _context.Request = default;
         _scripts.Monitor.IsDisabled = true; // serving other clients would overwrite this request
         command.Handler!(_context, args);
         _scripts.Monitor.IsDisabled = false;

@@ -239,8 +239,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         queue.HasWrite |= mayUnsubscribe;
 
         // Only an entry caches a script, so the first EVAL_RO of one needs an entry, as it does outside a transaction.
-        bool cachesScript = !queue.HasWrite && command is ScriptCommand script
-            && !node.Engine.IsRead(script, args);
+        bool cachesScript = !queue.HasWrite && command is ScriptCommand script && !node.Engine.IsRead(script, args);
         queue.HasWrite |= cachesScript && MayLogReadingTransaction(queue);
     }
 

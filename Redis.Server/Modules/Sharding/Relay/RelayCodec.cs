@@ -18,8 +18,8 @@ internal enum RelayNote : byte
     Unblock = 3,
 
     /// <summary>
-    /// The client's login, sent before its requests. The frame's usual circuit id field is 0, so that older releases
-    /// see an unknown circuit and ignore the frame. The real circuit id and the login follow.
+    /// The client's login, sent before its requests. The frame's usual circuit id field is 0. The real circuit id
+    /// and the login follow.
     /// </summary>
     Login = 4,
 
