@@ -44,6 +44,11 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain cl
         listener.Dispose();
         if (saves && !IsStuck && scripts.BusyError is null)
             await host.RedisFiles.SaveAsync().ConfigureAwait(false);
+
+        // Stopping Raft ends the requests that still wait for a majority, and their errors must precede the exit.
+        host.Consensus.Stop();
+        if (scripts.BusyError is null)
+            await clients.FlushAsync(MaxLinger).ConfigureAwait(false);
     }
 
     private async Task LeaveAsync(TimeSpan limit)

@@ -390,8 +390,8 @@ internal sealed class GroupOptionTests
         cluster.RunFor(10);
         Assert.That(client.Available, Is.Zero);
 
-        // A real process does this before it exits. A simulated one that is stopped just ends.
-        node.Post(node.Server.Host.Consensus.Stop);
+        node.Stop();
+        cluster.RunUntil(() => !node.IsUp);
         cluster.RunFor(10);
 
         Assert.That(client.Available, Is.EqualTo(1));

@@ -76,6 +76,15 @@ internal sealed class ClientDrain(ServerApplyLoop applyLoop, ClientRegistry clie
             && !LocalAndRelayedQueues.Any(static queue => queue.IsSubmitting || queue.HasProposal);
     }
 
+    /// <summary>Waits until the apply loop has done its queued work, and has flushed the resulting replies.</summary>
+    public Task FlushAsync(TimeSpan limit)
+    {
+        long until = Platform.TickCount + (long)limit.TotalMilliseconds;
+        bool areFlushed = false;
+        applyLoop.AfterReplies(() => areFlushed = true);
+        return RepeatOnApplyLoopAsync(mayWait: () => Platform.TickCount < until, () => areFlushed);
+    }
+
     /// <summary>Ends the connections without a request in flight, so that their clients turn to another node.</summary>
     public void CloseIdle()
     {
