@@ -38,6 +38,22 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     }
 
     [Test]
+    public async Task ANewNode_SaysWhatToDo_AndLeavesTheGroupWithItsMajority()
+    {
+        await FormHeldAsync(Released.V0140, nodes: 1, GroupVersion.OldestPeer - 1);
+        TestNode leader = Cluster.Nodes[0];
+        TestNode node = Cluster.Place("new", LoopbackPorts.Next());
+        await RestartAsync(node, program: null);
+
+        Assert.That(await node.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
+        await node.Process.ExitAsync();
+
+        Assert.That(node.Output, Does.Contain("The group is at version 12").And.Contain("was removed from cluster"));
+        Assert.That(await leader.AskAsync("INCR", "count"), Is.EqualTo(":1"));
+        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(12));
+    }
+
+    [Test]
     public async Task AnUpgradedFollower_IsRefusedByAnOlderRelease_SaysWhatToDo_AndCanGoBack()
     {
         await FormHeldAsync(Released.V0130, nodes: 3, GroupVersion.OldestPeer - 1);
