@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Membership;
 
@@ -96,8 +97,8 @@ public sealed class NodeMonitorTests
         Assert.That(await cluster[0].Member.Replica.Snapshots.TakeAsync(keepsTail: true), Is.Null);
         await cluster[0].ProposeAsync(TestCounters.Add(1, 1));
 
-        // A new cluster saves its metadata once more, which would overwrite the damage before it is found.
-        await log.SeenAsync("All members speak protocol");
+        // Raising the protocol saves the metadata once more, which would overwrite the damage before it is found.
+        await TestCluster.UntilAsync(() => cluster[0].Member.Protocol.Required == NodeCodec.NewestProtocol);
         foreach (string name in (string[])["raft.meta", "raft.snapshot", "raft.log.0000000001"])
         {
             string path = Path.Combine(cluster.DirectoryOf(0), name);
