@@ -45,8 +45,8 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain cl
         if (saves && !IsStuck && scripts.BusyError is null)
             await host.RedisFiles.SaveAsync().ConfigureAwait(false);
 
-        // Stopping Raft ends the requests that still wait for a majority, and their errors must precede the exit.
-        host.Consensus.Stop();
+        // A CONFIG SET that still waits for a majority gets its error before the process exits.
+        host.ApplyLoop.Post(host.GroupOptions.FailUnfinished);
         if (scripts.BusyError is null)
             await clients.FlushAsync(MaxLinger).ConfigureAwait(false);
     }

@@ -377,7 +377,7 @@ internal sealed class GroupOptionTests
 
     [Test]
     public void AValueThatAwaitsItsCommit_GetsItsError_WhenTheNodeStops(
-        [Values(1, 2)] int id, [Values] bool isFirstOption)
+        [Values(1, 2)] int id, [Values] bool isFirstOption, [Values] bool isClean)
     {
         using SimulatedCluster cluster = SimulatedCluster.Start();
         if (!isFirstOption)
@@ -390,8 +390,13 @@ internal sealed class GroupOptionTests
         cluster.RunFor(10);
         Assert.That(client.Available, Is.Zero);
 
-        node.Stop();
-        cluster.RunUntil(() => !node.IsUp);
+        // A node that fails stops only Raft, without the steps of a clean stop.
+        if (isClean)
+            node.Stop();
+        else
+            node.Post(node.Server.Host.Consensus.Stop);
+
+        cluster.RunUntil(() => !isClean || !node.IsUp);
         cluster.RunFor(10);
 
         Assert.That(client.Available, Is.EqualTo(1));
