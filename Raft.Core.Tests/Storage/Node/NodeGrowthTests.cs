@@ -17,8 +17,8 @@ internal sealed class NodeGrowthTests
     // all entries for its check of determinism. The scrubber allocates its one buffer when its timer first fires.
     private static readonly string[] NotYetFull =
     [
-        "DictionaryState.<History>k__BackingField", "DictionaryChange.<Key>k__BackingField",
-        "DictionaryChange.<Value>k__BackingField", "EntryTable._spareEntries", "PayloadBlock._bytes",
+        "ItemTree`1._items", "ItemTree`1._children", "ItemTree`1._owner", "StoreItem.<Key>k__BackingField",
+        "StoreItem.<Value>k__BackingField", "EntryTable._spareEntries", "PayloadBlock._bytes",
         "DeterminismCheck`1._entries", "LogEntry.<Payload>k__BackingField", "DiskScrubber._buffer",
     ];
 

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Typed;
+using Raft.Storage.Store;
 using Item = Raft.Storage.RaftDictionaryItem<int>;
 
 namespace Raft.Core.Tests.Storage.Typed;
@@ -127,18 +127,11 @@ public sealed class RaftDictionaryTests
     [Test]
     public void ASnapshot_KeepsItemsVersionsAndTheBoundedHistory()
     {
-        byte[] large = new byte[(DictionaryState.MaxHistoryBytes / 2) + 1];
+        byte[] large = new byte[(StoreState.MaxHistoryBytes / 2) + 1];
         (string Key, byte[]? Value)[] changes =
             [("old", [1]), ("gone", [2]), ("large", large), ("gone", null), ("large", large), ("new", [])];
-        DictionaryState state = changes.Aggregate(DictionaryState.Empty, (before, change) => before.Apply(
-        [
-            .. DictionaryState.Command(change.Key, DictionaryState.AnyVersion, change.Value is null),
-            .. change.Value ?? [],
-        ]));
-        using MemoryStream snapshot = new();
-        state.Write(snapshot);
-        snapshot.Position = 0;
-        foreach (DictionaryState copy in new[] { state, DictionaryState.Read(snapshot) })
+        StoreState state = StateAfter(changes);
+        foreach (StoreState copy in new[] { state, SaveAndLoad(state) })
         {
             Assert.That(copy.Items.Select(item => (item.Key, item.Value!.Length, item.Version)),
                 Is.EqualTo(new[] { ("large", large.Length, 5L), ("new", 0, 6L), ("old", 1, 1L) }));
@@ -153,16 +146,32 @@ public sealed class RaftDictionaryTests
     [Test]
     public void ASnapshot_KeepsTheItemWhoseChangeHasJustLeftTheHistory()
     {
-        byte[] large = new byte[(DictionaryState.MaxHistoryBytes / 2) + 1];
+        byte[] large = new byte[(StoreState.MaxHistoryBytes / 2) + 1];
         string[] keys = ["a", "b", "c"];
-        DictionaryState state = keys.Aggregate(DictionaryState.Empty, (before, key) =>
-            before.Apply([.. DictionaryState.Command(key, DictionaryState.AnyVersion, false), .. large]));
-        using MemoryStream snapshot = new();
-        state.Write(snapshot);
-        snapshot.Position = 0;
+        StoreState state = StateAfter(keys.Select(key => (key, (byte[]?)large)));
 
         Assert.That(state.Items.Single(item => item.Key == "b").Version, Is.EqualTo(state.HistoryBase));
-        Assert.That(DictionaryState.Read(snapshot).Items.Select(item => item.Key), Is.EqualTo(keys));
+        Assert.That(SaveAndLoad(state).Items.Select(item => item.Key), Is.EqualTo(keys));
+    }
+
+    private static StoreState StateAfter(IEnumerable<(string Key, byte[]? Value)> changes)
+    {
+        StoreState state = new();
+        foreach ((string key, byte[]? value) in changes)
+        {
+            byte[] head = DictionaryCommand.Encode(key, DictionaryCommand.AnyVersion, removes: value is null);
+            state.Apply(new DictionaryCommand([.. head, .. value ?? []]), term: 0);
+        }
+
+        return state;
+    }
+
+    private static StoreState SaveAndLoad(StoreState state)
+    {
+        using MemoryStream snapshot = new();
+        StoreSnapshot.Capture(state, new SessionTable(), isDigest: false)(snapshot);
+        snapshot.Position = 0;
+        return StoreSnapshot.Read(snapshot).State;
     }
 
     private Task<RaftTestCluster<long>> StartAsync(int nodes) => RaftTestCluster.StartAsync(

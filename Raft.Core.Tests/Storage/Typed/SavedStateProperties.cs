@@ -3,7 +3,7 @@ using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Store;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
@@ -16,8 +16,17 @@ internal sealed class SavedStateProperties
     private static readonly Dictionary<string, string> Exempt = new()
     {
         ["RaftDictionary`1._values"] = "a serializer",
-        ["RaftDictionary`1._changed"] = "wakes this node's watches",
-        ["RaftDictionary`1._node"] = "the node",
+        ["RaftStore._codecs"] = "serializers",
+        ["RaftStore._lock"] = "a lock",
+        ["RaftStore._committer"] = "runs this node's calls, and knows the turns, which are only advice",
+        ["StoreEngine.owner"] = "names the store in messages",
+        ["StoreEngine._lock"] = "a lock",
+        ["StoreEngine._changed"] = "wakes this node's watches",
+        ["StoreEngine._firstExpiryChanged"] = "wakes this node's expiry loop",
+        ["StoreEngine._isExpiryLoopStarted"] = "describes a task of this node",
+        ["StoreEngine._snapshot"] = "a copy of the state",
+        ["StoreEngine._node"] = "the node",
+        ["StoreState._owner"] = "only saves copying",
         ["RaftStateMachine`3._states"] = "a serializer",
         ["RaftStateMachine`3._commands"] = "a serializer",
         ["RaftStateMachine`3._results"] = "a serializer",
@@ -67,6 +76,38 @@ internal sealed class SavedStateProperties
         Assert.That(((Jobs)cluster[3].StateMachine).Done, Has.Some.StartsWith("fired"));
     }
 
+    [Test]
+    public void AStore_IsEqualOnANodeThatRestartsFromSnapshots()
+    {
+        Random random = new(1);
+        RaftTable<int>[] tables = [new(""), new("a"), new("gr\u00f6\u00dfe")];
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new RaftStore());
+        for (int round = 0; round < 8; round++)
+        {
+            Task[] calls = [.. Enumerable.Range(0, 12).Select(_ => cluster[random.Next(1, 4)]).Select(Change)];
+            Array.ForEach(calls, cluster.Await);
+            if (round % 4 == 3)
+                cluster.Nodes.ToList().ForEach(node => node.ClockSkew += TimeSpan.FromHours(2)); // sessions expire
+
+            cluster.RunFor(500);
+            cluster[3].Call(node => node.TakeSnapshotAsync());
+            cluster[3].Restart();
+            cluster[3].Read(static () => 0);
+            cluster.RunUntil(() => cluster[3].Node.Loop.AppliedIndex == cluster[1].Node.Loop.AppliedIndex);
+            Assert.That(Graph.FindDifference(cluster[1].StateMachine, cluster[3].StateMachine), Is.Null, $"{round}");
+        }
+
+        Task Change(SimulatedRaftNode<long> node)
+        {
+            RaftTable<int> table = tables[random.Next(tables.Length)];
+            string key = $"k\u00e9y{random.Next(4)}";
+            TimeSpan? lifetime = random.Next(2) == 0 ? TimeSpan.FromMilliseconds(random.Next(1, 5000)) : null;
+            string id = $"{random.Next(60)}";
+            return node.Begin(_ => ((RaftStore)node.StateMachine).RunOnceAsync(
+                id, request: null, tx => tx.Remove(table, key) || tx.TryAdd(table, key, 7, lifetime)));
+        }
+    }
+
     /// <summary>Terms jump as in a recovery, and large values push changes out of the history.</summary>
     [Test]
     [LongInGate(DefaultCases = 2)]
@@ -79,9 +120,9 @@ internal sealed class SavedStateProperties
         {
             term += random.Next(3) == 0 ? RecoveredTerm : 0;
             bool removes = random.Next(4) == 0;
-            byte[] value = new byte[seed > 2 && random.Next(4) == 0 ? DictionaryState.MaxHistoryBytes / 3 : index % 5];
-            long expected = random.Next(4) == 0 ? version : DictionaryState.AnyVersion;
-            byte[] command = [.. DictionaryState.Command($"k\u00e9y{random.Next(5)}", expected, removes), .. value];
+            byte[] value = new byte[seed > 2 && random.Next(4) == 0 ? StoreState.MaxHistoryBytes / 3 : index % 5];
+            long expected = random.Next(4) == 0 ? version : DictionaryCommand.AnyVersion;
+            byte[] command = [.. DictionaryCommand.Encode($"k\u00e9y{random.Next(5)}", expected, removes), .. value];
             LogEntry entry = new(new EntryId(term, index), EntryType.Application, index, command);
 
             version = original.Apply(entry);
@@ -97,12 +138,12 @@ internal sealed class SavedStateProperties
     {
         IStateMachine<long> original = new RaftDictionary<int>(), upgraded = new RaftDictionary<int>();
         original.Apply(new LogEntry(new EntryId(RecoveredTerm, 1), EntryType.Application, 1,
-            DictionaryState.Command("key", DictionaryState.AnyVersion, removes: false)));
+            DictionaryCommand.Encode("key", DictionaryCommand.AnyVersion, removes: false)));
         byte[] earlier = BytesOf(original.Save)[..^sizeof(long)];
 
         upgraded.Restore(new MemoryStream(earlier));
 
-        Assert.That(Graph.FindDifference(original, upgraded), Does.Contain(nameof(DictionaryState.HistoryBase)));
+        Assert.That(Graph.FindDifference(original, upgraded), Does.Contain(nameof(StoreState.HistoryBase)));
         Assert.That(BytesOf(upgraded.CaptureDigest()!), Is.EqualTo(earlier));
         Assert.That(BytesOf(original.CaptureDigest()!), Is.EqualTo(earlier));
     }
@@ -136,6 +177,9 @@ internal sealed class SavedStateProperties
     private static object ViewOf(object value) => value switch
     {
         byte[] { Length: > 1000 } zeros => zeros.Length,
+        ItemTree<ByKey> tree => tree.All().ToList(), // whose shape depends on the order of the changes
+        ItemTree<ByVersion> tree => tree.All().ToList(),
+        ItemTree<ByExpiry> tree => tree.All().ToList(),
         Jobs => typeof(Jobs).BaseType!.GetFields(Private)
             .Where(field => !Exempt.ContainsKey($"{field.DeclaringType!.Name}.{field.Name}"))
             .ToDictionary(field => field.Name, field => field.GetValue(value)),

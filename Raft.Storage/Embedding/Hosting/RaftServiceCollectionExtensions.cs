@@ -63,6 +63,21 @@ public static class RaftServiceCollectionExtensions
     }
 
     /// <summary>
+    /// Adds a node with a <see cref="RaftStore"/>: <c>services.AddRaftStore().BindConfiguration("Raft")</c>. The
+    /// container provides the store, and the node as <c>IRaftNode&lt;long&gt;</c>. To give the store JSON options or
+    /// other settings, register your own instance first.
+    /// </summary>
+    /// <param name="services">The service collection.</param>
+    /// <param name="name">For a program with several nodes: the service key, and the name of the options.</param>
+    /// <returns>A builder for the node's settings.</returns>
+    public static OptionsBuilder<RaftHostOptions> AddRaftStore(this IServiceCollection services, string? name = null)
+    {
+        // Left to itself, the container would pass any JSON options or serializer that it has for another purpose.
+        services.TryAddKeyedSingleton(name, static (_, _) => new RaftStore());
+        return services.AddRaftNode<RaftStore, long>(name);
+    }
+
+    /// <summary>
     /// Adds a node without a state machine, for leader election alone. The container provides it as
     /// <c>IRaftNode&lt;NoState&gt;</c>, for example to a <see cref="RaftLeaderService{TResult}"/>.
     /// </summary>

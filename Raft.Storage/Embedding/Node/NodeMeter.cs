@@ -5,7 +5,7 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Publishes a node's metrics in the meter <c>Raft.Storage</c>. Calls (proposals, reads and backups) are also traced,
+/// Publishes a node's metrics in the meter <c>Raft.Storage</c>. Calls, such as proposals and reads, are also traced,
 /// through the <see cref="ActivitySource"/> of the same name.
 /// </summary>
 internal sealed class NodeMeter : IDisposable
@@ -44,7 +44,7 @@ internal sealed class NodeMeter : IDisposable
         string name = options.IsWarmUp ? "Raft.Storage.Rehearsal" : "Raft.Storage";
         _meter = new Meter(name, version: null, _tags);
         _calls = _meter.CreateHistogram(
-            "raft.call.duration", "s", "How long proposals, reads and backups took, and whether they were answered.",
+            "raft.call.duration", "s", "How long the node's calls took, and whether they were answered.",
             tags: null, Seconds);
         _syncs = _meter.CreateHistogram(
             "raft.log.sync.duration", "s", "How long the disk took to make entries durable.", tags: null, Seconds);
@@ -62,7 +62,7 @@ internal sealed class NodeMeter : IDisposable
     /// <summary>Whether anything collects the metrics or traces of calls. If not, calls skip measuring.</summary>
     public bool IsObserved => _calls.Enabled || Traces.HasListeners();
 
-    /// <summary>Starts measuring a call. <paramref name="kind"/> is "proposal", "read" or "backup".</summary>
+    /// <summary>Starts measuring a call. <paramref name="kind"/> is, for example, "proposal" or "read".</summary>
     public Call Begin(string kind)
     {
         Activity? activity = Traces.HasListeners() && !_options.IsWarmUp
@@ -77,6 +77,13 @@ internal sealed class NodeMeter : IDisposable
     public void Observe(StateDigests digests) => AddGauge(
         "raft.state.differs", () => digests.NeedsAttention ? 1 : 0,
         "1 while states differ without a majority, and for an hour after this node's has differed.");
+
+    /// <summary>Creates a counter, and returns the function that adds one to it.</summary>
+    public Action AddCounter(string name, string description)
+    {
+        Counter<long> counter = _meter.CreateCounter<long>(name, unit: null, description);
+        return () => counter.Add(1, _measurementTags);
+    }
 
     public void RecordSync(TimeSpan elapsed) => _syncs.Record(elapsed.TotalSeconds, _measurementTags);
 

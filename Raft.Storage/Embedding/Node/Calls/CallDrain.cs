@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Raft.Storage.Node;
 
 /// <summary>Lets the calls in flight finish before a <see cref="RaftNode{TResult}"/> stops. Thread-safe.</summary>
@@ -6,15 +8,17 @@ internal sealed class CallDrain(NodeMember member, SubmissionQueue requests, Tim
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
-    // The number of calls in flight, without proposals and reads.
-    private int _calls;
+    // The calls in flight, without proposals and reads.
+    private readonly StrongBox<int> _calls = new();
+
+    // The calls that may still need further proposals and reads.
+    private readonly StrongBox<int> _transactions = new();
 
     /// <summary>Counts a call until the result is disposed of.</summary>
-    public Scope Enter()
-    {
-        Interlocked.Increment(ref _calls);
-        return new Scope(this);
-    }
+    public Scope Enter() => new(_calls);
+
+    /// <summary>Counts a call, and keeps accepting proposals and reads, until the result is disposed of.</summary>
+    public Scope EnterTransaction() => new(_transactions);
 
     /// <summary>
     /// Refuses further proposals and reads, and waits for all calls in flight. The wait ends early if they cannot
@@ -24,22 +28,33 @@ internal sealed class CallDrain(NodeMember member, SubmissionQueue requests, Tim
     public async Task<TimeSpan> RunAsync(CancellationToken cancellation)
     {
         long began = Platform.Timestamp;
+        await WaitWhileAsync(() => Volatile.Read(ref _transactions.Value) > 0).ConfigureAwait(false);
         requests.Close();
 
         // Calls that still wait to be batched are treated like those that have reached Raft.
         requests.Submit();
-        bool HasCalls() => requests.HasPending || Volatile.Read(ref _calls) > 0;
-        bool HasTime() => Platform.ElapsedSince(began) < limit && !cancellation.IsCancellationRequested;
-        while (HasCalls() && member.CanFinishCalls && HasTime())
-        {
-            await Platform.Delay(PollInterval, CancellationToken.None).ConfigureAwait(false);
-        }
-
+        await WaitWhileAsync(() => requests.HasPending || Volatile.Read(ref _calls.Value) > 0).ConfigureAwait(false);
         return Platform.ElapsedSince(began);
+
+        bool HasTime() => Platform.ElapsedSince(began) < limit && !cancellation.IsCancellationRequested;
+
+        async Task WaitWhileAsync(Func<bool> hasCalls)
+        {
+            while (hasCalls() && member.CanFinishCalls && HasTime())
+                await Platform.Delay(PollInterval, CancellationToken.None).ConfigureAwait(false);
+        }
     }
 
-    internal readonly struct Scope(CallDrain drain) : IDisposable
+    internal readonly struct Scope : IDisposable
     {
-        public void Dispose() => Interlocked.Decrement(ref drain._calls);
+        private readonly StrongBox<int> _count;
+
+        public Scope(StrongBox<int> count)
+        {
+            _count = count;
+            Interlocked.Increment(ref count.Value);
+        }
+
+        public void Dispose() => Interlocked.Decrement(ref _count.Value);
     }
 }

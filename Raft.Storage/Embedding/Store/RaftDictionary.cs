@@ -4,6 +4,7 @@ using System.Text.Json;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage.Node;
+using Raft.Storage.Store;
 using Raft.Storage.Typed;
 
 namespace Raft.Storage;
@@ -22,9 +23,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     private const long Unchanged = 0;
 
     private readonly ValueCodec<TValue> _values;
-    private readonly ChangeSignal _changed = new();
-    private volatile DictionaryState _state = DictionaryState.Empty; // immutable: each change replaces it
-    private volatile RaftNode<long>? _node;
+    private readonly StoreEngine _engine;
 
     /// <summary>
     /// Creates an empty dictionary with the default JSON options. A trimmed program can use it for strings, bytes and
@@ -49,10 +48,11 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public RaftDictionary(IRaftSerializer serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-        _values = new ValueCodec<TValue>(serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance);
+        _engine = new StoreEngine(this);
+        _values = new ValueCodec<TValue>(serializer, GetType(), () => _engine.BoundNode?.Logger ?? NullLogger.Instance);
     }
 
-    private RaftNode<long> Node => _node ?? throw NodeBinding.Unbound(this);
+    private RaftNode<long> Node => _engine.Node;
 
     /// <summary>Gets a key's value and version; null if the key does not exist.</summary>
     /// <param name="key">The key.</param>
@@ -60,8 +60,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public async Task<RaftDictionaryItem<TValue>?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(key);
-        DictionaryState state = await ReadStateAsync(cancellationToken).ConfigureAwait(false);
-        return state.Find(key) is { } item ? Decode(item) : null;
+        StoreState state = await _engine.ReadAsync(cancellationToken).ConfigureAwait(false);
+        return state.Find(StoreItem.DictionaryTable, key) is { } item ? Decode(item) : null;
     }
 
     /// <summary>
@@ -85,10 +85,10 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         string prefix = "", bool local = false, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(prefix);
-        Task<DictionaryState> reading =
-            local ? Node.ReadLocalAsync(() => _state, cancellationToken) : ReadStateAsync(cancellationToken);
-        DictionaryState state = await reading.ConfigureAwait(false);
-        return new([.. state.StartingWith(prefix).Select(Decode)], state.Version);
+        StoreState state = local
+            ? await Node.ReadLocalAsync(() => _engine.Snapshot, cancellationToken).ConfigureAwait(false)
+            : await _engine.ReadAsync(cancellationToken).ConfigureAwait(false);
+        return new([.. state.Scan(RangeOf(prefix)).Select(Decode)], state.Version);
     }
 
     /// <summary>Adds or replaces a value.</summary>
@@ -98,7 +98,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// <returns>The key's new version.</returns>
     /// <exception cref="SerializationException">The value would not be read back as it is.</exception>
     public Task<long> SetAsync(string key, TValue value, CancellationToken cancellationToken = default) =>
-        ProposeSetAsync(key, value, DictionaryState.AnyVersion, cancellationToken);
+        ProposeSetAsync(key, value, DictionaryCommand.AnyVersion, cancellationToken);
 
     /// <summary>Compare-and-set: adds or replaces a value only if the key has the expected version.</summary>
     /// <param name="key">The key.</param>
@@ -124,7 +124,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     {
         ArgumentNullException.ThrowIfNull(key);
         ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion ?? 0, nameof(expectedVersion));
-        byte[] command = DictionaryState.Command(key, expectedVersion ?? DictionaryState.AnyVersion, removes: true);
+        byte[] command = DictionaryCommand.Encode(key, expectedVersion ?? DictionaryCommand.AnyVersion, removes: true);
         return await Node.ProposeEntryAsync(command, token: null, cancellationToken).ConfigureAwait(false) != Unchanged;
     }
 
@@ -145,40 +145,18 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(prefix);
-        ArgumentOutOfRangeException.ThrowIfNegative(afterVersion ?? 0, nameof(afterVersion));
-        DictionaryState state = await ReadStateAsync(cancellationToken).ConfigureAwait(false);
-        if (afterVersion > state.Version)
-            throw new RaftWatchEndedException($"the dictionary has not reached version {afterVersion}");
-
-        IEnumerable<DictionaryChange> changes = afterVersion is { } version
-            ? ChangesAfter(state, version, prefix) : state.StartingWith(prefix).OrderBy(item => item.Version);
-        while (true)
+        await foreach ((StoreItem change, _) in _engine.WatchAsync(RangeOf(prefix), afterVersion, cancellationToken)
+            .ConfigureAwait(false))
         {
-            foreach (DictionaryChange change in changes)
-            {
-                cancellationToken.ThrowIfCancellationRequested();
-                yield return Decode(change);
-            }
-
-            long seen = state.Version;
-            state = await NextStateAsync(seen, cancellationToken).ConfigureAwait(false);
-            changes = ChangesAfter(state, seen, prefix);
+            yield return Decode(change);
         }
     }
 
-    void INodeBound<long>.Bind(RaftNode<long> node)
-    {
-        _node = node;
-        _ = node.Completion.ContinueWith(_ => _changed.Notify(), Platform.Pool); // a stop ends the watches
-    }
+    void INodeBound<long>.Bind(RaftNode<long> node) => _engine.Bind(node);
 
-    void INodeBound<long>.Reset()
-    {
-        NodeBinding.EnsureReleased(this, _node);
-        _state = DictionaryState.Empty;
-    }
+    void INodeBound<long>.Reset() => _engine.Reset();
 
-    void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => DictionaryState.KeyOf(payload.Span, out _);
+    void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => _ = new DictionaryCommand(payload.Span);
 
     bool IStateMachine<long>.KeepsPayloads => false;
 
@@ -186,36 +164,22 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     // machine, and must not pass as a refused command.
     bool IStateMachine<long>.IsRefusal(Exception exception) => false;
 
-    long IStateMachine<long>.Apply(in LogEntry entry)
-    {
-        DictionaryState next = _state.Apply(entry.Payload.Span, entry.Id.Term);
-        if (next.Version == _state.Version)
-            return Unchanged;
+    long IStateMachine<long>.Apply(in LogEntry entry) => _engine.Apply(entry);
 
-        Publish(next);
-        return next.Version;
-    }
+    Action<Stream> IStateMachine<long>.Capture() => _engine.Capture();
 
-    Action<Stream> IStateMachine<long>.Capture() => _state.Write;
+    Action<Stream> IStateMachine<long>.CaptureDigest() => _engine.Capture(isDigest: true);
 
-    Action<Stream> IStateMachine<long>.CaptureDigest() => _state.WriteForDigest;
+    void IStateMachine<long>.Save(Stream snapshot) => _engine.Capture()(snapshot);
 
-    void IStateMachine<long>.Save(Stream snapshot) => _state.Write(snapshot);
+    void IStateMachine<long>.Restore(Stream snapshot) => _engine.Restore(snapshot);
 
-    void IStateMachine<long>.Restore(Stream snapshot) => Publish(DictionaryState.Read(snapshot));
-
-    private static IEnumerable<DictionaryChange> ChangesAfter(DictionaryState state, long version, string prefix) =>
-        state.ChangesAfter(version)?.Where(change => change.Key.StartsWith(prefix, StringComparison.Ordinal))
-        ?? throw new RaftWatchEndedException(
-            $"the changes after version {version} are no longer kept, or that version was lost in a restore");
-
-    private Task<DictionaryState> ReadStateAsync(CancellationToken cancellation) =>
-        Node.ReadAsync(() => _state, cancellation);
+    private static KeyRange RangeOf(string prefix) => KeyRange.OfPrefix(StoreItem.DictionaryTable, prefix);
 
     private Task<long> ProposeSetAsync(string key, TValue value, long expectedVersion, CancellationToken cancellation)
     {
         ArgumentNullException.ThrowIfNull(key);
-        byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
+        byte[] header = DictionaryCommand.Encode(key, expectedVersion, removes: false);
         try
         {
             return Node.ProposeEntryAsync(_values.Encode(value, header), token: null, cancellation);
@@ -226,51 +190,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         }
     }
 
-    private async Task<DictionaryState> NextStateAsync(long version, CancellationToken cancellation)
-    {
-        while (true)
-        {
-            // Take the signal before reading the state, so that a change in between is not missed.
-            Task changed = _changed.Next;
-            DictionaryState state = _state;
-            if (state.Version > version)
-                return state;
-
-            if (Node.Completion.IsCompleted)
-                throw new RaftWatchEndedException("the node has stopped");
-
-            await changed.WaitAsync(Node.WatchTimeout, Node.TimeProvider, cancellation).OnThreadPool()
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellation.ThrowIfCancellationRequested();
-            if (!changed.IsCompleted)
-                await ThrowIfCutOffAsync(cancellation).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>
-    /// Ends the watch if a linearizable read fails. Only such a read distinguishes a dictionary without changes from a
-    /// node that misses them.
-    /// </summary>
-    private async Task ThrowIfCutOffAsync(CancellationToken cancellation)
-    {
-        try
-        {
-            await ReadStateAsync(cancellation).ConfigureAwait(false);
-        }
-        catch (Exception exception) when (exception is RaftUnavailableException or ObjectDisposedException)
-        {
-            throw new RaftWatchEndedException(Node.Completion.IsCompleted || exception is ObjectDisposedException
-                ? "the node has stopped" : "the node is cut off from the majority, and may miss changes");
-        }
-    }
-
-    private void Publish(DictionaryState state)
-    {
-        _state = state;
-        _changed.Notify();
-    }
-
-    private RaftDictionaryItem<TValue> Decode(DictionaryChange change) => new(
+    private RaftDictionaryItem<TValue> Decode(StoreItem change) => new(
         change.Key, change.Value is null ? default! : _values.Decode(change.Value), change.Version,
         IsRemoved: change.Value is null);
 }

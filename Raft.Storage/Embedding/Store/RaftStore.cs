@@ -1,0 +1,315 @@
+using System.ComponentModel;
+using System.Runtime.CompilerServices;
+using System.Runtime.Serialization;
+using System.Text.Json;
+using Microsoft.Extensions.Logging.Abstractions;
+using Raft.Core;
+using Raft.Storage.Node;
+using Raft.Storage.Store;
+using Raft.Storage.Typed;
+
+namespace Raft.Storage;
+
+/// <summary>
+/// Replicated tables with strictly serializable transactions. Give the store to
+/// <see cref="RaftNode.StartAsync{TResult}"/>, then call it on any node and thread. All data is in memory.
+/// </summary>
+/// <remarks>
+/// A transaction is an ordinary function. It runs only in the calling process, and only its reads and writes are
+/// replicated. So it may use the clock, random numbers and exceptions, and may change with each deploy. But it may run
+/// several times, so it must change nothing except through its <see cref="RaftTransaction"/>.
+/// </remarks>
+public sealed class RaftStore : IStateMachine<long>, INodeBound<long>
+{
+    private const string IsSynchronous =
+        "The function of a transaction cannot be async, because it may run several times. Await before or after it.";
+
+    private readonly StoreEngine _engine;
+    private readonly ValueCodecs _codecs;
+    private readonly Lock _lock = new();
+    private volatile Committer? _committer; // created at the first transaction, so a node without any ignores turns
+    private volatile int _activeVersion;
+
+    /// <summary>
+    /// Creates an empty store with the default JSON options. A trimmed program can use it for strings, bytes and common
+    /// numbers; for other values it has to pass the options of its own context.
+    /// </summary>
+    public RaftStore()
+        : this(BuiltInJson.Fallback)
+    {
+    }
+
+    /// <summary>Creates an empty store whose values are stored field by field, as JSON.</summary>
+    /// <param name="json">The options of a <see cref="System.Text.Json.Serialization.JsonSerializerContext"/> with the
+    /// types of all tables, or <see cref="JsonSerializerOptions.Default"/> for reflection.</param>
+    public RaftStore(JsonSerializerOptions json)
+        : this(new JsonRaftSerializer(json))
+    {
+    }
+
+    /// <summary>Creates an empty store with a serializer of your choice.</summary>
+    /// <param name="serializer">Serializes the values, and the results of requests that run once.</param>
+    public RaftStore(IRaftSerializer serializer)
+    {
+        ArgumentNullException.ThrowIfNull(serializer);
+        _engine = new StoreEngine(this);
+        _codecs = new ValueCodecs(serializer, () => _engine.BoundNode?.Logger ?? NullLogger.Instance);
+    }
+
+    /// <summary>
+    /// How long the id and the result of a request that ran once are kept, which is in memory. A later retry runs
+    /// again. Default: one hour.
+    /// </summary>
+    public TimeSpan RequestLifetime
+    {
+        get;
+        init
+        {
+            ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(value, TimeSpan.Zero);
+            field = value;
+        }
+    } = TimeSpan.FromHours(1);
+
+    /// <summary>
+    /// The application version in force (<see cref="RaftNodeOptions.ApplicationVersion"/>), which all members' builds
+    /// support. Wait for it before you store what an earlier build cannot read.
+    /// </summary>
+    public int ActiveVersion => _activeVersion;
+
+    int IStateMachine<long>.ActiveVersion
+    {
+        get => _activeVersion;
+        set => _activeVersion = value;
+    }
+
+    bool IStateMachine<long>.KeepsPayloads => false;
+
+    internal StoreEngine Engine => _engine;
+
+    /// <summary>
+    /// Runs a transaction. All of its writes take effect together, once, and as if no other transaction ran meanwhile.
+    /// </summary>
+    /// <typeparam name="T">The type of the result.</typeparam>
+    /// <param name="function">
+    /// May run several times, and on stale data; only the last run counts. If that throws, nothing is written and the
+    /// caller gets the exception.
+    /// </param>
+    /// <param name="cancellationToken">Ends the call. If it is then cancelled, nothing was written.</param>
+    /// <returns>The function's result, once a majority has its writes on disk.</returns>
+    /// <exception cref="RaftUnavailableException">Nothing was written. There was no leader within
+    /// <see cref="RaftNodeOptions.Timeout"/>, or others kept changing the key that the message names.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">The timeout or the cancellation came during the commit, which may
+    /// still take effect.</exception>
+    /// <exception cref="ArgumentException">The transaction writes, and reads more than 100,000 items or exceeds
+    /// <see cref="RaftOptions.MaxEntryBytes"/>.</exception>
+    public Task<T> RunAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellationToken = default)
+    {
+        EnsureCallable(function);
+        TransactionCall<T> call = new(function, _engine.Node.Options, _codecs, cancellationToken);
+        return (_committer ?? CreateCommitter()).RunAsync(call);
+    }
+
+    /// <summary>Runs a transaction without a result.</summary>
+    /// <inheritdoc cref="RunAsync{T}(Func{RaftTransaction, T}, CancellationToken)" path="/param|/exception"/>
+    public Task RunAsync(Action<RaftTransaction> function, CancellationToken cancellationToken = default) =>
+        RunAsync(WithResult(function), cancellationToken);
+
+    /// <summary>
+    /// Runs a transaction once for each id. Within <see cref="RequestLifetime"/>, a retry at any node gets the first
+    /// result instead, even if the first caller has crashed. An exception is not kept, so a retry then runs again.
+    /// </summary>
+    /// <typeparam name="T">The type of the result, which is stored.</typeparam>
+    /// <param name="requestId">Chosen by the client, such as the Idempotency-Key of an HTTP request.</param>
+    /// <param name="request">What was asked for, such as <c>new { from, to, amount }</c>. Its hash is stored.</param>
+    /// <param name="function">As in <see cref="RunAsync{T}(Func{RaftTransaction, T}, CancellationToken)"/>.</param>
+    /// <param name="cancellationToken">Ends the call.</param>
+    /// <exception cref="ArgumentException">The id is empty, or another request has taken effect with it.</exception>
+    /// <exception cref="SerializationException">The request or the result cannot be stored.</exception>
+    /// <exception cref="RaftUnavailableException">This call has written nothing.</exception>
+    /// <exception cref="RaftOutcomeUnknownException">It may take effect. Retry with the same id.</exception>
+    public Task<T> RunOnceAsync<T>(
+        string requestId, object? request, Func<RaftTransaction, T> function,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(requestId);
+        EnsureCallable(function);
+        byte[] hash = _codecs.HashOf(request);
+        return RunAsync(transaction => RunOnce(transaction, requestId, hash, function), cancellationToken);
+    }
+
+    /// <summary>Runs a transaction without a result, once for each id.</summary>
+    /// <inheritdoc cref="RunOnceAsync{T}(string, object, Func{RaftTransaction, T}, CancellationToken)"
+    /// path="/param|/exception"/>
+    public Task RunOnceAsync(
+        string requestId, object? request, Action<RaftTransaction> function,
+        CancellationToken cancellationToken = default) =>
+        RunOnceAsync(requestId, request, WithResult(function), cancellationToken);
+
+    /// <summary>Reads all tables as of one moment, with every write that any node has acknowledged.</summary>
+    /// <typeparam name="T">The type of the result.</typeparam>
+    /// <param name="function">Runs once, and cannot write. It may take long, since it delays nobody.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <exception cref="RaftUnavailableException">No majority confirmed the read within
+    /// <see cref="RaftNodeOptions.Timeout"/>, or this node has stopped.</exception>
+    public Task<T> ReadAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellationToken = default)
+    {
+        EnsureCallable(function);
+        return ReadCurrentAsync(function, cancellationToken);
+    }
+
+    /// <summary>
+    /// Streams the changes of a table, in the order of their versions and without gaps. To resume, on any node, pass
+    /// the last version received. The store keeps the latest 100,000 changes of all tables for that, up to 32 MiB.
+    /// </summary>
+    /// <typeparam name="T">The type of the table's values.</typeparam>
+    /// <param name="table">The table.</param>
+    /// <param name="prefix">What the keys begin with.</param>
+    /// <param name="afterVersion">The stream begins after this version, such as a
+    /// <see cref="RaftTransaction.Version"/>. Null: it begins with the existing items.</param>
+    /// <param name="cancellationToken">Ends the stream with an <see cref="OperationCanceledException"/>.</param>
+    /// <exception cref="RaftWatchEndedException">The node has stopped or is cut off from the majority: resume on
+    /// another. Or the version is no longer kept, or was lost in a restore: begin again without one.</exception>
+    public async IAsyncEnumerable<RaftItemChange<T>> WatchAsync<T>(
+        RaftTable<T> table, string prefix = "", long? afterVersion = null,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(table);
+        ArgumentNullException.ThrowIfNull(prefix);
+        RaftTransaction.ThrowIfRunning();
+        ValueCodec<T> codec = _codecs.OfTable<T>();
+        await foreach ((StoreItem change, bool isLast) in _engine
+            .WatchAsync(KeyRange.OfPrefix(table.Name, prefix), afterVersion, cancellationToken).ConfigureAwait(false))
+        {
+            T value = change.Value is null ? default! : codec.Decode(change.Value);
+            yield return new RaftItemChange<T>(change.Key, value, change.Version, change.Value is null, isLast);
+        }
+    }
+
+    // These three overloads make an async lambda a compile error. One for Func<RaftTransaction, Task> would not do,
+    // because the compiler would also choose it for a lambda that always throws.
+
+    /// <summary>Not supported: the function of a transaction is synchronous.</summary>
+    [Obsolete(IsSynchronous, error: true)]
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    [OverloadResolutionPriority(1)]
+    public Task RunAsync<TTask>(Func<RaftTransaction, TTask> function, params CancellationToken[] cancellationToken)
+        where TTask : Task => RunAsync(function, CancellationToken.None);
+
+    /// <summary>Not supported: the function of a transaction is synchronous.</summary>
+    [Obsolete(IsSynchronous, error: true)]
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    [OverloadResolutionPriority(1)]
+    public Task RunOnceAsync<TTask>(
+        string requestId, object? request, Func<RaftTransaction, TTask> function,
+        params CancellationToken[] cancellationToken)
+        where TTask : Task => RunOnceAsync(requestId, request, function, CancellationToken.None);
+
+    /// <summary>Not supported: the function of a transaction is synchronous.</summary>
+    [Obsolete(IsSynchronous, error: true)]
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    [OverloadResolutionPriority(1)]
+    public Task ReadAsync<TTask>(Func<RaftTransaction, TTask> function, params CancellationToken[] cancellationToken)
+        where TTask : Task => ReadAsync(function, CancellationToken.None);
+
+    void INodeBound<long>.Bind(RaftNode<long> node)
+    {
+        node.Member.UrgentEntries = new UrgentEntries((byte)StoreEntryKind.Claim);
+        _engine.Bind(node);
+    }
+
+    void INodeBound<long>.Reset()
+    {
+        _engine.Reset();
+        _committer = null;
+        _activeVersion = 0;
+    }
+
+    void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) =>
+        throw new InvalidDataException("The node of a RaftStore takes no bytes. Call the store's RunAsync.");
+
+    // An entry that throws was written for another state machine, and must not pass as a refused command.
+    bool IStateMachine<long>.IsRefusal(Exception exception) => false;
+
+    long IStateMachine<long>.Apply(in LogEntry entry)
+    {
+        if (entry.Payload.Span is not [(byte)StoreEntryKind.Claim, ..])
+            return _engine.Apply(entry);
+
+        _committer?.Turns.OnClaim(entry.Payload.Span);
+        return 0;
+    }
+
+    Action<Stream> IStateMachine<long>.Capture() => _engine.Capture();
+
+    Action<Stream> IStateMachine<long>.CaptureDigest() => _engine.Capture(isDigest: true);
+
+    void IStateMachine<long>.Save(Stream snapshot) => _engine.Capture()(snapshot);
+
+    void IStateMachine<long>.Restore(Stream snapshot) => _engine.Restore(snapshot);
+
+    /// <summary>Throws at once, and not through a task, so that a function which calls the store fails.</summary>
+    private static void EnsureCallable<T>(Func<RaftTransaction, T> function)
+    {
+        ArgumentNullException.ThrowIfNull(function);
+        RaftTransaction.ThrowIfRunning();
+        if (ResultType<T>.IsTask)
+            throw new ArgumentException(IsSynchronous, nameof(function));
+    }
+
+    private static Func<RaftTransaction, bool> WithResult(Action<RaftTransaction> function)
+    {
+        ArgumentNullException.ThrowIfNull(function);
+        return transaction =>
+        {
+            function(transaction);
+            return true;
+        };
+    }
+
+    private Committer CreateCommitter()
+    {
+        lock (_lock)
+            return _committer ??= new Committer(_engine.Node, _engine);
+    }
+
+    private async Task<T> ReadCurrentAsync<T>(Func<RaftTransaction, T> function, CancellationToken cancellation)
+    {
+        StoreState state = await _engine.ReadAsync(cancellation).ConfigureAwait(false);
+        return new RaftTransaction(state, _codecs, record: null).Run(function);
+    }
+
+    /// <summary>The request's row has its hash and its result, and is written by the same transaction.</summary>
+    private T RunOnce<T>(RaftTransaction transaction, string requestId, byte[] hash, Func<RaftTransaction, T> function)
+    {
+        ValueCodec<T> codec = _codecs.OfResult<T>();
+        if (transaction.Read(StoreItem.RequestTable, requestId) is not { } row)
+        {
+            T result = function(transaction);
+            transaction.Write(StoreItem.RequestTable, requestId, codec.Encode(result, header: hash), RequestLifetime);
+            return result;
+        }
+
+        if (!row.StartsWith(hash))
+        {
+            throw new ArgumentException(
+                $"Another request has taken effect with the id '{requestId}'. Give each request an id of its own.",
+                nameof(requestId));
+        }
+
+        try
+        {
+            return codec.Decode(row.AsMemory(hash.Length));
+        }
+        catch (Exception exception)
+        {
+            throw new LostResultException(exception.Message);
+        }
+    }
+
+    /// <summary>Finds asynchronous functions that the compiler lets through, as with a ValueTask.</summary>
+    private static class ResultType<T>
+    {
+        public static readonly bool IsTask = typeof(T).IsAssignableTo(typeof(Task)) || typeof(T) == typeof(ValueTask)
+            || typeof(T).Is(typeof(ValueTask<>));
+    }
+}

@@ -1,0 +1,74 @@
+namespace Raft.Storage.Store;
+
+/// <summary>One change of a key. The latest change of each existing key is an item of the store.</summary>
+/// <param name="Table">The table's name.</param>
+/// <param name="Key">The key.</param>
+/// <param name="Value">The serialized value; null for a removal.</param>
+/// <param name="Version">The store's version after the change; 0 for a row that no watch sees.</param>
+/// <param name="Stamp">Identifies the transaction that made the change, even before that is committed. Never 0.</param>
+/// <param name="ExpiresAt">The cluster time from which the key no longer exists; 0 for never.</param>
+internal sealed record StoreItem(
+    string Table, string Key, byte[]? Value, long Version = 0, long Stamp = 0, long ExpiresAt = 0)
+{
+    /// <summary>The table of a <see cref="RaftDictionary{TValue}"/>.</summary>
+    public const string DictionaryTable = "";
+
+    /// <summary>The table of the requests that have run once. No program can name it.</summary>
+    public const string RequestTable = "\0";
+
+    /// <summary>What this item adds to the hash of a range. Entries hold such sums, so this is frozen.</summary>
+    public long Fingerprint
+    {
+        get
+        {
+            long hash = Stamp;
+            foreach (char letter in Key)
+                hash = (hash ^ letter) * 0x100000001B3; // the 64-bit prime of FNV
+
+            return Mix(hash);
+        }
+    }
+
+    /// <summary>The finalizer of SplitMix64: a bijection in which each input bit changes half of the bits.</summary>
+    public static long Mix(long value)
+    {
+        value = (value ^ (value >>> 30)) * unchecked((long)0xBF58476D1CE4E5B9);
+        value = (value ^ (value >>> 27)) * unchecked((long)0x94D049BB133111EB);
+        return value ^ (value >>> 31);
+    }
+}
+
+/// <summary>The position of an item in one order of the items.</summary>
+internal interface IItemOrder<TSelf>
+    where TSelf : struct, IItemOrder<TSelf>
+{
+    static abstract TSelf Of(StoreItem item);
+
+    int CompareTo(StoreItem item);
+}
+
+/// <summary>Orders items by table and key, ordinally.</summary>
+internal readonly record struct ByKey(string Table, string Key) : IItemOrder<ByKey>
+{
+    public static ByKey Of(StoreItem item) => new(item.Table, item.Key);
+
+    public int CompareTo(StoreItem item) =>
+        string.CompareOrdinal(Table, item.Table) is not 0 and int order ? order : string.CompareOrdinal(Key, item.Key);
+}
+
+/// <summary>Orders changes as they happened.</summary>
+internal readonly record struct ByVersion(long Version) : IItemOrder<ByVersion>
+{
+    public static ByVersion Of(StoreItem item) => new(item.Version);
+
+    public int CompareTo(StoreItem item) => Version.CompareTo(item.Version);
+}
+
+/// <summary>Orders items as they expire.</summary>
+internal readonly record struct ByExpiry(long ExpiresAt, ByKey Key) : IItemOrder<ByExpiry>
+{
+    public static ByExpiry Of(StoreItem item) => new(item.ExpiresAt, ByKey.Of(item));
+
+    public int CompareTo(StoreItem item) =>
+        ExpiresAt != item.ExpiresAt ? ExpiresAt.CompareTo(item.ExpiresAt) : Key.CompareTo(item);
+}
