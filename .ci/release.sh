@@ -15,6 +15,7 @@ checks_of_part() {
             ensure_built
             check "The soak of Raft" library_harness seeds "$first_seed" 3000
             check "The soak of the library's nodes" library_harness nodes "$first_seed" 300
+            check "The soak of the store" library_harness stores "$first_seed" 300
             check "The soak of the server" server_harness simulate 150,300 "$first_seed"
             check "The soak of snapshots" server_harness generate-logs 180,40 "$first_seed"
             check "The soak of users" server_harness simulate-access 60,300 "$first_seed"

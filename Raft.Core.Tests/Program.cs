@@ -14,6 +14,8 @@ internal static class Program
         ["find-seed", string first, string count] => Soak.FindSeed(Number(first), Number(count)),
         ["nodes", string first, string count] => NodeSoak.RunSeeds(Number(first), Number(count)),
         ["node", string seed] => Show(NodeWorld.Play(NodeWorldSettings.Draw(Number(seed)), Console.Out)),
+        ["stores", string first, string count] => NodeSoak.RunStoreSeeds(Number(first), Number(count)),
+        ["store", string seed] => Show(StoreWorld.Play(Number(seed), Console.Out)),
         ["show", string seed] => Replay(ScheduleGenerator.Generate(Number(seed))),
         ["replay", string file] => Replay(Schedule.Parse(File.ReadAllText(file))),
         ["replay-nodes", string file] => Show(NodeSchedule.Parse(File.ReadAllText(file)).Run(Console.Out)),
@@ -50,7 +52,7 @@ internal static class Program
     private static int Usage()
     {
         Console.Error.WriteLine(
-            "usage: soak MINUTES | seeds|find-seed FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED"
+            "usage: soak MINUTES | seeds|find-seed FIRST COUNT | nodes|stores FIRST COUNT | node|store|show SEED"
             + " | replay[-nodes] FILE | explore gate|night [NAME…]"
             + " | planted [searches] [libraries|server|NUMBER…] | planted-list");
         return 2;

@@ -7,6 +7,21 @@ internal static class NodeSoak
 
     public static int RunSeeds(int first, int count) => Run(first, count, TimeSpan.MaxValue);
 
+    /// <summary>Simulates nodes with a store.</summary>
+    public static int RunStoreSeeds(int first, int count)
+    {
+        SeedRuns runs = SeedRuns.Run(first, count, TimeSpan.MaxValue, static seed =>
+        {
+            if (StoreWorld.Play(seed) is not { } failure)
+                return true;
+
+            Console.WriteLine($"stores, seed {seed} fails: {failure}");
+            return false;
+        });
+        Console.WriteLine($"{runs.Done:N0} seeds of stores from {first} in {runs.Elapsed.TotalSeconds:F1} s");
+        return runs.Failing is null ? 0 : 1;
+    }
+
     private static int Run(int firstSeed, long count, TimeSpan duration)
     {
         SeedRuns runs = SeedRuns.Run(firstSeed, count, duration, static seed =>

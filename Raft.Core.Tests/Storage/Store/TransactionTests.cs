@@ -1,0 +1,248 @@
+using System.Runtime.Serialization;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.Store;
+
+/// <summary>What a function sees and may do, and the mistakes that show at once.</summary>
+internal sealed partial class TransactionTests
+{
+    private static readonly RaftTable<int> Numbers = new("numbers");
+    private static readonly RaftTable<string?> Texts = new("texts");
+
+    private SimulatedNodes<long> _cluster = null!;
+
+    private SimulatedRaftNode<long> Node => _cluster[1];
+
+    [SetUp]
+    public void Start() => _cluster = SimulatedStores.Start(1);
+
+    [TearDown]
+    public void Stop() => _cluster.Dispose();
+
+    [Test]
+    public void AFunction_SeesItsOwnWrites_AndTablesAreSeparate()
+    {
+        Node.Write(tx =>
+        {
+            Assert.That(tx.TryAdd(Numbers, "a", 1) && !tx.TryAdd(Numbers, "a", 2) && !tx.ContainsKey(Texts, "a"));
+            tx.Set(Texts, "a", null);
+            tx.Set(Numbers, "gone", 1);
+            Assert.That(tx.Remove(Numbers, "gone") && !tx.Remove(Numbers, "gone"));
+        });
+
+        Assert.That(Node.Query(tx => tx.Scan(Numbers).ToList()), Is.EqualTo([new RaftItem<int>("a", 1)]));
+        Assert.That(Node.Query(tx => tx.TryGet(Texts, "a", out string? text) && text is null));
+    }
+
+    [TestCase("", null, null, "|a|a/|a/1|a/2|a/\uffff|a0|b")]
+    [TestCase("a/", null, null, "a/|a/1|a/2|a/\uffff")]
+    [TestCase("a/", "a/1", null, "a/1|a/2|a/\uffff")]
+    [TestCase("a/", "", "a/2", "a/|a/1")]
+    [TestCase("a/\uffff", null, "z", "a/\uffff")]
+    [TestCase("", "a0", "b", "a0")]
+    [TestCase("", "b", "a", null)]
+    [TestCase("\ud7ff", null, null, null)]
+    public void AScan_HasTheKeysWithinItsBounds_InBothDirections(string prefix, string? from, string? to, string? keys)
+    {
+        Node.Write(tx =>
+        {
+            Array.ForEach(["", "a/1", "a/\uffff", "a/3", "b"], key => tx.Set(Numbers, key, 0));
+            Array.ForEach(["number", "numbers2"], name => tx.Set(new RaftTable<int>(name), "a/1", 0));
+        });
+        string[] expected = keys?.Split('|') ?? [];
+
+        Node.Write(tx =>
+        {
+            Array.ForEach(["a", "a/", "a/1", "a/2", "a0"], key => tx.Set(Numbers, key, 1));
+            tx.Remove(Numbers, "a/3");
+            Check(tx);
+        });
+        Node.Query(Check);
+
+        bool Check(RaftTransaction tx)
+        {
+            Assert.That(tx.Scan(Numbers, prefix, from, to).Select(item => item.Key), Is.EqualTo(expected));
+            Assert.That(tx.Scan(Numbers, prefix, from, to, descending: true).Select(item => item.Key).Reverse(),
+                Is.EqualTo(expected));
+            return true;
+        }
+    }
+
+    [Test]
+    public void ALoopThatWrites_SeesItsChanges_ButNotTheKeysThatItAdds()
+    {
+        Node.Write(tx => Array.ForEach(["a", "b", "c"], key => tx.Set(Numbers, key, 1)));
+
+        List<string> seen = Node.Transact(tx => tx.Scan(Numbers).Select(item =>
+        {
+            tx.Set(Numbers, $"{item.Key}+", 0);
+            tx.Increment(Numbers, "c");
+            tx.Remove(Numbers, "b");
+            return $"{item.Key}={item.Value}";
+        }).ToList());
+
+        Assert.That(seen, Is.EqualTo(["a=1", "c=2"]));
+    }
+
+    [Test]
+    public void AFunctionThatThrows_WritesNothing_AndItsCallerGetsTheException()
+    {
+        TimeoutException thrown = new();
+
+        Assert.That(() => Node.Write(tx =>
+        {
+            tx.Set(Numbers, "a", 1);
+            throw thrown;
+        }), Throws.Exception.SameAs(thrown));
+        Assert.That(Node.Query(tx => tx.Version), Is.Zero);
+    }
+
+    [Test]
+    public void ATransaction_CannotBeUsedAfterItsFunction()
+    {
+        Node.Write(tx => Array.ForEach(["a", "b"], key => tx.Set(Numbers, key, 1)));
+        RaftTransaction kept = Node.Transact(tx => tx);
+        IEnumerable<RaftItem<int>> lazy = Node.Query(tx => tx.Scan(Numbers));
+        using IEnumerator<RaftItem<int>> begun = Node.Transact(tx =>
+        {
+            IEnumerator<RaftItem<int>> items = tx.Scan(Numbers).GetEnumerator();
+            items.MoveNext();
+            return items;
+        });
+
+        Action[] uses = [() => kept.Set(Numbers, "c", 1), () => _ = lazy.Count(), () => begun.MoveNext()];
+        foreach (Action use in uses)
+            Assert.That(use, Throws.InvalidOperationException.With.Message.Contains("has ended with its function"));
+    }
+
+    private static IEnumerable<TestCaseData> Mistakes()
+    {
+        yield return Mistake<InvalidOperationException>("a nested transaction", (store, _) => store.RunAsync(_ => 1));
+        yield return Mistake<InvalidOperationException>("a nested read", (store, _) => store.ReadAsync(_ => 1));
+        yield return Mistake<InvalidOperationException>(
+            "a nested call on another thread", (store, _) => OnThread(() => store.RunOnceAsync("id", null, _ => 1)));
+        yield return Mistake<InvalidOperationException>(
+            "another thread", (_, tx) => OnThread(() => tx.ContainsKey(Numbers, "a")));
+        yield return Mistake<InvalidOperationException>("a version", (_, tx) => tx.Set(Texts, "a", $"{tx.Version}"));
+        yield return Mistake<SerializationException>(
+            "a value that cannot be stored", (_, tx) => tx.Set(new RaftTable<Thread>("a"), "", Thread.CurrentThread));
+        yield return Mistake<ArgumentException>("half a character", (_, tx) => tx.ContainsKey(Numbers, "\ud800"));
+        yield return Mistake<ArgumentException>("no key", (_, tx) => tx.Set(Numbers, null!, 1));
+        yield return Mistake<ArgumentException>("no lifetime", (_, tx) => tx.Set(Numbers, "a", 1, TimeSpan.Zero));
+        yield return Mistake<ArgumentException>("a reserved table", (_, tx) => tx.Set(new RaftTable<int>("\0"), "", 1));
+
+        static TestCaseData Mistake<TException>(string name, Action<RaftStore, RaftTransaction> make) =>
+            new TestCaseData(make, typeof(TException)).SetArgDisplayNames(name);
+
+        static void OnThread(Action work) => Task.Factory.StartNew(
+            work, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+            .GetAwaiter().GetResult();
+    }
+
+    [TestCaseSource(nameof(Mistakes))]
+    public void AMistake_ThrowsInTheCaller_AndWritesNothing(Action<RaftStore, RaftTransaction> make, Type exception)
+    {
+        Assert.That(() => Node.Write(tx =>
+        {
+            tx.Set(Numbers, "before", 1);
+            make(Node.Store, tx);
+        }), Throws.InstanceOf(exception));
+
+        Assert.That(Node.Query(tx => tx.Version), Is.Zero);
+        Assert.That(Node.Transact(tx => tx.Increment(Numbers, "a")), Is.EqualTo(1));
+    }
+
+    [Test]
+    public void ARead_CannotWrite_AndNoFunctionCanBeAsynchronous()
+    {
+        Assert.That(() => Node.Query(tx => tx.Remove(Numbers, "absent")), Throws.InvalidOperationException);
+        Assert.That(() => Node.Transact(_ => ValueTask.FromResult(1)), Throws.ArgumentException);
+        Assert.That(() => Node.Transact(_ => Task.CompletedTask), Throws.ArgumentException);
+        Assert.That(() => Node.Propose(16), Throws.InstanceOf<InvalidDataException>());
+    }
+
+    [Test]
+    public void AValueThatThisBuildCannotRead_FailsOnlyTheCallsThatReadIt()
+    {
+        RaftTable<Order> orders = new("orders");
+        Node.Write(tx =>
+        {
+            tx.Set(new RaftTable<LaterOrder>("orders"), "new", new LaterOrder("bolts", "urgent"));
+            tx.Set(orders, "old", new Order("nuts"));
+        });
+
+        Assert.That(() => Node.Query(tx => tx.GetValueOrDefault(orders, "new")),
+            Throws.InstanceOf<SerializationException>());
+        Assert.That(Node.Query(tx => tx.GetValueOrDefault(orders, "old")), Is.EqualTo(new Order("nuts")));
+        Assert.That(Node.Transact(tx => tx.Remove(orders, "new")));
+    }
+
+    [Test]
+    public void AContext_NeedsOnlyTheProgramsOwnTypesOfValues()
+    {
+        Node.CreateStateMachine = _ => new RaftStore(OrderJson.Default.Options);
+        Node.Restart();
+
+        Node.Call(_ => Node.Store.RunOnceAsync("id", new { Item = "nuts" }, tx =>
+        {
+            tx.Set(new RaftTable<decimal>("prices"), "nuts", 1.5m);
+            tx.Set(new RaftTable<Order>("orders"), "a", new Order("nuts"));
+        }));
+        Assert.That(() => Node.Write(tx => tx.Set(new RaftTable<LaterOrder>("orders"), "a", new("", ""))),
+            Throws.ArgumentException.With.Message.Contains("[JsonSerializable]"));
+    }
+
+    [Test]
+    public void ARequest_RunsOnce_AndItsIdFitsNoOther()
+    {
+        Assert.That(() => RunOnce<int>(new Order("a"), _ => throw new FormatException()),
+            Throws.InstanceOf<FormatException>());
+        Assert.That(RunOnce(new Order("a"), tx => tx.Increment(Numbers, "a")), Is.EqualTo(1), "no exception is kept");
+        Node.Restart(CrashKind.Lost);
+
+        Assert.That(RunOnce(new Order("a"), tx => tx.Increment(Numbers, "a")), Is.EqualTo(1));
+        foreach (object? other in (object?[])[new Order("b"), new { Item = "a" }, ("a", 1), null])
+        {
+            Assert.That(() => RunOnce(other, tx => tx.Increment(Numbers, "a")),
+                Throws.ArgumentException.With.Message.Contains("has taken effect"));
+        }
+
+        Node.ClockSkew = Node.Store.RequestLifetime - TimeSpan.FromMinutes(1);
+        Assert.That(RunOnce(new Order("a"), tx => tx.Increment(Numbers, "a")), Is.EqualTo(1));
+        Node.ClockSkew += TimeSpan.FromMinutes(2);
+        Assert.That(RunOnce(new Order("b"), tx => tx.Increment(Numbers, "a")), Is.EqualTo(2));
+
+        T RunOnce<T>(object? request, Func<RaftTransaction, T> function) =>
+            Node.Call(_ => Node.Store.RunOnceAsync("id", request, function));
+    }
+
+    [Test]
+    public void Requests_DifferInAnyField_AndInTheOrderOfTheirItems()
+    {
+        (object First, object Second)[] pairs =
+        [
+            ((1, 2), (1, 3)), (new { From = "a", To = "b" }, new { From = "b", To = "a" }),
+            (new List<int> { 1, 2 }, new List<int> { 2, 1 }), ("ab", "a"),
+            (JsonSerializer.SerializeToElement(1), JsonSerializer.SerializeToElement(2)),
+        ];
+        foreach ((int index, (object first, object second)) in pairs.Index())
+        {
+            Assert.That(RunOnce(first), Is.EqualTo(index + 1));
+            Assert.That(RunOnce(first), Is.EqualTo(index + 1));
+            Assert.That(() => RunOnce(second), Throws.ArgumentException);
+
+            int RunOnce(object request) =>
+                Node.Call(_ => Node.Store.RunOnceAsync($"{index}", request, tx => tx.Increment(Numbers, "a")));
+        }
+    }
+
+    internal sealed record Order(string Item);
+
+    internal sealed record LaterOrder(string Item, string Note);
+
+    [JsonSerializable(typeof(Order))]
+    internal sealed partial class OrderJson : JsonSerializerContext;
+}
