@@ -70,8 +70,8 @@ BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait", "server"],
 
 Task("LibraryBenchmark")
     .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, "
-        + "--rounds=N, --only=LOAD, --failover, --groups, --output=FILE; --verify checks with strace that writes wait "
-        + "for a follower's disk.")
+        + "--rounds=N, --only=LOAD, --failover, --groups, --store, --output=FILE; --verify checks with strace that "
+        + "writes wait for a follower's disk.")
     .Does(() => DotNetRun("benchmarks/LibraryBenchmark/LibraryBenchmark.csproj",
-        PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "groups", "verify", "output"),
+        PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "groups", "store", "verify", "output"),
         new DotNetRunSettings { Configuration = configuration }));

@@ -6,7 +6,10 @@ namespace Benchmarks.LibraryBenchmark;
 /// <summary>Runs a node's process on another build of Raft.Core and Raft.Storage, such as an earlier release.</summary>
 internal static class Baseline
 {
-    public const string Name = "raft-baseline";
+    /// <summary>Ends the names of the libraries that run on that build.</summary>
+    public const string Suffix = "baseline";
+
+    public const string Name = $"raft-{Suffix}";
 
     /// <summary>The environment variable that names the folder with the two assemblies.</summary>
     public const string Variable = "RAFT_BASELINE";

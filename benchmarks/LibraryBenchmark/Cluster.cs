@@ -54,8 +54,20 @@ internal sealed class Cluster : IDisposable
         throw new TimeoutException("no leader within 60 s");
     }
 
-    public Task<LoadResult> RunAsync(int node, Load load, int milliseconds) =>
-        RequestAsync<LoadResult>(node, $"load {load.Callers} {load.Bytes} {milliseconds}");
+    /// <summary>Runs a load at a node. A spread one runs at all, and has the latencies of the slowest.</summary>
+    public async Task<LoadResult> RunAsync(int node, Load load, int milliseconds)
+    {
+        int[] nodes = load.IsSpread ? Nodes : [node];
+        LoadResult[] results = await Task.WhenAll(nodes.Select((one, index) => RequestAsync<LoadResult>(
+            one, $"load {(load.Callers + index) / nodes.Length} {load.Bytes} {load.Work} {milliseconds}")));
+        return new LoadResult(
+            results.Sum(result => result.Answers), results.Sum(result => result.Failures),
+            results.Max(result => result.Seconds), results.Max(result => result.P50), results.Max(result => result.P99),
+            results.Max(result => result.Failure));
+    }
+
+    /// <inheritdoc cref="IPeer.MeasureItemBytes"/>
+    public Task<double> ItemBytesAsync() => RequestAsync<double>(0, "item-bytes");
 
     /// <summary>The sum over all processes.</summary>
     public async Task<Usage> UsageAsync()
@@ -102,7 +114,7 @@ internal sealed class Cluster : IDisposable
     }
 
     // The ports are below the ephemeral range, from which the first nodes' connections would take later nodes' ports.
-    private static string[] FreePorts(int count) =>
+    public static string[] FreePorts(int count) =>
         [.. Enumerable.Range(Random.Shared.Next(10_000, 15_000), 5000).Where(IsFree).Take(count).Select(p => $"{p}")];
 
     private static bool IsFree(int port)

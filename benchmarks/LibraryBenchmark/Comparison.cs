@@ -15,6 +15,14 @@ internal sealed class Comparison(Plan plan, string directory)
         Load.Write(64, 64), Load.Write(64, 1024), Load.Write(1024, 64), Load.Write(1024, 1024),
     ];
 
+    private static readonly Load[] StoreLoads =
+    [
+        new(64, 64, Work.Transfer), new(1, 64, Work.Transfer), new(64, 64, Work.Increment),
+        new(64, 64, Work.Increment) { IsSpread = true }, new(64, 0, Work.Get), new(1, 0, Work.Get),
+        new(64, 40, Work.Set), new(1, 40, Work.Set), new(64, 10, Work.Scan), new(1, 100_000, Work.Scan),
+        new(64, 100_000, Work.Set),
+    ];
+
     private readonly OrderedDictionary<string, List<(string Library, double Value)>> _rows = [];
     private bool _hasFirstFailed;
 
@@ -75,8 +83,15 @@ internal sealed class Comparison(Plan plan, string directory)
         // Warm-up, for tiered compilation.
         await cluster.RunAsync(await cluster.LeaderAsync(), Load.Write(16, 64), 2 * plan.Milliseconds);
         await cluster.RunAsync(await cluster.LeaderAsync(), Load.Read(16), plan.Milliseconds);
-        foreach (Load load in Loads.Where(load => plan.Only.Split('|').Any(load.Name.Contains)))
+        if (plan.MeasuresStore)
+            Add("memory for each item, B", library, await cluster.ItemBytesAsync());
+
+        Load[] loads = plan.MeasuresStore ? StoreLoads : Loads;
+        foreach (Load load in loads.Where(load => plan.Only.Split('|').Any(load.Name.Contains)))
         {
+            if (load.IsSpread && !IPeer.Libraries[library]().Forwards)
+                continue;
+
             await WarmUpAsync(cluster, load);
             int leader = await cluster.LeaderAsync();
             Usage before = await cluster.UsageAsync();

@@ -5,16 +5,48 @@ namespace Benchmarks.LibraryBenchmark;
 /// <summary>The outcome of a <see cref="Load"/>. Latencies are in milliseconds; the failure is the first one.</summary>
 internal sealed record LoadResult(long Answers, long Failures, double Seconds, double P50, double P99, string? Failure);
 
+/// <summary>What the callers of a <see cref="Load"/> do.</summary>
+internal enum Work
+{
+    Plain,
+
+    /// <summary>Moves an amount between two of <see cref="IPeer.Accounts"/> accounts, if it is covered.</summary>
+    Transfer,
+
+    /// <summary>Adds to one account, and returns its balance.</summary>
+    Increment,
+
+    Get,
+    Set,
+
+    /// <summary>Reads as many items as the load has bytes.</summary>
+    Scan,
+}
+
 /// <summary>
-/// A closed-loop load inside the leader's process: each caller awaits its answer before the next call.
+/// A closed-loop load inside a node's process: each caller awaits its answer before the next call.
 /// </summary>
 /// <param name="Callers">The number of concurrent callers.</param>
 /// <param name="Bytes">The size of each write; 0 for linearizable reads.</param>
-internal sealed record Load(int Callers, int Bytes)
+/// <param name="Work">What the callers do instead of plain writes or reads.</param>
+internal sealed record Load(int Callers, int Bytes, Work Work = Work.Plain)
 {
     private static readonly float[] Latencies = new float[1 << 20];
 
-    public string Name => (Bytes == 0 ? "read" : $"write {Bytes} B") + $", {Callers} caller{(Callers == 1 ? "" : "s")}";
+    /// <summary>Whether the callers are spread over all three processes.</summary>
+    public bool IsSpread { get; init; }
+
+    public string Name => $"{Kind}, {Callers} caller{(Callers == 1 ? "" : "s")}{(IsSpread ? " at three nodes" : "")}";
+
+    private string Kind => Work switch
+    {
+        Work.Plain => Bytes == 0 ? "read" : $"write {Bytes} B",
+        Work.Transfer => "transfer",
+        Work.Increment => "one key",
+        Work.Get => "get",
+        Work.Set => $"set {Bytes} B",
+        _ => $"scan {Bytes} items",
+    };
 
     public static Load Read(int callers) => new(callers, 0);
 
@@ -24,6 +56,10 @@ internal sealed record Load(int Callers, int Bytes)
     {
         byte[] payload = new byte[Bytes];
         Random.Shared.NextBytes(payload);
+        Func<ValueTask>? call = Work == Work.Plain ? PlainCall(peer, payload) : await peer.PrepareAsync(Work, payload);
+        if (call is null)
+            return new LoadResult(0, 0, double.NaN, double.NaN, double.NaN, null);
+
         long answers = 0;
         long failures = 0;
         string? failure = null;
@@ -48,7 +84,7 @@ internal sealed record Load(int Callers, int Bytes)
             {
                 try
                 {
-                    await (Bytes == 0 ? peer.ReadAsync() : peer.ProposeAsync(payload));
+                    await call();
                     long slot = (Interlocked.Increment(ref answers) - 1) % Latencies.Length;
                     Latencies[slot] = (float)Stopwatch.GetElapsedTime(began).TotalMilliseconds;
                 }
@@ -61,4 +97,7 @@ internal sealed record Load(int Callers, int Bytes)
             }
         }
     }
+
+    private static Func<ValueTask> PlainCall(IPeer peer, byte[] payload) =>
+        payload.Length == 0 ? peer.ReadAsync : () => peer.ProposeAsync(payload);
 }

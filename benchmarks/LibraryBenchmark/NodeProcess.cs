@@ -48,8 +48,9 @@ internal static class NodeProcess
             Environment.CpuUsage.TotalTime.TotalMicroseconds, GC.GetTotalAllocatedBytes(true),
             JitInfo.GetCompilationTime().TotalMilliseconds),
         ["probe"] => await FirstAnswerAsync(peer),
-        ["load", string callers, string bytes, string milliseconds] =>
-            await new Load(Number(callers), Number(bytes)).RunAsync(peer, Number(milliseconds)),
+        ["item-bytes"] => peer.MeasureItemBytes(),
+        ["load", string callers, string bytes, string work, string milliseconds] =>
+            await new Load(Number(callers), Number(bytes), Enum.Parse<Work>(work)).RunAsync(peer, Number(milliseconds)),
         _ => throw new ArgumentException($"Unknown command {command[0]}."),
     };
 

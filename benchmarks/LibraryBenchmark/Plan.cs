@@ -23,6 +23,9 @@ internal sealed record Plan
     /// <summary>Whether to also measure <see cref="ManyGroups"/>, which takes a minute in each round.</summary>
     public bool MeasuresGroups { get; init; }
 
+    /// <summary>Whether to measure transactions and keys instead of plain entries.</summary>
+    public bool MeasuresStore { get; init; }
+
     /// <summary>Whether to run <see cref="SyncCheck"/> instead of measuring.</summary>
     public bool Verifies { get; init; }
 
@@ -40,6 +43,7 @@ internal sealed record Plan
             "--only" => plan with { Only = value() },
             "--failover" => plan with { MeasuresFailover = true },
             "--groups" => plan with { MeasuresGroups = true },
+            "--store" => plan with { MeasuresStore = true },
             "--verify" => plan with { Verifies = true },
             "--output" => plan with { Output = value() },
             _ => null,

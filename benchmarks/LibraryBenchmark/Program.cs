@@ -3,7 +3,13 @@ using Benchmarks.Measuring;
 
 // Compares RaftNode with other .NET Raft libraries; "node ..." is one of the processes that it starts. Linux only.
 if (args is ["node", .. string[] node])
-    return await (node[0] == Baseline.Name ? Baseline.RunAsync(node) : NodeProcess.RunAsync(node));
+{
+    bool isBaseline = node[0].EndsWith(Baseline.Suffix, StringComparison.Ordinal);
+    return await (isBaseline ? Baseline.RunAsync(node) : NodeProcess.RunAsync(node));
+}
+
+if (args is ["store-data"])
+    return Scratch.Use("store-data", directory => StoreData.RunAsync(directory).GetAwaiter().GetResult());
 
 if (args is ["typed-snapshot"])
     return Scratch.Use("typed-snapshot", directory => TypedSnapshot.Run(directory, megabytes: 100));

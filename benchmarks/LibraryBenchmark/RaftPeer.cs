@@ -20,12 +20,14 @@ internal sealed class RaftPeer(bool usesLeases, TypedCounter? typed = null, bool
 
     public bool KeepsPayloads => allocates;
 
-    public async Task StartAsync(int[] ports, int self, string directory)
+    /// <summary>Starts one of three nodes with the election timeout of all libraries.</summary>
+    public static Task<RaftNode<long>> StartNodeAsync(
+        int[] ports, int self, string directory, IStateMachine<long> machine, bool usesLeases = false)
     {
         string[] all = [.. ports.Select(port => $"127.0.0.1:{port}")];
         RaftNodeOptions options = new() { Directory = directory, Address = all[self], Members = all };
         TimeSpan election = TimeSpan.FromMilliseconds(IPeer.ElectionMilliseconds);
-        _node = await RaftNode.StartAsync(options with
+        return RaftNode.StartAsync(options with
         {
             Raft = options.Raft with
             {
@@ -34,11 +36,16 @@ internal sealed class RaftPeer(bool usesLeases, TypedCounter? typed = null, bool
                 LeaseReads = usesLeases,
                 LeaseMargin = election / 4,
             },
-        }, (IStateMachine<long>?)typed ?? this);
+        }, machine);
     }
 
-    public ValueTask<bool> IsLeaderAsync() =>
-        new(_node.IsLeader && _node.Members.Count(member => member.IsVoter) == 3);
+    public static bool LeadsAll(RaftNode<long> node) =>
+        node.IsLeader && node.Members.Count(member => member.IsVoter) == 3;
+
+    public async Task StartAsync(int[] ports, int self, string directory) =>
+        _node = await StartNodeAsync(ports, self, directory, (IStateMachine<long>?)typed ?? this, usesLeases);
+
+    public ValueTask<bool> IsLeaderAsync() => new(LeadsAll(_node));
 
     public ValueTask ProposeAsync(byte[] payload) =>
         new(typed?.ProposeAsync(new TypedCounter.Add("bytes", payload)) ?? _node.ProposeAsync(payload));
