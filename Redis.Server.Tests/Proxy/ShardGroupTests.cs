@@ -60,6 +60,139 @@ internal sealed class ShardGroupTests
         Assert.That(client.Pipeline("MULTI", "INCR f", "EXEC")[^1], Is.EqualTo("[3]"));
     }
 
+    [Test]
+    public void ANewLeaderOfAnotherGroup_AbortsATransaction_OnlyIfAWatchedKeyHasChanged(
+        [Values("stop", "crash", "transfer")] string change, [Values] bool isChanged, [Values] bool isScript)
+    {
+        using SimulatedClient client = _proxy.Connect();
+        Assert.That(client.Pipeline("SET a me", "WATCH a"), Is.All.EqualTo("OK"));
+        if (isChanged)
+            _shards[1].Call("SET a other");
+
+        ReplaceLeader(_shards[1], change);
+        string delete = isScript ? "EVAL \"return redis.call('DEL', KEYS[1])\" 1 a" : "DEL a";
+
+        Assert.That(client.Pipeline("INCR b", "MULTI", delete, "EXEC", "GET a"),
+            Is.EqualTo(["1", "OK", "QUEUED", isChanged ? "nil" : "[1]", isChanged ? "other" : "nil"]));
+    }
+
+    [Test]
+    public void WatchesBeforeAndAfterANewLeaderOfAnotherGroup_AllCount([Values("{a}0", "{a}1", "{a}2")] string changed)
+    {
+        using SimulatedClient client = _proxy.Connect();
+        Assert.That(client.Pipeline("SET a 0", "WATCH {a}1"), Is.All.EqualTo("OK"));
+        ReplaceLeader(_shards[1], "stop");
+        Assert.That(client.Pipeline("GET a", "WATCH {a}2"), Is.EqualTo(["0", "OK"]));
+
+        _shards[1].Call($"SET {changed} 1");
+
+        Assert.That(client.Pipeline("MULTI", "INCR a", "EXEC")[^1], Is.EqualTo(changed == "{a}0" ? "[1]" : "nil"));
+    }
+
+    [Test]
+    public void WithoutTheProxy_ANewLeaderOfAnotherGroup_AbortsATransaction_AndKeepsItsClient()
+    {
+        using SimulatedClient client = _shards[0].Nodes[1].Connect();
+        Assert.That(client.Pipeline("SET a 0", "WATCH a"), Is.All.EqualTo("OK"));
+
+        ReplaceLeader(_shards[1], "stop");
+
+        Assert.That(client.Pipeline("MULTI", "INCR a", "EXEC", "GET a"), Is.EqualTo(["OK", "QUEUED", "nil", "0"]));
+    }
+
+    [Test]
+    public void AFrozenLeader_CostsNoMessageOfAnotherGroup()
+    {
+        using SimulatedClient subscriber = Subscribe("SUBSCRIBE news");
+        _shards[0].Leader!.Pause();
+
+        for (int number = 0; number < 36; number++)
+        {
+            _shards[1].Call($"PUBLISH news {number}");
+            _shards.Cluster.RunFor(500);
+        }
+
+        for (int number = 0; number < 36; number++)
+            Assert.That(subscriber.Read(), Is.EqualTo($"[message, news, {number}]"));
+    }
+
+    /// <param name="isFirst">Whether the lost message is the first that the other group has published.</param>
+    /// <param name="isLast">Whether no message follows it.</param>
+    [Test]
+    public void ALostMessageOfAnotherGroup_DisconnectsTheSubscribers_Once([Values] bool isFirst, [Values] bool isLast)
+    {
+        if (!isFirst)
+            _shards[1].Call("PUBLISH other first");
+
+        using SimulatedClient proxied = Subscribe("SUBSCRIBE news");
+        using SimulatedClient direct = _shards[0].Nodes[2].Connect();
+        direct.Call("SUBSCRIBE news");
+        _shards.Cluster.RunFor(500);
+        _shards.Cut(0, 1);
+        _shards.Cluster.RunFor(20_000); // the sender gives up its connection, which would deliver the message later
+        _shards[1].Call("PUBLISH news lost");
+        _shards.Cluster.RunFor(61_000);
+        _shards[1].Call(isLast ? "SET a 1" : "PUBLISH news kept");
+        _shards.Cluster.RunFor(1000);
+
+        _shards.Cluster.Network.Heal();
+
+        _shards.Cluster.RunUntil(() => proxied.IsClosed && direct.IsClosed);
+        Assert.That(proxied.Available + direct.Available, Is.Zero);
+        using SimulatedClient next = Subscribe("SUBSCRIBE news");
+        _shards[1].Call("PUBLISH news next");
+        Assert.That(next.Read(), Is.EqualTo("[message, news, next]"));
+    }
+
+    [TestCase("Ex", "SUBSCRIBE __keyevent@0__:expired", ExpectedResult = false)]
+    [TestCase("Ex", "SUBSCRIBE news __keyevent@0__:expired", ExpectedResult = false)]
+    [TestCase("Ex", "PSUBSCRIBE __keyevent@*__:expired", ExpectedResult = false)]
+    [TestCase("Ex", "PSUBSCRIBE __key*__:*", ExpectedResult = false)]
+    [TestCase("Ex", "PSUBSCRIBE *keyevent*", ExpectedResult = false)]
+    [TestCase("KA", "SUBSCRIBE __keyspace@0__:a", ExpectedResult = false)]
+    [TestCase("KA", "PSUBSCRIBE __keyspace@0__:b*", ExpectedResult = false)]
+    [TestCase("KA", "PSUBSCRIBE __keyspace@0__:{a}*", ExpectedResult = false)]
+    [TestCase("Th", "SUBSCRIBE __subkeyevent@0__:hset", ExpectedResult = false)]
+    [TestCase("Vh", "SUBSCRIBE __subkeyspaceevent@0__:hset|a", ExpectedResult = false)]
+    [TestCase("Vh", "SUBSCRIBE __subkeyspaceevent@0__:hset|b", ExpectedResult = true)]
+    [TestCase("KA", "SUBSCRIBE __keyspace@0__:b", ExpectedResult = true)]
+    [TestCase("KA", "PSUBSCRIBE __keyspace@0__:b", ExpectedResult = true)]
+    [TestCase("KA", "PSUBSCRIBE __keyspace@0__:{b}*", ExpectedResult = true)]
+    [TestCase("KEA", "PSUBSCRIBE *", ExpectedResult = true)]
+    [TestCase("KEA", "SUBSCRIBE __Booksleeve_MasterChanged", ExpectedResult = true)]
+    [TestCase("KEA", "SUBSCRIBE __keyevent@1__:expired", ExpectedResult = true)]
+    [TestCase("KA", "SUBSCRIBE __keyevent@0__:expired", ExpectedResult = true)]
+    [TestCase("Eg", "SUBSCRIBE __keyevent@0__:expired", ExpectedResult = true)]
+    [TestCase("\"\"", "PSUBSCRIBE __key*__:*", ExpectedResult = true)]
+    public bool ASubscription_IsAccepted_UnlessItWouldMissTheNotificationsOfAnotherGroup(string events, string request)
+    {
+        EnableNotifications(events);
+        using SimulatedClient proxied = _proxy.Connect();
+        using SimulatedClient direct = _shards[0].Nodes[1].Connect();
+
+        string reply = proxied.Call(request);
+
+        Assert.That(reply, Does.Match(@"^\[p?subscribe|only one of several shard groups"));
+        Assert.That(direct.Call(request), Does.Match(@"^\[p?subscribe"));
+        return reply[0] != '-';
+    }
+
+    [Test]
+    public void ASubscriber_IsDisconnected_OnceItWouldMissNotifications()
+    {
+        using SimulatedClient ofEvent = Subscribe("SUBSCRIBE __keyevent@0__:expired");
+        using SimulatedClient ofMovingKey = Subscribe("SUBSCRIBE __keyspace@0__:b");
+        using SimulatedClient ofStayingKey = Subscribe("SUBSCRIBE __keyspace@0__:f");
+
+        EnableNotifications("KEA");
+        Assert.That((ofEvent.IsClosed, ofMovingKey.IsClosed), Is.EqualTo((true, false)));
+        Assert.That(_shards.Reshard([SlotOfB], to: 1), _shards.ToolFailure);
+
+        _shards.Cluster.RunUntil(() => ofMovingKey.IsClosed);
+        _shards[0].Call("SET f 1");
+        Assert.That(ofStayingKey.Read(), Is.EqualTo("[message, __keyspace@0__:f, set]"));
+    }
+
     /// <param name="tags">The keys' hash tags. Calls are pipelined only while they go to one group.</param>
     /// <param name="keys">For each tag. An absent key is redirected from the first moment of a move.</param>
     /// <param name="isDirect">Whether the client connects to a node, which then relays all its calls at first.</param>
@@ -106,5 +239,33 @@ internal sealed class ShardGroupTests
             expected.Enqueue((call, $"{counters[key]}"));
             client.Send(call);
         }
+    }
+
+    private SimulatedClient Subscribe(string request)
+    {
+        SimulatedClient client = _proxy.Connect();
+        Assert.That(client.Call(request), Does.StartWith("[subscribe"));
+        return client;
+    }
+
+    private void EnableNotifications(string events)
+    {
+        Assert.That(_shards[0].Call($"CONFIG SET notify-keyspace-events {events}"), Is.EqualTo("OK"));
+        _shards.Cluster.RunFor(1000);
+    }
+
+    private void ReplaceLeader(SimulatedShard group, string change)
+    {
+        SimulatedNode old = group.Leader!;
+        _shards.Cluster.RunFor(100);
+        if (change == "stop")
+            old.Stop();
+        else if (change == "crash")
+            old.Crash();
+        else
+            old.Call("RAFT.TRANSFER_LEADER");
+
+        _shards.Cluster.RunUntil(() => group.Leader is { } leader && leader != old);
+        _shards.Cluster.RunFor(500);
     }
 }

@@ -7,6 +7,18 @@ namespace Redis.Server.Tests.Proxy;
 internal sealed class SubscriberTests : ProxySimulation
 {
     [Test]
+    public void InfoMemory_ShowsTheJournalAndTheRecentMessages()
+    {
+        Assert.That(Cluster[1].Call("INFO memory"),
+            Does.Match(@"mem_change_journal:0\D").And.Match(@"mem_recent_messages:0\D"));
+
+        Connect("SET k v", "PUBLISH news hello");
+
+        Assert.That(Cluster[1].Call("INFO memory"),
+            Does.Match("mem_change_journal:[1-9]").And.Match("mem_recent_messages:[1-9]"));
+    }
+
+    [Test]
     public void ASubscriber_MissesNothing([Values(2, 3)] int protocol, [Values("crash", "freeze", "stop")] string fault)
     {
         Cluster.Leader.Call("CONFIG SET notify-keyspace-events E$");

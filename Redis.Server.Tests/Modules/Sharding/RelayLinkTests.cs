@@ -26,8 +26,8 @@ internal sealed class RelayLinkTests : FreshSimulation
             ForwardingCounters counters = new();
             using GroupRelay owner =
                 new(null!, null!, node.Options, null!, null!, node.ApplyLoop, counters, NullLogger.Instance);
-            RelayLink link = new("other:6379", new TaskCompletionSource<Transport>().Task, node.ApplyLoop, counters,
-                owner, NullLogger.Instance);
+            RelayLink link = new("other", "other:6379", new TaskCompletionSource<Transport>().Task, node.ApplyLoop,
+                counters, owner, NullLogger.Instance);
             link.Send(queue, blocking);
             first = SessionsOf(link).Single();
             link.OnInputEnded(queue);

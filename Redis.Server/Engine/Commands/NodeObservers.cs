@@ -8,6 +8,9 @@ internal class NodeObservers
 {
     public virtual void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) { }
 
+    /// <summary>Called in place of messages that another shard group has published, but no longer has.</summary>
+    public virtual void OnMessagesMissed() { }
+
     /// <summary>Delivers a message, and replies with the number of receivers in the whole group.</summary>
     public virtual void PublishAndReply(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isSharded) { }
 

@@ -57,6 +57,12 @@ internal sealed class LocalObservers(CommandContext context, Action<Exception> o
     public override void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Channels.Publish(channel, message);
 
+    public override void OnMessagesMissed()
+    {
+        Channels.Ring.AddGap();
+        Channels.DisconnectAll();
+    }
+
     /// <summary>
     /// Delivers a message to this node's subscribers, and replies with the number of receivers in the whole group.
     /// </summary>

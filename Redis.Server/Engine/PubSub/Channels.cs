@@ -208,10 +208,14 @@ internal sealed class Channels
         }
 
         foreach (ISubscriber subscriber in all)
-        {
-            UnsubscribeAll(subscriber);
-            subscriber.CloseAfterPending();
-        }
+            Disconnect(subscriber);
+    }
+
+    /// <summary>Disconnects a subscriber that may have missed messages.</summary>
+    public void Disconnect(ISubscriber subscriber)
+    {
+        UnsubscribeAll(subscriber);
+        subscriber.CloseAfterPending();
     }
 
     private static bool Receives(ISubscriber subscriber, Predicate<ISubscriber>? filter) =>

@@ -112,6 +112,13 @@ internal sealed class MessageRing
             _records.DropOldest();
     }
 
+    /// <summary>Gives a position to messages that are lost, so that no subscriber resumes from before them.</summary>
+    public void AddGap()
+    {
+        _count++;
+        Clear();
+    }
+
     /// <summary>Forgets the messages so far.</summary>
     public void Clear()
     {

@@ -10,7 +10,8 @@ namespace Redis.Server.Frontend.Commands;
 /// https://redis.io/docs/latest/develop/interact/pubsub/
 /// </summary>
 /// <remarks>Pipelined requests wait together, as one SubscriptionChange.</remarks>
-internal sealed class SubscribeCommands(CommandContext context, IGroupView group, SubscriptionBarrier barrier)
+internal sealed class SubscribeCommands(
+    CommandContext context, IGroupView group, SubscriptionBarrier barrier, ModuleHooks hooks)
 {
     private const CommandFlags Flags = CommandFlags.PubSub | CommandFlags.NoScript | CommandFlags.Loading |
         CommandFlags.Stale | CommandFlags.NoBarrier;
@@ -81,6 +82,9 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             SubscribeAndConfirm(client, names, reply, kind);
             return LocalResult.Replied;
         }
+
+        if (hooks.Router?.RefusalOfSubscription(client.Requests, kind, names) is { } partial)
+            return reply.Fail(partial);
 
         // The first call only queues the request at the barrier, which calls this method again once it has passed.
         SubscriptionChange? passed = barrier.PassedFor(client);

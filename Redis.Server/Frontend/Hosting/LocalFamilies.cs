@@ -49,7 +49,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
             logins.Authenticator, node.Hooks, services.Role, services.Subscriptions),
         new TrackingCommands(
             node.Options, Observers.Invalidations, node.Clients, node.Hooks, services.GroupClients, services.Relay),
-        new SubscribeCommands(node.Engine, node.Group, services.Subscriptions),
+        new SubscribeCommands(node.Engine, node.Group, services.Subscriptions, node.Hooks),
         new PubSubCommands(node.Engine, Observers.Channels, node.Group),
         new CommandCommands(node.Commands, node.Engine),
         new WaitCommands(node.Group, node.ApplyLoop, node.Hooks),
@@ -57,7 +57,8 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
 
     private object[] WithInfo(Action<bool, bool> requestShutdown)
     {
-        MemoryInfo memory = new(node.Options, Databases, Scripts, node.Group, node.Capacity, node.Clients, node.Meter);
+        MemoryInfo memory = new(node.Options, Databases, Scripts, node.Group, node.Capacity, node.Clients, node.Meter,
+            Observers.Channels.Ring);
         ReplicationInfo replication =
             new(node.Options, node.Engine, node.Group, node.ApplyLoop, node.Status, node.Hooks, services.Role);
         StatisticsInfo statistics = new(Databases, Scripts, Observers.Channels, Observers.Invalidations, node.Users,

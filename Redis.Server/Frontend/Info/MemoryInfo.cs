@@ -9,7 +9,7 @@ namespace Redis.Server.Frontend.Info;
 
 /// <summary>INFO memory. Fields that have no counterpart in this server are constants.</summary>
 internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scripts scripts, IGroupView group,
-    NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
+    NodeCapacity capacity, ClientRegistry clients, CommandMeter meter, MessageRing messages)
 {
     // Reading it from the system would be the largest part of each INFO in a crowd.
     private readonly SampledFigure<long> _resident = new(static () => ProcessUsage.ResidentBytes);
@@ -55,6 +55,9 @@ internal sealed class MemoryInfo(ServerOptions options, Databases databases, Scr
             // Not in Redis: the replies that are stored for retries of requests with an idempotency token (RAFT.ONCE).
             ("used_memory_once_answers", memory.StoredReplyBytes),
             ("number_of_once_answers", databases.StoredReplies.Count),
+            // Not in Redis either: what this node remembers for the proxies that may move here (ProxyHistory).
+            ("mem_change_journal", databases.Journal.Bytes),
+            ("mem_recent_messages", messages.Bytes),
             ("maxmemory", memory.Limit),
             ("maxmemory_human", InfoText.HumanBytes(memory.Limit)),
             ("maxmemory_policy", options.Data.Eviction.Policy),

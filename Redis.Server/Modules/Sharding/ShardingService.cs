@@ -13,6 +13,7 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     private readonly RelayedReplies _replies;
     private readonly SlotQueryBarrier _slotQueries;
     private bool _wasRelaying;
+    private (ShardTable? Table, EventClass Notifications) _subscribersCheckedFor;
 
     public ShardingService(ModuleContext node)
     {
@@ -59,6 +60,8 @@ internal sealed class ShardingService : IShardRouter, IModuleService
 
     public bool MayDeferSlotQueries => IsEnabled && !_slotQueries.HasPassed;
 
+    private EventClass Notifications => _node.Options.Data.NotifyKeyspaceEvents;
+
     public void Tick()
     {
         _relay.Tick();
@@ -69,6 +72,11 @@ internal sealed class ShardingService : IShardRouter, IModuleService
             _node.ApplyLoop.Post(DisconnectBroadcastTrackers);
 
         _wasRelaying = isRelaying;
+        (ShardTable? Table, EventClass Notifications) present = (State.Table, Notifications);
+        if (present != _subscribersCheckedFor && State.HasOthers && PartialNotifications.AreOn(present.Notifications))
+            _node.ApplyLoop.Post(DisconnectPartialSubscribers);
+
+        _subscribersCheckedFor = present;
     }
 
     public LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer) =>
@@ -92,6 +100,9 @@ internal sealed class ShardingService : IShardRouter, IModuleService
         State.Table is { } table
             ? KeylessRequests.RefusalOf(client, command, args, hasToken, table, _relay.IsEnabled)
             : null;
+
+    public string? RefusalOfSubscription(RequestQueue queue, SubscriptionKind kind, byte[][] names) =>
+        WouldMissNotifications(queue, kind, names) ? PartialNotifications.Error : null;
 
     public void ReleaseElsewhere(ClientConnection client, CommandArgs args)
     {
@@ -126,6 +137,25 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     {
         Metadata.Dispose();
         _relay.Dispose();
+    }
+
+    private bool WouldMissNotifications(RequestQueue queue, SubscriptionKind kind, byte[][] names) =>
+        State.Table is { } table && KeylessRequests.SpansGroups(queue, table)
+        && Array.Exists(names, name => PartialNotifications.WouldMiss(kind, name, Notifications, table));
+
+    /// <summary>Ends the subscriptions that would be refused now, since slots or notifications have changed.</summary>
+    private void DisconnectPartialSubscribers()
+    {
+        SubscriptionKind[] kinds = Enum.GetValues<SubscriptionKind>();
+        foreach (ClientConnection client in _node.Clients.All.ToArray())
+        {
+            if (client.Requests.Subscriber is not { Subscriptions.Total: > 0 } subscriber)
+                continue;
+
+            Subscriptions held = subscriber.Subscriptions;
+            if (Array.Exists(kinds, kind => WouldMissNotifications(client.Requests, kind, held.NamesOf(kind))))
+                _node.ApplyLoop.Observers.Channels.Disconnect(subscriber);
+        }
     }
 
     /// <summary>

@@ -17,8 +17,8 @@ internal readonly record struct PublishedMessage(long Time, byte[] Channel, byte
 internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 {
     // Messages are buffered within these limits. A group that is unreachable for longer, or lags by more bytes, misses
-    // messages.
-    private const long RetentionMilliseconds = 10_000;
+    // messages, and disconnects its subscribers. A sender notices a frozen leader only at raft.proxy-response-timeout.
+    private const long RetentionMilliseconds = 60_000;
     private const long RetentionBytes = 16 * 1024 * 1024;
 
     private const string Field = "raft-announcements";
@@ -84,6 +84,9 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 
         // The number is that of the message before the batch. The first batch from a group is delivered whole.
         long delivered = DeliveredFrom(group) ?? number;
+        if (number > (DeliveredFrom(group) ?? 0))
+            context.Observers.OnMessagesMissed();
+
         for (int left = reader.Count(); left > 0; left--)
         {
             ReadOnlySpan<byte> channel = reader.Bytes();

@@ -137,6 +137,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         IsCrossShard = false;
         _watchedSlot = slot;
         client.Requests.Routing.WatchedAt = null;
+        client.Requests.Routing.WatchedInGroup = null;
     }
 
     /// <summary>Returns null for a request that stays in this group: it has no keys, or follows ASKING.</summary>

@@ -199,7 +199,7 @@ internal sealed class GroupRelay(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>Called by a route from within LinkTo, which holds the lock.</summary>
     private RelayLink Open(string groupId, string address)
     {
-        RelayLink link = new(address, DialAsync(groupId, address), applyLoop, counters, this, logger);
+        RelayLink link = new(groupId, address, DialAsync(groupId, address), applyLoop, counters, this, logger);
         _links = [.. _links, link];
         return link;
     }

@@ -24,7 +24,8 @@ internal static class KeylessRequests
         if (table is not { Groups.Count: > 1 })
             return false;
 
-        bool seesOneServer = queue.Routing.HasRelayedKeys && queue.KnownGroups < table.Groups.Count;
+        bool hasRelayedKeys = queue.RouterState is RoutingState { HasRelayedKeys: true };
+        bool seesOneServer = hasRelayedKeys && queue.KnownGroups < table.Groups.Count;
         return (queue.Lifecycle.IsBehindProxy || seesOneServer) && table.HasSlotsElsewhere;
     }
 
@@ -74,9 +75,12 @@ internal static class KeylessRequests
         }
 
         ReadOnlySpan<byte> prefix = pattern.IndexOfAny("*?[\\"u8) is >= 0 and int end ? pattern[..end] : pattern;
-        int open = prefix.IndexOf((byte)'{');
-        return open >= 0 && prefix[open..].IndexOf((byte)'}') > 1 ? KeySlot.Of(prefix) : null;
+        return HasHashTag(prefix) ? KeySlot.Of(prefix) : null;
     }
+
+    /// <summary>Whether all keys that begin with these bytes are in one slot.</summary>
+    public static bool HasHashTag(ReadOnlySpan<byte> prefix) =>
+        prefix.IndexOf((byte)'{') is >= 0 and int open && prefix[open..].IndexOf((byte)'}') > 1;
 
     // A flush is meant for the group that receives it, and a change of users or functions goes to the coordinator.
     private static bool MayRunAnywhere(Command command, CommandArgs args)

@@ -17,6 +17,7 @@ internal sealed class RelayLink : IPeerReceiver
     private static long _lastCircuit = BitConverter.ToInt64(RandomNumberGenerator.GetBytes(sizeof(long)));
 
     private readonly Lock _lock = new();
+    private readonly string _group;
     private readonly ServerApplyLoop _applyLoop;
     private readonly ForwardingCounters _counters;
     private readonly GroupRelay _owner;
@@ -37,9 +38,10 @@ internal sealed class RelayLink : IPeerReceiver
     private long? _graceEndsAt; // null until the link is retired
     private long _lastReplyAt = long.MinValue;
 
-    public RelayLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ForwardingCounters counters,
-        GroupRelay owner, ILogger logger)
+    public RelayLink(string group, string address, Task<Transport> dialing, ServerApplyLoop applyLoop,
+        ForwardingCounters counters, GroupRelay owner, ILogger logger)
     {
+        _group = group;
         Address = address;
         _applyLoop = applyLoop;
         _counters = counters;
@@ -221,6 +223,9 @@ internal sealed class RelayLink : IPeerReceiver
             WatchSet? watchedByOtherGroup = circuit.EndWatch();
             if (watchedByClient != watchedByOtherGroup || watchedByClient.HasUnconfirmedWatch)
             {
+                if (!watchedByClient.HasUnconfirmedWatch && circuit.Queue.Routing.WatchedInGroup == _group)
+                    circuit.Queue.Routing.ExecWithLostWatch = candidate.QueueNumber;
+
                 _counters.OnReplied();
                 _applyLoop.Add(Work.Resolve(circuit.Queue, candidate.QueueNumber, circuit.Queue.NullReply));
                 return;
@@ -236,6 +241,8 @@ internal sealed class RelayLink : IPeerReceiver
         // For a WATCH, the circuit remembers the set for the check above, and flags a transaction's first WATCH.
         if (candidate.WatchesToExtend is { } watching)
             traits |= circuit.Watch(watching);
+        if ((traits & RelayTraits.BeginsWatch) != 0)
+            circuit.Queue.Routing.WatchedInGroup = _group;
 
         circuit.AddCall(candidate);
         _sending.Add(new RelayedRequest(traits, candidate.Bytes));

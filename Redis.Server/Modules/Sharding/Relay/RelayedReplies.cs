@@ -11,6 +11,15 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     public void Write(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
+
+        // The proxy knows from where the keys were watched. On a new link it watches them from there at the other
+        // group's present leader, and resends the transaction.
+        if (queue.Lifecycle.IsBehindProxy && request.Number == queue.Routing.ExecWithLostWatch)
+        {
+            queue.Lifecycle.Abandon();
+            return;
+        }
+
         ReadOnlySpan<byte> remote = request.Reply.Span;
         if (request.Command?.Has(CommandTraits.Watches) == true && remote is [(byte)'+', ..])
             queue.Watches?.OnWatchConfirmed();

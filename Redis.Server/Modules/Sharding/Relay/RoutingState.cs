@@ -27,6 +27,14 @@ internal sealed class RoutingState
     /// </summary>
     public RelayLink? WatchedAt { get; set; }
 
+    /// <summary>The id of the group to which the transaction's first WATCH was relayed; null if it was not.</summary>
+    public string? WatchedInGroup { get; set; }
+
+    /// <summary>
+    /// The number of the latest EXEC that was not relayed, only because its watches had ended with their circuit.
+    /// </summary>
+    public long ExecWithLostWatch { get; set; }
+
     /// <summary>Whether the WATCH in flight is the first of its transaction.</summary>
     public bool IsFirstWatch { get; set; }
 }

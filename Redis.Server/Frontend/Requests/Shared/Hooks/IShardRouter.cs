@@ -37,6 +37,12 @@ internal interface IShardRouter : IReplyRouter
     /// </summary>
     byte[]? RefusalOf(ClientConnection client, Command command, CommandArgs args, bool hasToken);
 
+    /// <summary>
+    /// The error for a subscription that would miss the keyspace notifications of other groups, or null. Apply thread
+    /// only.
+    /// </summary>
+    string? RefusalOfSubscription(RequestQueue queue, SubscriptionKind kind, byte[][] names);
+
     /// <summary>Passes RAFT.RELEASE on to the groups to which this node relays. Network thread only.</summary>
     void ReleaseElsewhere(ClientConnection client, CommandArgs args);
 
