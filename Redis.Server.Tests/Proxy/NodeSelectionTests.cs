@@ -79,6 +79,25 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
+    public void TheLogOfAnOutage_HasTheReasonOfEachAddress_AlsoASecondTime()
+    {
+        Proxy = new SimulatedProxy(Cluster, null, Cluster[1].Host, Cluster[2].Host, Cluster[3].Host, "lost.example");
+        for (int outage = 1; outage <= 2; outage++)
+        {
+            Proxy.Log.Clear();
+            Cluster[2].Pause();
+            Cluster[3].Pause();
+            Cluster.RunUntil(() => Proxy.Core.IsDown, TimeSpan.FromSeconds(40));
+
+            Assert.That(Proxy.Log, Has.One.Match($"refusing clients. {Cluster[1].Address}: it is not ready .*; "
+                + $"{Cluster[2].Address}: it does not answer; {Cluster[3].Address}: it does not answer; lost.example"));
+            Cluster[2].Pause(false);
+            Cluster[3].Pause(false);
+            Cluster.RunFor(10_000);
+        }
+    }
+
+    [Test]
     public void ManyClients_ConnectAFewAtATime_AndMoveWithinASecond()
     {
         SimulatedClient[] clients = [.. Enumerable.Range(0, 300).Select(_ => Connect())];

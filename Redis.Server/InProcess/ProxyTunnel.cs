@@ -43,7 +43,10 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
     private static void Refuse(MemoryConnection connection, string reason) =>
         connection.Send(Encoding.UTF8.GetBytes($"-WRONGPASS or wrong settings: {reason.ReplaceLineEndings(" ")}\r\n"));
 
-    /// <summary>A connection fails if no node can be reached, as it would without the proxy.</summary>
+    /// <summary>
+    /// A connection fails if no node can be reached, as it would without the proxy. If nodes are only slow to answer,
+    /// the library's ConnectTimeout decides.
+    /// </summary>
     private static async Task AcceptAsync(ProxyHost host, MemoryConnection connection)
     {
         while (!connection.Closed.IsCompleted && !host.IsDown)
@@ -54,10 +57,10 @@ internal sealed class ProxyTunnel(NodeSettings settings) : Tunnel
                 connection.Attach(host);
                 await connection.Closed.ConfigureAwait(false);
             }
-            else if (host.Read(static core => core.Nodes.DescribeFailures()) is { } failures)
+            else if (host.Read(static core => core.Nodes.HaveAllFailed))
             {
                 if (host.Read(static core => core.Nodes.HasMistakenAddress))
-                    Refuse(connection, failures);
+                    Refuse(connection, host.Read(static core => core.Nodes.DescribeTroubles()));
 
                 return;
             }

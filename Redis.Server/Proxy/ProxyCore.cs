@@ -157,9 +157,14 @@ internal sealed class ProxyCore
     {
         bool isDown = Now - Nodes.ServedAt >= OutageTimeout;
         if (isDown && !IsDown)
-            Logger.LogWarning("No node has served for {Seconds} s: refusing clients", OutageTimeout / 1000);
+        {
+            Logger.LogWarning("No node has served for {Seconds} s: refusing clients. {Troubles}",
+                OutageTimeout / 1000, Nodes.DescribeTroubles());
+        }
         else if (IsDown && !isDown)
+        {
             Logger.LogInformation("A node serves again: accepting clients");
+        }
 
         IsDown = isDown;
     }

@@ -14,14 +14,17 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 {
     private const int MaxProbes = 16;
     private const int QuickDials = 8;
-    private const long LossWarningInterval = 60_000;
+    private const long DialTimeout = 2000;
+    private const long WarningInterval = 60_000;
 
     private readonly ParkedLinks _parked = new();
     private NodeLink? _dial;
     private long _dialedAt = -Probe.IdleInterval;
     private int _dialTimeouts;
+    private long _dialTime; // until the status, of the last connection that has got one
     private string? _loggedFailure;
     private long _nextLossWarningAt;
+    private long _nextTlsWarningAt;
 
     public NodeName Name => name;
 
@@ -39,8 +42,16 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     /// <summary>Whether a connection has succeeded or failed.</summary>
     public bool WasTried => Probes.Count > 0 || _loggedFailure is not null;
 
-    /// <summary>Why the last connection has failed; null if it has not.</summary>
-    public string? Failure => _loggedFailure;
+    /// <summary>Whether the last connection has failed.</summary>
+    public bool HasFailed => _loggedFailure is not null;
+
+    /// <summary>Whether a connection has timed out, but may still succeed.</summary>
+    public bool MayBeSlow => SlowDial.IsPending;
+
+    /// <summary>Why no node serves here.</summary>
+    public string Trouble => Probes.Exists(static probe => probe.Link is not null)
+        ? string.Join(", and ", Probes.Select(static probe => probe.Trouble).Distinct())
+        : _loggedFailure ?? Probes.FirstOrDefault()?.Trouble ?? "it has not answered yet";
 
     /// <summary>Whether the last connection has failed with a <see cref="LinkLoss.IsMistake"/>.</summary>
     public bool IsMistaken { get; private set; }
@@ -49,22 +60,30 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
     public bool IsSuspect => Probes.Count == 0 || Probes.Exists(static probe => probe.IsSuspect);
 
+    private SlowDial SlowDial => field ??= new SlowDial(core, this);
+
     public bool LeadsTo(string cluster) => Probes.Exists(probe => probe.Answers && probe.Status.Cluster == cluster);
 
     /// <summary>
     /// Ends the wait for a connection that has taken too long, and returns whether it has. A balancer may have chosen a
-    /// frozen node, so it gets less time at first, and least while such a node is known.
+    /// frozen node, so it gets less time at first, and least while such a node is known. At any other address, a client
+    /// also gets the time that the last connection has taken.
     /// </summary>
     public bool TryTimeOut(NodeLink link, int earlierTimeouts, bool mayBeBalancer)
     {
         bool hasFrozenNode = _parked.HasUnanswered || Probes.Exists(static probe => probe.IsSilent);
-        long limit = !mayBeBalancer ? 2000L << Math.Min(earlierTimeouts, 2)
+        long knownDelay = link == _dial ? 0 : _dialTime;
+        long limit = !mayBeBalancer ? knownDelay + (DialTimeout << Math.Min(earlierTimeouts, 2))
             : hasFrozenNode && earlierTimeouts < QuickDials ? Probe.UrgentInterval
             : 400L << Math.Clamp(earlierTimeouts - QuickDials, 0, 4);
         if (core.Now - link.DialedAt < limit)
             return false;
 
-        Discard(link, mayBeBalancer);
+        if (link == _dial && !mayBeBalancer)
+            SlowDial.Add(link);
+        else
+            Discard(link, mayBeBalancer);
+
         return true;
     }
 
@@ -83,6 +102,8 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
     /// </summary>
     public Probe? FindProbeOrAdopt(NodeLink link)
     {
+        _dialTime = core.Now - link.DialedAt;
+        SlowDial.Abort();
         Probe? probe = Probes.Find(probe => probe.Status.Id == link.Status!.Id);
         if (probe is { Answers: true })
             return probe;
@@ -101,8 +122,7 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
         }
 
         probe.Adopt(link);
-        _loggedFailure = null;
-        IsMistaken = false;
+        ForgetFailure();
         return null;
     }
 
@@ -128,7 +148,10 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
         if (!Serves && Probes.Find(IsUnusable) is { } unusable)
             LogFailure(unusable.Trouble);
+        else if (!IsSuspect && !seeksOtherNode)
+            ForgetFailure(); // a node that has only paused answers on its old link
 
+        SlowDial.Tick();
         long sinceDial = core.Now - _dialedAt;
         _parked.AbortOlderThan(core.Now - ParkedLinks.Lifetime);
         if (_dial is not null && TryTimeOut(_dial, _dialTimeouts, IsBalancer || (seeksOtherNode && isUrgent)))
@@ -154,13 +177,24 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
         if (core.Now < _nextLossWarningAt)
             return;
 
-        _nextLossWarningAt = core.Now + LossWarningInterval;
+        _nextLossWarningAt = core.Now + WarningInterval;
         core.Logger.LogWarning("A client's link to {Node} is lost again and again: {Reason}. A balancer or firewall "
             + "may be closing idle connections", this, reason);
     }
 
+    /// <summary>The probe keeps its link when a certificate changes, so only the clients' links show that.</summary>
+    public void OnTlsFailed(string reason)
+    {
+        if (!Serves || core.Now < _nextTlsWarningAt)
+            return;
+
+        _nextTlsWarningAt = core.Now + WarningInterval;
+        core.Logger.LogWarning("Cannot open another connection to {Node}: {Reason}", this, reason);
+    }
+
     public void Close()
     {
+        SlowDial.Abort();
         _dial?.Abort();
         _parked.AbortOlderThan(long.MaxValue);
         while (Probes.Count > 0)
@@ -180,9 +214,20 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
             LogFailure(Probes[^1].Trouble);
     }
 
+    public void OnSlowDialAnswered(NodeLink link, ReportedStatus status)
+    {
+        _dial?.Abort();
+        OnStatus(link, status);
+    }
+
     public void OnLost(LinkLoss loss)
     {
         _dial = null;
+        OnDialFailed(loss);
+    }
+
+    public void OnDialFailed(LinkLoss loss)
+    {
         IsMistaken = loss.IsMistake;
         LogFailure(loss.Reason);
     }
@@ -200,6 +245,8 @@ internal sealed class NodeAddress(ProxyCore core, NodeName name, string ip) : IN
 
         _loggedFailure = reason;
     }
+
+    private void ForgetFailure() => (_loggedFailure, IsMistaken) = (null, false);
 
     private void Dial()
     {
