@@ -59,8 +59,12 @@ internal sealed class ServerNameTests : IDisposable
         ServerOptions options = OptionsWith("a", "--tls-peer-names", "first.example redis.example");
         bool isAccepted = FindFault(server, TlsSettings.Load(options).ClientTo("10.0.0.2")) is null;
 
-        Assert.That(FindFault(server, TlsSettings.ForTool(options, false, "redis.example")("10.0.0.2")) is null,
-            Is.EqualTo(isAccepted));
+        foreach (string[] names in (string[][])[["redis.example"], ["first.example", "redis.example"]])
+        {
+            Assert.That(FindFault(server, TlsSettings.ForTool(options, false, names)("10.0.0.2")) is null,
+                Is.EqualTo(isAccepted));
+        }
+
         return isAccepted;
     }
 
@@ -84,6 +88,23 @@ internal sealed class ServerNameTests : IDisposable
 
         Assert.That(FindFault("shared x.example", settings.ClientTo("10.0.0.2")), Is.Null);
         Assert.That(FindFault("shared x.example y.example", settings.ClientTo("10.0.0.2")), Is.Null);
+    }
+
+    /// <param name="server">The node's certificate.</param>
+    /// <param name="own">The proxy's certificates, in the order in which it has loaded them.</param>
+    [TestCase("shared x.example", "shared x.example", "shared x.example y.example", ExpectedResult = true)]
+    [TestCase("shared x.example", "shared x.example", "renamed y.example", ExpectedResult = true)]
+    [TestCase("shared x.example y.example", "shared x.example", ExpectedResult = true)]
+    [TestCase("shared y.example", "shared", ExpectedResult = true)]
+    [TestCase("shared x.example", "shared x.example y.example", ExpectedResult = false)]
+    [TestCase("other x.example y.example", "shared x.example", ExpectedResult = false)]
+    [TestCase("O=Shop y.example", "O=Shop", ExpectedResult = false)]
+    public bool TheProxy_AcceptsASharedCertificate_WhicheverSideIsRenewedFirst(string server, params string[] own)
+    {
+        SharedCertificates shared = new();
+        SslClientAuthenticationOptions[] loaded =
+            [.. own.Select(one => TlsSettings.ForTool(OptionsWith(one), false, shared: shared)("10.0.0.2"))];
+        return FindFault(server, loaded[^1]) is null;
     }
 
     [TestCase("new a.example b.example", ExpectedResult = "CN=new")]
@@ -136,7 +157,8 @@ internal sealed class ServerNameTests : IDisposable
     {
         string[] words = description.Split(' ');
         using ECDsa key = TestCertificates.NewKey();
-        CertificateRequest request = new($"CN={words[0]}", key, HashAlgorithmName.SHA256);
+        string subject = words[0].Contains('=', StringComparison.Ordinal) ? words[0] : $"CN={words[0]}";
+        CertificateRequest request = new(subject, key, HashAlgorithmName.SHA256);
         SubjectAlternativeNameBuilder names = new();
         foreach (string name in words[1..])
         {

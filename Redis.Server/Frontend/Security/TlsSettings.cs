@@ -126,23 +126,28 @@ internal sealed class TlsSettings
     /// <summary>
     /// Builds client options for the command-line tools, as a function of the target host. A tool presents a
     /// certificate if one is configured. It trusts the CAs of tls-ca-cert-*, or else the system's CAs.
-    /// <paramref name="trustsAnyone"/> turns verification off. A certificate for <paramref name="serverName"/> is
-    /// accepted from any host.
+    /// <paramref name="trustsAnyone"/> turns verification off. A certificate for one of the serverNames is accepted
+    /// from any host. A tool that loads its files again passes the same <paramref name="shared"/> each time.
     /// </summary>
     /// <exception cref="FormatException">An option or file is missing, unreadable or invalid.</exception>
     public static Func<string, SslClientAuthenticationOptions> ForTool(
-        ServerOptions options, bool trustsAnyone, string? serverName = null)
+        ServerOptions options, bool trustsAnyone, IReadOnlyList<string>? serverNames = null,
+        SharedCertificates? shared = null)
     {
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
             ? TrustPolicy(new TrustedAuthorities(options)) : OfflinePolicy(X509ChainTrustMode.System);
         SslStreamCertificateContext? pair = tls.CertFile.Length > 0
             ? LoadServerPair(options, trust).Current : null;
-        ServerNames names = new(serverName is null ? [] : [serverName],
+        ServerNames names = new(serverNames ?? [],
             pair is null ? [] : [ServerNames.IdentityOf(pair.TargetCertificate)]);
+        shared ??= new SharedCertificates();
+        if (pair is not null)
+            shared.Add(pair.TargetCertificate);
+
         return host => new SslClientAuthenticationOptions
         {
-            TargetHost = serverName ?? host,
+            TargetHost = serverNames is [var only] ? only : host,
             ClientCertificateContext = pair,
             CertificateChainPolicy = trust,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
@@ -159,6 +164,8 @@ internal sealed class TlsSettings
         {
             if (FindTrustFault(certificate, chain, errors) is { } fault)
                 return $"{fault}; check --cacert";
+            if (shared.Includes((X509Certificate2)certificate!))
+                return null;
             if (names.FindMismatch((X509Certificate2)certificate!, host) is { } mismatch)
                 return $"{mismatch}; if that is the right server, name it with --sni";
             return null;

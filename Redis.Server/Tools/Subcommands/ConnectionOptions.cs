@@ -51,9 +51,11 @@ internal static class ConnectionOptions
     {
         Lazy<bool> tls = syntax.Flag("--tls", "Connect with TLS.");
         Lazy<string?>[] paths = [.. Files.Select(file => syntax.Text(file.Name, file.ValueName, file.Description))];
-        Lazy<string?> serverName = syntax.Text("--sni", "host",
-            "A name that the nodes' certificates may have instead of the host in their addresses.");
+        Lazy<IReadOnlyList<string>> serverNames = syntax.Values("--sni", "host",
+            "A name that the nodes' certificates may have instead of the host in their addresses. It can be repeated.",
+            text => text);
         Lazy<bool> insecure = syntax.Flag("--insecure", "Accept any server certificate.");
+        SharedCertificates shared = new();
         return new(() =>
         {
             List<string> arguments = [];
@@ -61,7 +63,8 @@ internal static class ConnectionOptions
                 arguments.Add("--tls");
             if (insecure.Value)
                 arguments.Add("--insecure");
-            if (serverName.Value is { } name)
+
+            foreach (string name in serverNames.Value)
                 arguments.AddRange(["--sni", name]);
 
             for (int i = 0; i < Files.Length; i++)
@@ -84,7 +87,7 @@ internal static class ConnectionOptions
                         options.Table.Find(Files[i].ServerOption)!.Set([path]);
                 }
 
-                return tls.Value ? TlsSettings.ForTool(options, insecure.Value, serverName.Value) : null;
+                return tls.Value ? TlsSettings.ForTool(options, insecure.Value, serverNames.Value, shared) : null;
             }
             catch (FormatException exception)
             {
