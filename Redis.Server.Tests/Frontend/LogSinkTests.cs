@@ -39,6 +39,30 @@ internal sealed class LogSinkTests
     }
 
     [Test]
+    public void AFileThatAnotherProgramHasCreatedEmpty_IsRestricted([Values] bool isRotated)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            Assert.Ignore("Windows has no such modes.");
+            return;
+        }
+
+        const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead;
+        using (LogSink? running = isRotated ? new(LogFile, new StoppedClock()) : null)
+        {
+            File.Delete(LogFile);
+            File.WriteAllText(LogFile, "");
+            File.SetUnixFileMode(LogFile, Private | UnixFileMode.OtherRead);
+            if (running is null)
+                new LogSink(LogFile, new StoppedClock()).Dispose();
+            else
+                running.Write(LogVerbosity.Notice, "Ready");
+        }
+
+        Assert.That(File.GetUnixFileMode(LogFile), Is.EqualTo(Private));
+    }
+
+    [Test]
     public void Lines_GoToTheSystemsLog_IfItIsEnabled()
     {
         if (OperatingSystem.IsWindows())

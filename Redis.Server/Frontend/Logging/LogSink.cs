@@ -55,10 +55,6 @@ internal sealed class LogSink : IDisposable
         else
             OpenFile(path).Dispose(); // fail at startup if the file is not writable
 
-        // A device or a pipe has no length, and must keep its mode.
-        if (path is not null && new FileInfo(path) is { LinkTarget: null, Length: > 0 })
-            PrivateFile.Restrict(path);
-
         _thread = new Thread(Run) { Name = "log", IsBackground = true };
         _thread.Start();
     }
@@ -151,8 +147,18 @@ internal sealed class LogSink : IDisposable
         _launcher?.Write(line);
     }
 
-    private static FileStream OpenFile(string path) =>
-        PrivateFile.Open(path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
+    /// <summary>Also restricts a file that another program has created, as packages and logrotate do.</summary>
+    private static FileStream OpenFile(string path)
+    {
+        FileStream file =
+            PrivateFile.Open(path, FileMode.Append, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
+
+        // A device or a pipe must keep its mode, and so must whatever a link such as /dev/stdout leads to.
+        if (file.SafeFileHandle.Type == FileHandleType.RegularFile && new FileInfo(path).LinkTarget is null)
+            PrivateFile.Restrict(path);
+
+        return file;
+    }
 
     private static char Letter(LogVerbosity verbosity) => verbosity switch
     {
