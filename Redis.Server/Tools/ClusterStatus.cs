@@ -169,7 +169,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         RaftInfo? seed = RaftInfo.TryQuery(host, port, ReplyTimeout, access, out Exception? failure);
         if (failure is not null)
         {
-            JsonObject error = new() { ["error"] = (failure as NodeRefusalException)?.Answer ?? "no answer" };
+            JsonObject error = new() { ["error"] = RaftInfo.RefusalIn(failure) ?? "no answer" };
             output.WriteLine(json ? error.ToJsonString(Indented) : Explain(failure));
         }
         return seed;

@@ -68,6 +68,26 @@ internal sealed class ServerNameTests : IDisposable
         return isAccepted;
     }
 
+    [TestCase("b *.corp.example", "*.corp.example", ExpectedResult = true)]
+    [TestCase("b *.corp.example", "*.CORP.example", ExpectedResult = true)]
+    [TestCase("*.corp.example", "*.corp.example", ExpectedResult = true)]
+    [TestCase("redis b.example", "redis", ExpectedResult = true)]
+    [TestCase("redis b.example", "CN=redis", ExpectedResult = true)]
+    [TestCase("b b.corp.example", "*.corp.example", ExpectedResult = false)]
+    [TestCase("b *.other.example", "*.corp.example", ExpectedResult = false)]
+    public bool AListedName_AdmitsTheCertificateThatHasIt(string server, string listed)
+    {
+        string[] arguments = ["--raft.addr", "10.0.0.2:6380", "--tls-peer-names", listed];
+        ServerOptions options = OptionsWith("a", arguments);
+        bool isAccepted = FindFault(server, TlsSettings.Load(options).ClientTo("10.0.0.2")) is null;
+        string? atTool = FindFault(server, TlsSettings.ForTool(options, false, listed)("10.0.0.2"));
+
+        Assert.That(atTool is null, Is.EqualTo(isAccepted), atTool);
+        ServerOptions ofServer = OptionsWith(server, arguments);
+        Assert.That(TlsSettings.Load(ofServer).FindUncoveredHosts(ofServer).Any(), Is.EqualTo(!isAccepted));
+        return isAccepted;
+    }
+
     [Test]
     public async Task AnAddressOfTheSeedsName_NeedsOnlyThatName()
     {

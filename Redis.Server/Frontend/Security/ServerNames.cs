@@ -18,6 +18,10 @@ namespace Redis.Server.Frontend.Security;
 internal sealed record ServerNames(IReadOnlyList<string> Expected, IReadOnlyList<string> Own)
 {
     private const string AlternativeNamesOid = "2.5.29.17";
+    private const string CommonNameOid = "2.5.4.3";
+
+    // The names of raft.bootstrap that have resolved to the dialed host.
+    private IReadOnlyList<string> Seeds { get; init; } = [];
 
     /// <summary>The subject and the alternative names of every kind, in any order. A renewal keeps them.</summary>
     public static string IdentityOf(X509Certificate2 certificate)
@@ -45,21 +49,44 @@ internal sealed record ServerNames(IReadOnlyList<string> Expected, IReadOnlyList
         }
     }
 
+    /// <summary>
+    /// Whether a certificate is valid for an expected name, or has that very name. The operator may have copied it from
+    /// the certificate, and neither a wildcard nor a subject beside alternative names is valid as a host.
+    /// </summary>
+    public bool IsExpected(X509Certificate2 certificate)
+    {
+        if (Expected.Any(name => Covers(certificate, name)))
+            return true;
+
+        string[] names = [.. AlternativeNamesOf(certificate), certificate.Subject, .. CommonNamesOf(certificate)];
+        return names.Intersect(Expected, StringComparer.OrdinalIgnoreCase).Any(name => name.Length > 0);
+    }
+
     /// <summary>Why a certificate is not that of the host; null if it is.</summary>
     public string? FindMismatch(X509Certificate2 certificate, string host)
     {
-        if (Expected.Prepend(host).Any(name => Covers(certificate, name)) || Own.Contains(IdentityOf(certificate)))
+        bool isForHost = Seeds.Prepend(host).Any(name => Covers(certificate, name));
+        if (isForHost || IsExpected(certificate) || Own.Contains(IdentityOf(certificate)))
             return null;
 
-        string[] names = [.. certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(NamesIn)];
+        string[] names = AlternativeNamesOf(certificate);
+        string wanted = string.Join(" or ", [host, .. Expected, .. Seeds]);
         string listed = names.Length > 0 ? $" is for {string.Join(", ", names)}, and" : " is";
-        return $"its certificate '{certificate.Subject}'{listed} not for {string.Join(" or ", [host, .. Expected])}";
+        return $"its certificate '{certificate.Subject}'{listed} not for {wanted}";
     }
 
     /// <summary>Also expects the seed's name, if the host is an address to which that name has resolved.</summary>
     public ServerNames WithSeed(string seed, string host) =>
         IPAddress.TryParse(host, out IPAddress? address) && NameCache.Shared.HasResolvedTo(seed, address)
-            ? this with { Expected = [.. Expected, seed] } : this;
+            ? this with { Seeds = [.. Seeds, seed] } : this;
+
+    private static string[] AlternativeNamesOf(X509Certificate2 certificate) =>
+        [.. certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(NamesIn)];
+
+    private static IEnumerable<string> CommonNamesOf(X509Certificate2 certificate) =>
+        from part in certificate.SubjectName.EnumerateRelativeDistinguishedNames()
+        where !part.HasMultipleElements && part.GetSingleElementType().Value == CommonNameOid
+        select part.GetSingleElementValue() ?? "";
 
     private static IEnumerable<string> NamesIn(X509SubjectAlternativeNameExtension extension) =>
         [.. extension.EnumerateDnsNames(), .. extension.EnumerateIPAddresses().Select(address => address.ToString())];

@@ -189,7 +189,7 @@ internal sealed class TlsSettings
     public IEnumerable<string> FindUncoveredHosts(ServerOptions options)
     {
         X509Certificate2 certificate = _serverPair.Current.TargetCertificate;
-        if (!_peersUseTls || _peerNames.Expected.Any(name => ServerNames.Covers(certificate, name)))
+        if (!_peersUseTls || _peerNames.IsExpected(certificate))
             return [];
 
         string own = HostPort.Parse(options.AdvertisedAddress).Host;
@@ -251,7 +251,7 @@ internal sealed class TlsSettings
     }
 
     private bool NamesThisNode(SslStreamCertificateContext pair) => _ownHost.Length > 0
-        && _peerNames.Expected.Prepend(_ownHost).Any(name => ServerNames.Covers(pair.TargetCertificate, name));
+        && (ServerNames.Covers(pair.TargetCertificate, _ownHost) || _peerNames.IsExpected(pair.TargetCertificate));
 
     private bool HasLostIntermediates(SslStreamCertificateContext renewed) =>
         TlsHandshake.IntermediatesOf(_serverPair.Current).Length > 0

@@ -147,6 +147,10 @@ internal sealed class SecureClusterTests() : FreshCluster(0)
             Assert.That(reason, Does.Match($"^{leader} {advice}"));
         }
 
+        // The JSON has the reason too, and the row of another member has the same text.
+        Assert.That(Status([leader, "--tls", "--cacert", _foreign.CaFile, "--cert", cert, "--key", key, "--json"]).Text,
+            Does.Contain("not trusted: its certificate"));
+
         static (int Code, string Text) Status(string[] arguments)
         {
             using StringWriter output = new();
