@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Deployment;
@@ -75,6 +76,42 @@ internal sealed class HelmChartTests
         Assert.That(Regex.IsMatch(text, "resource-policy: keep\ndata:\n  password: .{64}"), Is.EqualTo(isGenerated));
     }
 
+    // The pods have their password from a Secret, a variable or an argument. The result is their next Secret.
+    [TestCase("mine", "replicas=3", ExpectedResult = "refused")]
+    [TestCase("mine", "replicas=3", true, ExpectedResult = "refused")]
+    [TestCase("mine", "passwordSecret=other", ExpectedResult = "other")]
+    [TestCase("mine", "allowAnonymous=true", ExpectedResult = "")]
+    [TestCase("redis-raft-clients", "replicas=3", ExpectedResult = "redis-raft-clients")]
+    [TestCase("REQUIREPASS_FILE", "replicas=3", ExpectedResult = "refused")]
+    [TestCase("REQUIREPASS_FILE", "extraEnv[0].name=REQUIREPASS_FILE", ExpectedResult = "")]
+    [TestCase("--requirepass", "replicas=3", ExpectedResult = "refused")]
+    [TestCase("--requirepass", "extraArgs={--requirepass,x}", ExpectedResult = "")]
+    [TestCase("--maxmemory", "replicas=3", ExpectedResult = "")]
+    [Category("Long")]
+    public async Task<string> AnUpgrade_DropsThePassword_OnlyIfItIsToldTo(
+        string source, string values, bool hasGeneratedSecret = false)
+    {
+        string container = source switch
+        {
+            ['-', ..] => $$"""{"args": ["{{source}}", "x"]}""",
+            ['R', ..] => $$"""{"args": [], "env": [{"name": "{{source}}"}]}""",
+            _ => $$"""
+                {"args": [], "env": [{"name": "REQUIREPASS", "valueFrom": {"secretKeyRef": {"name": "{{source}}"} } }]}
+                """,
+        };
+        string secret = hasGeneratedSecret ? """, "Secret/redis-raft-clients": {"data": {"password": "eA=="} }""" : "";
+        using TemporaryDirectory directory = new();
+        await CopyChartAsync(directory["chart"], $$"""
+            {"StatefulSet/redis-raft": {"spec": {"template": {"spec": {"containers": [{{container}}]} } } }{{secret}} }
+            """);
+
+        (int code, string output) =
+            await HelmAsync("template", "redis-raft", directory["chart"], "--is-upgrade", "--set", values);
+
+        Assert.That(output, code == 0 ? Does.Contain("StatefulSet") : Does.Contain("would drop the clients' password"));
+        return code != 0 ? "refused" : Regex.Match(output, "REQUIREPASS\n.*\n.*name: \"(.*)\"").Groups[1].Value;
+    }
+
     [TestCase("replicas=3", "no")]
     [TestCase("standalone=null", "no")] // as --reuse-values leaves it
     [TestCase("standalone=no", "no")]
@@ -95,6 +132,22 @@ internal sealed class HelmChartTests
         (int code, string output) = await HelmAsync("template", release, Chart, "--set", value);
         Assert.That(code, Is.Not.Zero);
         Assert.That(output, Does.Contain(message));
+    }
+
+    /// <summary>Makes a copy of the chart whose "lookup" does not ask Kubernetes.</summary>
+    /// <param name="folder">Where the copy goes.</param>
+    /// <param name="live">A JSON object with the existing objects, each named "Kind/name".</param>
+    internal static async Task CopyChartAsync(string folder, string live)
+    {
+        Directory.CreateDirectory(Path.Combine(folder, "templates"));
+        foreach (string file in Directory.GetFiles(Chart, "*", SearchOption.AllDirectories))
+        {
+            await File.WriteAllTextAsync(Path.Combine(folder, Path.GetRelativePath(Chart, file)), Regex.Replace(
+                await File.ReadAllTextAsync(file), """lookup "\S+" "(\w+)" \S+ (\S+)""",
+                """get (.Files.Get "live" | fromJson) (print "$1/" $2) | default dict"""));
+        }
+
+        await File.WriteAllTextAsync(Path.Combine(folder, "live"), live);
     }
 
     /// <summary>Without the blank lines and source comments, in which versions of Helm differ.</summary>

@@ -53,17 +53,8 @@ internal sealed class ChartRelease(Machines machines)
     /// <exception cref="InvalidOperationException">Helm refuses the values.</exception>
     public async Task UpgradeAsync(string values)
     {
-        // A copy of the chart, whose "lookup" reads the previous rendering instead of asking Kubernetes.
-        string chart = Folder($"{Guid.NewGuid()}"), source = Path.Combine(Deploy, "helm");
-        Folder(chart, "templates");
-        foreach (string file in Directory.GetFiles(source, "*", SearchOption.AllDirectories))
-        {
-            await File.WriteAllTextAsync(Path.Combine(chart, Path.GetRelativePath(source, file)), Regex.Replace(
-                await File.ReadAllTextAsync(file), """lookup "\S+" "(\w+)" \S+ (\S+)""",
-                """get (.Files.Get "live" | fromJson) (print "$1/" $2) | default dict"""));
-        }
-
-        await File.WriteAllTextAsync(Path.Combine(chart, "live"), _live.ToJsonString());
+        string chart = Folder($"{Guid.NewGuid()}");
+        await HelmChartTests.CopyChartAsync(chart, _live.ToJsonString());
         string manifests = await RenderAsync(chart,
             ["--set", string.Join(',', _values.Append(values)), $"--is-upgrade={_values.Count > 0}"]);
         _values.Add(values);

@@ -17,17 +17,24 @@ The name of all objects. It ends the pods' short host names, and "redis-raft" in
 
 {{/*
 The name of the Secret with the clients' password; empty for none. The chart generates one for a new installation, and
-an upgrade keeps using that.
+an upgrade keeps using that. An upgrade without --reuse-values forgets any other source of the password, and is refused.
 */}}
 {{- define "redis-raft.passwordSecret" -}}
 {{- $name := include "redis-raft.name" . -}}
 {{- $generated := printf "%s-clients" $name -}}
 {{- $secret := lookup "v1" "Secret" .Release.Namespace $generated -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $live := toJson ((($set.spec).template).spec).containers -}}
+{{- $setsPassword := `(?i)"(REQUIREPASS(_FILE)?|--requirepass)"` -}}
+{{- $hasOwn := regexMatch $setsPassword (toJson (list .Values.extraEnv .Values.extraArgs)) -}}
 {{- if .Values.passwordSecret -}}
 {{- .Values.passwordSecret -}}
 {{- else if has (toString .Values.allowAnonymous) (list "true" "yes") -}}
-{{- else if or $secret (contains (printf "\"name\":%q" $generated) (toJson $set)) -}}
+{{- else if contains (printf "\"name\":%q" $generated) $live -}}
+{{- $generated -}}
+{{- else if and (regexMatch $setsPassword $live) (not $hasOwn) -}}
+{{- fail "this upgrade would drop the clients' password: add --reuse-values, or set passwordSecret or allowAnonymous=true" -}}
+{{- else if $secret -}}
 {{- $generated -}}
 {{- else if .Release.IsInstall -}}
 {{- /* These values mark a group among several, or a tool that renders the chart anew for each deploy. */ -}}
