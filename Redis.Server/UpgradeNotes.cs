@@ -42,7 +42,15 @@ internal static class UpgradeNotes
         if (disabled.Length > 0)
         {
             yield return $"Scripts cannot call the disabled commands either: {string.Join(", ", disabled)}. "
-                + "If a script needs one, rename it instead.";
+                + "If a script needs one, rename it, and give that script the new name.";
+        }
+
+        string[] renamed = [.. security.RenamedCommands.Where(line => line.Arguments[1].Length > 0)
+            .Select(line => line.Arguments[0].ToUpperInvariant())];
+        if (renamed.Length > 0 && !security.ScriptsKeepOriginalNames)
+        {
+            yield return $"Scripts must call the renamed commands by their new names: {string.Join(", ", renamed)}. "
+                + "If a script has an original name, set script-original-names yes until you have changed it.";
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Values;
@@ -12,10 +13,10 @@ internal sealed record Caller(string? Name, AclRights Rights, CommandContext Con
 {
     private readonly ulong _nameHash = SipHash.Hash(AclText.Bytes(Name ?? ""));
 
-    // A node that disables nothing names no caller for an unrestricted user, and a retry there must match its token.
-    public ulong NameHash => Rights.IsUnrestricted && DisabledCommands.Length > 0 ? 0 : _nameHash;
+    // A node that renames nothing names no caller for an unrestricted user, and a retry there must match its token.
+    public ulong NameHash => Rights.IsUnrestricted && Names is not null ? 0 : _nameHash;
 
-    public string[] DisabledCommands { get; init; } = [];
+    public CommandNames? Names { get; init; }
 
     public bool CanRun(Command command, CommandArgs args) => !Rights.Check(command, args, Context.Version).IsDenied;
 
@@ -48,6 +49,10 @@ internal sealed class CallerCache(CommandContext context)
     // earlier version can thus read a relayed request. No user's own selector looks like it, as those contain blanks.
     private const string DisabledPrefix = " (~disabled:";
 
+    // The renamed commands precede them in the same form, with one of these prefixes.
+    private const string RenamedPrefix = " (~renamed:";
+    private const string AliasedPrefix = " (~aliased:";
+
     private readonly Dictionary<string, Caller> _known = new(StringComparer.Ordinal);
     private byte[] _lastText = [];
     private Caller? _last;
@@ -55,18 +60,26 @@ internal sealed class CallerCache(CommandContext context)
 
     /// <summary>
     /// Serializes a caller for a log entry: "user NAME RULES", or only the rules at the group version of
-    /// release 0.1.0. The result of <see cref="FormatDisabled"/> may follow.
+    /// release 0.1.0. The result of <see cref="Format"/> may follow.
     /// </summary>
-    public static byte[] Serialize(AclUser user, int groupVersion, ReadOnlySpan<byte> disabled = default)
+    public static byte[] Serialize(AclUser user, int groupVersion, ReadOnlySpan<byte> names = default)
     {
         byte[] rules = user.Rights.RulesBytes(groupVersion);
         return groupVersion >= GroupVersion.CallerNames
-            ? [.. AclText.Bytes($"{NamePrefix}{user.Name} "), .. rules, .. disabled] : [.. rules, .. disabled];
+            ? [.. AclText.Bytes($"{NamePrefix}{user.Name} "), .. rules, .. names] : [.. rules, .. names];
     }
 
-    /// <summary>The end of a serialized caller that names these commands; empty if there are none.</summary>
-    public static byte[] FormatDisabled(IReadOnlyList<string> commands) =>
-        commands.Count == 0 ? [] : AclText.Bytes($"{DisabledPrefix}{string.Join(',', commands)})");
+    /// <summary>The end of a serialized caller; empty if no command is disabled or renamed.</summary>
+    public static byte[] Format(CommandNames names)
+    {
+        // Even an empty list makes release 0.14.0 leave an unrestricted caller out of a token's fingerprint.
+        string disabled = $"{DisabledPrefix}{string.Join(',', names.Disabled)})";
+        if (names.Renamed.Count == 0)
+            return names.Disabled.Length == 0 ? [] : AclText.Bytes(disabled);
+
+        string renamed = string.Join(',', names.Renamed.Select(pair => $"{pair.Key:x}={pair.Value}"));
+        return AclText.Bytes($"{(names.KeepsOriginals ? AliasedPrefix : RenamedPrefix)}{renamed}){disabled}");
+    }
 
     public Caller Parse(ReadOnlySpan<byte> text)
     {
@@ -82,7 +95,7 @@ internal sealed class CallerCache(CommandContext context)
             string key = AclText.Decode(text);
             if (!_known.TryGetValue(key, out Caller? caller))
             {
-                caller = Read(key) with { DisabledCommands = ReadDisabled(key) };
+                caller = Read(key) with { Names = ReadNames(key) };
                 if (_known.Count == MaxCached)
                     _known.Clear();
 
@@ -96,14 +109,31 @@ internal sealed class CallerCache(CommandContext context)
         return _last;
     }
 
-    private string[] ReadDisabled(string text)
+    /// <summary>Removes the list with this prefix from the end of the text. Returns null if it is not there.</summary>
+    private static string[]? TakeList(ref string text, string prefix)
     {
-        int start = text.LastIndexOf(DisabledPrefix, StringComparison.Ordinal);
-        if (_version < GroupVersion.DisabledCommands || start < 0)
-            return [];
+        int start = text.LastIndexOf(prefix, StringComparison.Ordinal);
+        if (start < 0 || text.IndexOf(' ', start + prefix.Length) >= 0)
+            return null;
 
-        string names = text[(start + DisabledPrefix.Length)..^1];
-        return names.Contains(' ') ? [] : names.Split(',');
+        string list = text[(start + prefix.Length)..^1];
+        text = text[..start];
+        return list.Split(',', StringSplitOptions.RemoveEmptyEntries);
+    }
+
+    private CommandNames? ReadNames(string text)
+    {
+        if (_version < GroupVersion.DisabledCommands || TakeList(ref text, DisabledPrefix) is not { } disabled)
+            return null;
+        if (_version < GroupVersion.RenamedCommands)
+            return new CommandNames(disabled, Renamed: [], KeepsOriginals: true);
+
+        string[]? aliased = TakeList(ref text, AliasedPrefix);
+        Dictionary<ulong, string> renamed = [];
+        foreach (string[] pair in (aliased ?? TakeList(ref text, RenamedPrefix) ?? []).Select(one => one.Split('=')))
+            renamed[ulong.Parse(pair[0], NumberStyles.HexNumber, CultureInfo.InvariantCulture)] = pair[1];
+
+        return new CommandNames(disabled, renamed, KeepsOriginals: aliased is not null);
     }
 
     private Caller Read(string text)

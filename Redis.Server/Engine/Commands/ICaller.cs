@@ -9,8 +9,8 @@ internal interface ICaller
     /// <summary>A hash of the user name, identical on every node.</summary>
     ulong NameHash { get; }
 
-    /// <summary>The names of the commands that rename-command has disabled at the caller's node.</summary>
-    string[] DisabledCommands { get; }
+    /// <summary>What rename-command has done at the caller's node; null for nothing.</summary>
+    CommandNames? Names { get; }
 
     /// <summary>Whether the user may run the command with these arguments.</summary>
     bool CanRun(Command command, CommandArgs args);

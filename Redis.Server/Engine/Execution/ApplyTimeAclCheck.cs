@@ -36,9 +36,9 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
 
         if (rights is not null)
         {
-            string[] disabled = caller?.DisabledCommands ?? [];
-            caller = rights.IsUnrestricted && disabled.Length == 0
-                ? null : new Caller(name, rights, context) { DisabledCommands = disabled };
+            CommandNames? names = caller?.Names;
+            caller = rights.IsUnrestricted && names is null
+                ? null : new Caller(name, rights, context) { Names = names };
         }
 
         return new UserToCheck(name, rights, isLockedOut);

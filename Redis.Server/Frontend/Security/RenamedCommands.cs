@@ -1,3 +1,4 @@
+using System.Text;
 using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Frontend.Security;
@@ -29,7 +30,17 @@ internal static class RenamedCommands
         return new CommandTable([.. byName.Select(pair => (pair.Key, pair.Value))]);
     }
 
-    /// <summary>The names of the original table's commands that clients cannot call under any name.</summary>
-    public static string[] FindDisabled(CommandTable original, CommandTable renamed) =>
-        [.. original.Commands.Except(renamed.Commands).Select(command => command.Name)];
+    /// <summary>How the table that clients see differs from the original one.</summary>
+    public static CommandNames Compare(CommandTable original, CommandTable renamed, bool keepsOriginals)
+    {
+        Dictionary<ulong, string> byNewName = [];
+        foreach ((string name, Command command) in renamed.Rows)
+        {
+            if (!name.Equals(command.Name, StringComparison.OrdinalIgnoreCase))
+                byNewName[CommandNames.Hash(Encoding.Latin1.GetBytes(name))] = command.Name;
+        }
+
+        string[] disabled = [.. original.Commands.Except(renamed.Commands).Select(command => command.Name)];
+        return new CommandNames(disabled, byNewName, keepsOriginals);
+    }
 }

@@ -48,6 +48,9 @@ internal sealed class CommandTable
     /// <summary>The top-level commands, in the order given.</summary>
     public IReadOnlyList<Command> Commands { get; }
 
+    /// <summary>The top-level commands, each with the name that clients use for it.</summary>
+    public IReadOnlyList<(string Name, Command Command)> Rows => _rows;
+
     public IReadOnlyList<Command> SubcommandsOf(Command command) =>
         _subcommands.GetValueOrDefault(command)?.Commands ?? [];
 

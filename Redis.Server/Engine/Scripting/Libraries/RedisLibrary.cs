@@ -59,7 +59,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (!_buffers.TryBeginCall(lua, out CommandArgs args, out string problem))
             return Fail(lua, problem, mode);
         _buffers.Reply.Clear();
-        Command? command = _dispatcher.FindCommand(args);
+        Command? command = _dispatcher.FindCommand(ref args);
         if (_dispatcher.RefusalOf(command, args, Run) is { } refusal)
             return Reject(lua, command, refusal, mode);
 
@@ -219,7 +219,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         if (!_buffers.TryBeginCall(lua, out CommandArgs args, out string problem))
             return Fail(lua, problem);
-        Command? command = _dispatcher.FindCommand(args);
+        Command? command = _dispatcher.FindCommand(ref args);
         if (command == null || command.Since > context.Version)
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
         if (context.Version >= GroupVersion.PermissionQueryArity && !command.Accepts(args.Count))

@@ -13,11 +13,14 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
     /// <summary>The reply to a script that this node abandons, because it installs a snapshot or stops.</summary>
     private static ReadOnlySpan<byte> AbandonedError => "ERR this node gets a snapshot instead"u8;
 
-    public Command? FindCommand(CommandArgs args)
+    /// <summary>Gives a renamed command its original name, which handlers, MONITOR and Redis replicas expect.</summary>
+    public Command? FindCommand(ref CommandArgs args)
     {
-        Command? command = context.Table.Find(args[0]);
-        if (command is not null && context.Request.Caller?.DisabledCommands.Contains(command.Name) == true)
-            return null;
+        CommandNames? names = context.Request.Caller?.Names;
+        Command? command = names is null ? context.Table.Find(args[0]) : names.Find(context.Table, args[0]);
+        if (names is not null && command is not null && !args.Is(0, command.TopLevelName))
+            args = RequestParser.ArgsOf(FrameRewriting.Build([command.TopLevelName], args, 1));
+
         if (command is { Subcommands.Count: > 0 } && args.Count > 1)
             return context.Table.FindSubcommand(command, args[1]);
         return command;

@@ -31,6 +31,12 @@ internal sealed class SecuritySection(OptionTable table)
 
     public CommandAccess ProtectedConfigs => _protectedConfigs.Value;
 
+    private readonly YesNoOption _scriptOriginalNames = table.Add(new YesNoOption(
+        "script-original-names", false, OptionFlags.NotInRedis,
+        "Scripts of this node's clients may also call a renamed command by its original name, as before 0.15.0."));
+
+    public bool ScriptsKeepOriginalNames => _scriptOriginalNames.Value;
+
     /// <summary>The user directives, each with a user name and ACL rules.</summary>
     public List<Directive> Users { get; } = [];
 

@@ -14,9 +14,9 @@ internal readonly struct HeaderRules(PipelineContext node, ClientConnection clie
 {
     /// <summary>
     /// Whether scripts and SORT, which check permissions while they run, need the user's ACL rules and the commands
-    /// that this node has disabled.
+    /// that this node has disabled or renamed.
     /// </summary>
-    public bool NamesCaller => !client.Info.User.Rights.IsUnrestricted || node.DisabledCommands.Length > 0;
+    public bool NamesCaller => !client.Info.User.Rights.IsUnrestricted || node.CommandNames.Length > 0;
 
     private RequestFlags Flags => new()
     {
@@ -62,7 +62,7 @@ internal readonly struct HeaderRules(PipelineContext node, ClientConnection clie
     private void AddCaller(ref RequestHeaders headers)
     {
         if (NamesCaller)
-            headers.Caller = CallerCache.Serialize(client.Info.User, node.Group.Version, node.DisabledCommands);
+            headers.Caller = CallerCache.Serialize(client.Info.User, node.Group.Version, node.CommandNames);
     }
 
     private void AddLimits(ref RequestHeaders headers, RequestFlags flags)

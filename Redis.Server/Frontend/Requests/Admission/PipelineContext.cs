@@ -18,7 +18,12 @@ internal sealed record PipelineContext(
     NodeCapacity Capacity, UserEntries UserEntries, Authenticator Logins, PeerAcceptor Peers,
     SubscriptionBarrier Subscriptions)
 {
-    /// <summary>The commands that rename-command has disabled, in the form that log entries carry.</summary>
-    public byte[] DisabledCommands { get; } =
-        CallerCache.FormatDisabled(RenamedCommands.FindDisabled(Users.Table, Commands));
+    private readonly byte[] _newNames =
+        CallerCache.Format(RenamedCommands.Compare(Users.Table, Commands, keepsOriginals: false));
+
+    private readonly byte[] _bothNames =
+        CallerCache.Format(RenamedCommands.Compare(Users.Table, Commands, keepsOriginals: true));
+
+    /// <summary>The commands that rename-command has changed, in the form that log entries carry.</summary>
+    public byte[] CommandNames => Options.Security.ScriptsKeepOriginalNames ? _bothNames : _newNames;
 }
