@@ -68,7 +68,9 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options, Voter
     /// A read barrier: calls back with true once everything committed so far is applied here, or with false if the wait
     /// fails. Returns false, without calling back, if no leader is known.
     /// </summary>
-    public bool CatchUp(Action<bool> done) => host.Consensus.TryBegin(done);
+    /// <summary>A lone node is ready only once it demands the passwords of its edited files.</summary>
+    public bool CatchUp(Action<bool> done) =>
+        host.Consensus.TryBegin(hasPassed => done(hasPassed && !host.AwaitsOwnEdit()));
 
     public void Fail(Exception exception) => host.Fail(exception);
 }

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
@@ -21,10 +22,12 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
 
     [TestCase("-flushall", false, true)]
     [TestCase("-flushall", true, true)]
-    [TestCase("NOPASS", true, false)]
-    public void ALaterRequirePass_IsDemanded_OrWarnedOf(string rule, bool rewrites, bool isDemanded)
+    [TestCase("NOPASS", true, true)]
+    [TestCase("NOPASS", true, false, GroupVersion.EditedUsers - 1)]
+    public void ALaterRequirePass_IsDemanded_OrWarnedOf(
+        string rule, bool rewrites, bool isDemanded, int version = GroupVersion.Newest)
     {
-        Start(1, "");
+        Start(1, "", version: version);
         Administer($"ACL SETUSER default {rule}", rewrites ? "CONFIG REWRITE" : "SET k v");
         Restart("--requirepass secret");
         Administer("ACL SETUSER default -flushdb");
@@ -121,15 +124,17 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
     }
 
     [TestCase("SETUSER app -get", ">two", "on", ExpectedResult = "two")]
-    [TestCase("SETUSER app -get", "nopass", "on", ExpectedResult = "one")]
+    [TestCase("SETUSER app -get", "nopass", "on", ExpectedResult = "one two three")]
     [TestCase("SETUSER app -get", ">two", ">three", ExpectedResult = "two three")]
-    [TestCase("SETUSER app >three", ">two", "on", ExpectedResult = "one three")]
-    [TestCase("SETUSER app reset", ">two", "on", ExpectedResult = "")]
+    [TestCase("SETUSER app >three", ">two", "on", ExpectedResult = "two")]
+    [TestCase("SETUSER app >three", ">one", "on", ExpectedResult = "one three")]
+    [TestCase("SETUSER app reset", ">one", "on", ExpectedResult = "")]
     [TestCase("DELUSER app", ">one", "on", ExpectedResult = "")]
-    public string ThePasswords_FollowTheFile_UntilACommandChangesThem(string before, string edited, string after)
+    public string ThePasswords_FollowTheLastChange_OfTheFileOrByACommand(string before, string edited, string after)
     {
         Start(1, "user app on >one");
         Administer($"ACL {before}");
+        Cluster.RunFor(100);
         File.WriteAllText(Cluster[1].ConfigFile!, $"user app on {edited}");
         Restart("");
         Administer($"ACL SETUSER app {after}");
@@ -246,9 +251,9 @@ internal sealed class ConfiguredPasswordTests : FreshSimulation, IDisposable
     public void Migrate_ToAnotherServer_NamesTheAlternative() =>
         Assert.That(Cluster[2].Call("MIGRATE redis.example 6379 k 0 1000"), Does.EndWith("DUMP and RESTORE"));
 
-    private void Start(int nodes, string file, string options = "")
+    private void Start(int nodes, string file, string options = "", int version = GroupVersion.Newest)
     {
-        ClusterSettings settings = new() { Nodes = nodes, Options = $"{Admin} {options}" };
+        ClusterSettings settings = new() { Nodes = nodes, Options = $"{Admin} {options}", VersionLimit = version };
         Cluster = new SimulatedCluster(settings);
         foreach (SimulatedNode node in Cluster.Nodes)
         {

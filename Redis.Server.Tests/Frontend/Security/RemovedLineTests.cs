@@ -1,10 +1,11 @@
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 using Redis.Server.Tools;
 
 namespace Redis.Server.Tests.Frontend.Security;
 
-/// <summary>An edit of the configuration that revokes nothing, because of ACL SETUSER, is reported.</summary>
+/// <summary>In a group that is held at an earlier version, an edit that revokes nothing is reported.</summary>
 internal sealed class RemovedLineTests : FreshSimulation
 {
     private const string Line = "--user app on >old ~* +@all";
@@ -47,7 +48,7 @@ internal sealed class RemovedLineTests : FreshSimulation
 
     private void Start(string options)
     {
-        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1 });
+        Cluster = new SimulatedCluster(new ClusterSettings { Nodes = 1, VersionLimit = GroupVersion.EditedUsers - 1 });
         Cluster[1].Options = options;
         Cluster.Form();
     }

@@ -15,6 +15,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     private const string Admin = "--user admin on >admin ~* &* +@all";
     private const string Nodes = "--raft.cluster-user nodes --raft.cluster-password nodes";
 
+    // From the next version on, a user goes with its line.
+    private const int BeforeEdits = GroupVersion.EditedUsers - 1;
+
     private static readonly string[] Candidates = ["old", "new", "other", "any"];
 
     private readonly TemporaryDirectory _directory = new();
@@ -31,7 +34,7 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     [LongInGate(DefaultCases = 3)]
     public string WithoutItsLine_AUserHasThePasswords_ThatAllMembersDemandedLast(string edited)
     {
-        Start(edited.Split(' ').Length, LineOf("app", "old"));
+        Start(edited.Split(' ').Length, LineOf("app", "old"), version: BeforeEdits);
         Administer("ACL SETUSER app +set");
         foreach ((SimulatedNode node, string password) in Cluster.Nodes.Zip(edited.Split(' ')))
             Restart(node, password == "-" ? "" : LineOf("app", password));
@@ -44,7 +47,7 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     [Test]
     public void AReplacedPassword_IsRefusedByANewNode_UntilTheFilesHaveItAgain([Values("app", "default")] string user)
     {
-        Start(1, LineOf(user, "old"));
+        Start(1, LineOf(user, "old"), version: user == "app" ? BeforeEdits : GroupVersion.Newest);
         Administer($"ACL SETUSER {user} -flushall");
         RestartAll(LineOf(user, "new"));
         Cluster[1].Compact();
@@ -256,7 +259,8 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     [Test]
     public void EachGroup_RetiresAPassword_OnceItsOwnMembersHave()
     {
-        using SimulatedShards shards = new(new() { Nodes = 1, Options = Admin }, "0:9999", "10000:16383");
+        ClusterSettings settings = new() { Nodes = 1, Options = Admin, VersionLimit = BeforeEdits };
+        using SimulatedShards shards = new(settings, "0:9999", "10000:16383");
         shards.LinkAll();
         void Reconfigure(int group, string options)
         {
@@ -359,9 +363,9 @@ internal sealed class ReplacedPasswordTests : FreshSimulation, IDisposable
     private string[] Warnings() => [.. Cluster.Nodes.Where(node => node.IsUp)
         .Select(node => new RaftInfo(Ask(node, "INFO raft")).Field("raft_password_warning"))];
 
-    private void Start(int nodes, string file, string options = Nodes)
+    private void Start(int nodes, string file, string options = Nodes, int version = GroupVersion.Newest)
     {
-        Cluster = new SimulatedCluster(new() { Nodes = nodes, Options = $"{Admin} {options}" });
+        Cluster = new SimulatedCluster(new() { Nodes = nodes, Options = $"{Admin} {options}", VersionLimit = version });
         foreach (SimulatedNode node in Cluster.Nodes)
         {
             node.ConfigFile = _directory[$"{node.Id}.conf"];

@@ -40,6 +40,8 @@ internal sealed class AccessRun : IDisposable
         _cluster.Trace($"group version {_cluster.VersionLimit}, {options}");
     }
 
+    private bool EditsWin => _cluster.VersionLimit >= GroupVersion.EditedUsers;
+
     /// <returns>How many accesses and refusals were checked.</returns>
     /// <exception cref="SimulationException">A rule is broken.</exception>
     public static (int Served, int Refused) Run(int seed, Action<string>? trace = null)
@@ -163,18 +165,36 @@ internal sealed class AccessRun : IDisposable
         ModelUser? user = _model.Users.GetValueOrDefault("cat");
         if (user is { HasOwnPasswords: true } && _random.Next(2) == 0)
         {
-            RestartWith(_model.Lines.SetItem("cat", user), [Pick(_cluster.Nodes)]); // as after CONFIG REWRITE
+            EditOneLine(user);
             return;
         }
 
-        ImmutableList<string> passwords = [$"p{_model.Newest + 1}"];
-        _model.Change(
-            user is { HasOwnPasswords: false }
-                ? _model.Users.SetItem("cat", user with { Passwords = passwords }) : _model.Users,
-            () => RestartWith(_model.Lines.SetItem("cat", line with { Passwords = passwords }), _cluster.Nodes));
+        ModelUser edited = line with { Passwords = [$"p{_model.Newest + 1}"] };
+        ModelUser? next = user switch
+        {
+            null => EditsWin ? edited with { IsStored = true, HasOwnPasswords = true } : null,
+            { HasOwnPasswords: true } when !EditsWin => user,
+            _ => user with { Passwords = edited.Passwords },
+        };
+        _model.Change(next is null ? _model.Users : _model.Users.SetItem("cat", next),
+            () => RestartWith(_model.Lines.SetItem("cat", edited), _cluster.Nodes));
 
         if (user is { IsStored: true } && _random.Next(2) == 0)
-            RestartWith(_model.Lines.Remove("cat"), _cluster.Nodes);
+        {
+            _model.Change(EditsWin ? _model.Users.Remove("cat") : _model.Users,
+                () => RestartWith(_model.Lines.Remove("cat"), _cluster.Nodes));
+        }
+    }
+
+    /// <summary>Changes no user. Where edits win, the other nodes must not come to have that line.</summary>
+    private void EditOneLine(ModelUser user)
+    {
+        SimulatedNode node = Pick(_cluster.Nodes);
+        ImmutableSortedDictionary<string, ModelUser> lines = _model.Lines;
+        ModelUser other = EditsWin ? Pick(user, UserModel.Configured["cat"]) : user;
+        RestartWith(lines.SetItem("cat", other), [node]); // as after CONFIG REWRITE, or with the first file
+        if (EditsWin)
+            RestartWith(lines, [node]);
     }
 
     private void RestartWith(ImmutableSortedDictionary<string, ModelUser> lines, IReadOnlyList<SimulatedNode> nodes)

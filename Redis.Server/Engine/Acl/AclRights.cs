@@ -42,8 +42,15 @@ internal sealed class AclRights
     public bool MayExceed(AclRights earlier)
     {
         bool opensLogin = AllowsLogin && (!earlier.AllowsLogin || (NeedsNoPassword && !earlier.NeedsNoPassword));
-        return opensLogin || !Selectors.TrueForAll(selector => earlier.Selectors.Exists(old => old.Includes(selector)));
+        return opensLogin || !earlier.IncludesPermissionsOf(this);
     }
+
+    /// <summary>Whether both allow the same commands, keys and channels, however their rules are written.</summary>
+    public bool HasPermissionsOf(AclRights other) => IncludesPermissionsOf(other) && other.IncludesPermissionsOf(this);
+
+    /// <summary>Whether both accept the same passwords, in any order.</summary>
+    public bool HasCredentialsOf(AclRights other) =>
+        NeedsNoPassword == other.NeedsNoPassword && Passwords.ToHashSet().SetEquals(other.Passwords);
 
     /// <summary>Computes <see cref="IsUnrestricted"/>. Must be called after the last rule has been applied.</summary>
     public AclRights Complete()
@@ -69,6 +76,17 @@ internal sealed class AclRights
         rights.NeedsNoPassword = isOpen;
         rights.Passwords.Clear();
         rights.Passwords.AddRange(hashes);
+        return rights.Complete();
+    }
+
+    /// <summary>These rights, enabled or disabled.</summary>
+    public AclRights WithSwitch(bool isEnabled)
+    {
+        if (IsEnabled == isEnabled)
+            return this;
+
+        AclRights rights = Copy();
+        rights.IsEnabled = isEnabled;
         return rights.Complete();
     }
 
@@ -156,6 +174,9 @@ internal sealed class AclRights
 
         return keys;
     }
+
+    private bool IncludesPermissionsOf(AclRights other) =>
+        other.Selectors.TrueForAll(selector => Selectors.Exists(own => own.Includes(selector)));
 
     private sealed record SerializedRules(int Version, byte[] Bytes);
 }

@@ -43,9 +43,18 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public Func<long> EntryTime { get; set; } = static () => 0;
 
+    public Func<long> EntryIndex { get; set; } = static () => 0;
+
     public Func<int> Version { get; set; } = static () => GroupVersion.Newest;
 
     public MemberPasswords Announced { get; } = new();
+
+    public MemberLines Lines { get; } = new();
+
+    public bool IsEmpty => _users.IsEmpty;
+
+    /// <summary>Raised after an edit of the files has changed a user's passwords, or switched it on or off.</summary>
+    public event Action<string>? LoginEdited;
 
     /// <summary>
     /// The number of changes to users, counted from when all members began to support
@@ -116,10 +125,14 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public bool AllowsLinks(AclRights rights) =>
         table.Find("raft.peer"u8) is { } peer && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
 
+    /// <summary>A parser for the rules of a log entry, whose node has this acl-pubsub-default.</summary>
+    public AclRules ParserWith(bool allChannelsByDefault) => new(table, allChannelsByDefault, Version());
+
     /// <summary>Updates the stored passwords after a change of the members or of their announcements.</summary>
     public void SettlePasswords()
     {
         Announced.ForgetFormerMembers();
+        Lines.ForgetFormerMembers(Announced.Members);
         List<Dictionary<string, string[]>> members = Announced.Parse();
         foreach ((string name, ReplicatedUser user) in _users)
         {
@@ -178,7 +191,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// </summary>
     public void Forget(string name)
     {
-        _users = _users.Remove(name);
+        Replace(name, user: null);
         PublishChange(name);
     }
 
@@ -189,8 +202,25 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);
         ReplicatedUser user = new(rights, hidesLocal, inheritsPasswords);
-        _users = _users.SetItem(name, Settle(name, user, inheritsPasswords ? Announced.Parse() : []));
+        Replace(name, Settle(name, user, inheritsPasswords ? Announced.Parse() : []));
         PublishChange(name);
+    }
+
+    /// <summary>Gives a replicated user the rights of its edited line. Null deletes the user.</summary>
+    public void ApplyEdit(string name, AclRights? rights)
+    {
+        // The tombstone or the stored passwords keep a node that gets its old file back from using that.
+        if (rights is null)
+        {
+            Delete(name, isLocal: true);
+            return;
+        }
+
+        AclRights? before = _users[name].Rights;
+        bool keepsPasswords = before?.HasCredentialsOf(rights) == true;
+        Set(name, rights, wasLocal: true, inheritsPasswords: keepsPasswords && InheritsPasswords(name));
+        if (!keepsPasswords || before!.IsEnabled != rights.IsEnabled)
+            LoginEdited?.Invoke(name);
     }
 
     /// <summary>Deletes a user. Returns false if it does not exist.</summary>
@@ -203,11 +233,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         if (!exists)
             return false;
 
-        if (isLocal || user!.HidesLocal)
-            _users = _users.SetItem(name, new ReplicatedUser(Rights: null, HidesLocal: true));
-        else
-            _users = _users.Remove(name);
-
+        Replace(name, isLocal || user!.HidesLocal ? new ReplicatedUser(Rights: null, HidesLocal: true) : null);
         PublishChange(name);
         return true;
     }
@@ -217,7 +243,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         SaveUsers(extras);
         SaveNarrowed(extras);
-        Announced.Save(extras);
+        SaveAnnouncements(extras);
         if (Revision > 0)
             extras.Add(RevisionField, AclText.Bytes(Revision.ToString(CultureInfo.InvariantCulture)));
 
@@ -232,7 +258,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void SaveForDigest(RdbExtras extras)
     {
         SaveUsers(extras);
-        Announced.Save(extras);
+        SaveAnnouncements(extras);
         if (Version() >= GroupVersion.WholeSnapshots)
             SaveNarrowed(extras);
     }
@@ -248,6 +274,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void Restore(RdbExtras extras)
     {
         Announced.Restore(extras);
+        Lines.Restore(extras);
         ReplaceAllUsers(ParseUsers(extras, GroupVersion.Newest, [.. LinesOf(extras, NarrowedField)]), time: 0);
         Volatile.Write(ref _lockedAt, Number(LockedAtField));
         Revision = Number(RevisionField);
@@ -261,6 +288,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         Dictionary<string, ReplicatedUser> restored = ParseUsers(extras, Version(), narrowed: []);
         if (Version() >= GroupVersion.RetiredPasswords)
             KeepPresentPasswords(restored, LocksOutPeers(restored, Announced.PeerPasswords));
+
+        foreach (string name in _users.Keys.Union(restored.Keys))
+            DateChange(name, restored.GetValueOrDefault(name));
 
         ReplaceAllUsers(restored, EntryTime());
         UpdateLockedAtAndRevision();
@@ -351,6 +381,49 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         user.IsTombstone ? TombstoneMarker
         : user.HidesLocal ? HidesLocalMarker
         : PlainMarker;
+
+    private static bool Differs(LinePart part, ReplicatedUser? before, ReplicatedUser after)
+    {
+        if (before?.Rights is not { } former || after.Rights is not { } rights)
+            return before is null || before.IsTombstone != after.IsTombstone;
+
+        return part switch
+        {
+            LinePart.Switch => former.IsEnabled != rights.IsEnabled,
+            LinePart.Permissions => !former.HasPermissionsOf(rights),
+            _ => before.InheritsPasswords != after.InheritsPasswords || !former.HasCredentialsOf(rights),
+        };
+    }
+
+    /// <summary>Stores a user. Null removes it without a tombstone.</summary>
+    private void Replace(string name, ReplicatedUser? user)
+    {
+        DateChange(name, user);
+        _users = user is null ? _users.Remove(name) : _users.SetItem(name, user);
+    }
+
+    /// <summary>Records which parts of a user are about to change, because earlier edits of these must lose.</summary>
+    private void DateChange(string name, ReplicatedUser? after)
+    {
+        if (Version() < GroupVersion.EditedUsers)
+            return;
+
+        if (after is null)
+        {
+            Lines.OnUserForgotten(name);
+            return;
+        }
+
+        foreach (LinePart part in UserLine.Parts.Where(part => Differs(part, _users.GetValueOrDefault(name), after)))
+            Lines.OnUserChanged(name, part, EntryIndex());
+    }
+
+    private void SaveAnnouncements(RdbExtras extras)
+    {
+        Announced.Save(extras);
+        if (Version() >= GroupVersion.EditedUsers)
+            Lines.Save(extras);
+    }
 
     private void PublishChange(string name)
     {

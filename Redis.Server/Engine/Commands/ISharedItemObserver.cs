@@ -6,6 +6,11 @@ namespace Redis.Server.Engine.Commands;
 /// </summary>
 internal interface ISharedItemObserver
 {
+    bool HasOtherGroups { get; }
+
+    /// <summary>Whether this group may change the items, instead of receiving them from the coordinator.</summary>
+    bool AcceptsChanges { get; }
+
     void OnItemChanged(SharedItemKind kind, string name);
 
     /// <summary>

@@ -50,6 +50,12 @@ internal static class EntryPayload
     /// </summary>
     public const byte MemberPasswords = 62;
 
+    /// <summary>
+    /// The users in a member's files (<see cref="Acl.LineAnnouncement"/>), from
+    /// <see cref="Formats.GroupVersion.EditedUsers"/>.
+    /// </summary>
+    public const byte MemberLines = 63;
+
     /// <summary>Keys to evict (<see cref="EvictionPayload"/>).</summary>
     public const byte Eviction = 61;
 

@@ -26,6 +26,7 @@ internal static class EngineState
             context.State.Parts.Get(_ => users);
 
         ReplicatedUsers.Of(context).EntryTime = () => context.Now;
+        ReplicatedUsers.Of(context).EntryIndex = () => context.Step.Entry.Index;
         ReplicatedUsers.Of(context).Version = () => context.Version;
 
         // A snapshot holds this state besides the keys.

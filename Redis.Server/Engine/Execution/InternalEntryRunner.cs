@@ -44,6 +44,9 @@ internal sealed class InternalEntryRunner(CommandContext context, CommandRunner 
                 ReplicatedUsers.Of(context).Announced.Apply(payload[1..]);
                 ReplicatedUsers.Of(context).SettlePasswords();
                 break;
+            case EntryPayload.MemberLines:
+                new LineEdits(context, LineAnnouncement.Decode(payload[1..])).Apply();
+                break;
             case byte kind when context.State.EntryKinds.TryGetValue(kind, out EntryKind? registered):
                 if (kind == EntryPayload.Subscribers)
                     runner.BookkeepingEntries++;

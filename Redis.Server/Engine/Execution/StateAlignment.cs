@@ -16,6 +16,10 @@ internal static class StateAlignment
         if (HasCrossed(context, former, GroupVersion.WholeSnapshots))
             DeriveUnsavedState(context);
 
+        // An imported file may have brought these records, and members of earlier releases have dropped them.
+        if (HasCrossed(context, former, GroupVersion.EditedUsers))
+            ReplicatedUsers.Of(context).Lines.Clear();
+
         ConvertValues(context, former);
     }
 

@@ -38,6 +38,13 @@ internal sealed class Authenticator(IGroupView group, UserDirectory users, Login
         return true;
     }
 
+    /// <summary>Logs in a member whose credentials the caller has checked, with only the nodes' commands.</summary>
+    public void LogInMember(ClientConnection client, ReadOnlySpan<byte> userName, ReadOnlySpan<byte> password)
+    {
+        AclUser peerUser = peerCredentials.Create(userName);
+        client.Info.Logins.LogIn(peerUser, peerUser, AclPassword.Hash(password), isObserver: false);
+    }
+
     /// <summary>
     /// If only the leader is configured with a password, this node's clients must give that password too. Returns the
     /// error for the reads and writes of a client that has not done so, and otherwise null.

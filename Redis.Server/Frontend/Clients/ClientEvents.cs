@@ -28,6 +28,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         users.Deleted += user => OnUserChanged(user, before: user.Rights);
         users.Changed += OnUserChanged;
+        users.Replicated.LoginEdited += OnLoginEdited;
 
         // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
         applyLoop.ScriptAnswers.Overdue += what =>
@@ -97,6 +98,21 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
         // The time of a lock-out is set after this event, and a client may be owed the reply to its own ACL DELUSER.
         applyLoop.Post(() => DisconnectClientsOf(user));
+    }
+
+    /// <summary>
+    /// A restart of Redis ends every login with a replaced password. Here such clients could log in again until the
+    /// last member had restarted. An unconfirmed login is left to its barrier.
+    /// </summary>
+    private void OnLoginEdited(string name)
+    {
+        foreach (ClientConnection client in clients.All.Where(client => client.Info.PeerUser is null))
+        {
+            ClientLogin login = client.Info.Logins.Current;
+            bool isLoggedIn = login.State is LoginState.Confirmed or LoginState.Admitted;
+            if (isLoggedIn && login.User.Name == name && !login.IsStillValid)
+                client.End(ConnectionState.Killed);
+        }
     }
 
     private void DisconnectClientsOf(AclUser user)

@@ -32,8 +32,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, INod
     private const int ToPosition = 4;
     private const int AddressPosition = 5;
 
-    // The position of the optional PROXY or LANE.
-    private const int PurposePosition = 6;
+    /// <summary>The position of the optional PROXY or LANE.</summary>
+    public const int PurposePosition = 6;
 
     private string WrongNodePrefix => $"this node is {group.Self.NodeId}, not ";
 

@@ -47,7 +47,9 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
         // Any password but this node's own may have been revoked. It is therefore tried here only if RAFT.PEER follows,
         // after which the connection cannot act as a client. Otherwise the AUTH takes the path of a client's login.
         bool mayLogInHere = IsOwnPassword(password) || IsPermittedHandshake(client, userName, following);
-        if (!mayLogInHere || !logins.TryLogIn(client, userName, password))
+        if (IsOwnPassword(password) && HasEditedRequirePass() && IsHandshakeOfMember(client, following))
+            logins.LogInMember(client, userName, password);
+        else if (!mayLogInHere || !logins.TryLogIn(client, userName, password))
             return false;
 
         client.Info.LastCommand = command!.FullName;
@@ -97,17 +99,34 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
     private bool IsHashOfOwnPassword(string hash) =>
         options.PeerCredentials is { } own && hash == AclPassword.Hash(ByteText.Encode(own.Password));
 
+    /// <summary>
+    /// Whether the nodes log in with a requirepass that the replicated default user refuses. An edit changes that user
+    /// only through the log, so the members that have the new password must be able to link up without it.
+    /// </summary>
+    private bool HasEditedRequirePass() => users.PeerPasswordHash(options.Raft).Length > 0
+        && users.IsReplicated(UserDirectory.DefaultName)
+        && !users.AllowsPeerLogin(users.Default.Rights, options.Security.RequirePass);
+
+    /// <summary>Whether the input opens a link for Raft. A relay would get to the data, so it does not count.</summary>
+    private bool IsHandshakeOfMember(ClientConnection client, ReadOnlySpan<byte> input) =>
+        users.Replicated.Announced.Members.Length > 1 && TryParseHandshake(client, input, out CommandArgs args)
+        && (args.Count == PeerAcceptor.PurposePosition
+            || AclText.Decode(args[PeerAcceptor.PurposePosition]) == PeerHandshake.LaneWord);
+
     /// <summary>Whether the input begins with a complete RAFT.PEER request that this user may run.</summary>
-    private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input)
+    private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input) =>
+        TryParseHandshake(client, input, out CommandArgs args)
+        && users.Find(user) is { } found && !found.Rights.Check(PeerHandshake.Row, args).IsDenied;
+
+    private static bool TryParseHandshake(ClientConnection client, ReadOnlySpan<byte> input, out CommandArgs args)
     {
+        args = default;
         RequestParser parser = new() { IsAuthenticated = false };
         if (parser.Parse(input, out int length) != ParseStatus.Complete || parser.Count == 0)
             return false;
 
-        CommandArgs args = parser.Args(parser.Frame(input, length));
-        Command raftPeer = PeerHandshake.Row;
-        bool isHandshake = client.Commands.Lookup(args) == raftPeer && raftPeer.Accepts(args.Count);
-        return isHandshake && users.Find(user) is { } found && !found.Rights.Check(raftPeer, args).IsDenied;
+        args = parser.Args(parser.Frame(input, length));
+        return client.Commands.Lookup(args) == PeerHandshake.Row && PeerHandshake.Row.Accepts(args.Count);
     }
 
     /// <summary>

@@ -160,7 +160,9 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
 
             // Clients give up at WRONGPASS. Nodes need it, because no leader is elected until they agree on a password.
             bool mayBeNode = options.PeerCredentials is { } own && user.SequenceEqual(ByteText.Encode(own.User));
-            reply.Error(logins.MayLackUsers && !mayBeNode ? LoginRefusal.UnknownYet : WrongPassword);
+            bool mayBecomeValid = (logins.MayLackUsers && !mayBeNode)
+                || users.MayAcceptAfterStart(AclText.Decode(user), AclPassword.Hash(password));
+            reply.Error(mayBecomeValid ? LoginRefusal.UnknownYet : WrongPassword);
             return false;
         }
 

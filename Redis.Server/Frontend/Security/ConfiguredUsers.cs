@@ -36,6 +36,7 @@ internal static class ConfiguredUsers
         users.SetLocal(UserDirectory.DefaultName, WithRequirePass(users, users.Default.Name, users.Default.Rights));
         users.MarkSaved(users.All);
         users.MarkRequirePassSaved();
+        users.Files.OnLoaded(users.Rules, section);
 
         if (users.UsesFile && LoadFile(users, options, options.InvalidUtf8Locations) is { } errors)
         {
@@ -112,13 +113,16 @@ internal static class ConfiguredUsers
     public static string? Rewrite(
         UserDirectory users, ServerOptions options, bool mayBeStale, bool writesDefaults = false)
     {
-        string? refusal = mayBeStale || users.UsesFile || options.ConfigFile is null
-            ? ConfigRewrite.Write(options, userLines: null, writesDefaults)
-            : RewriteWithUsers(users, options, writesDefaults);
-        if (refusal is null)
-            users.MarkRequirePassSaved();
+        bool writesUsers = !mayBeStale && !users.UsesFile && options.ConfigFile is not null;
+        string? refusal = writesUsers
+            ? RewriteWithUsers(users, options, writesDefaults)
+            : ConfigRewrite.Write(options, userLines: null, writesDefaults);
+        if (refusal is not null)
+            return refusal;
 
-        return refusal;
+        users.MarkRequirePassSaved();
+        users.Files.OnRewritten(users.Rules, options, writesUsers);
+        return null;
     }
 
     private static string? RewriteWithUsers(UserDirectory users, ServerOptions options, bool writesDefaults)

@@ -30,8 +30,11 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
         options.ClusterPassword.Length > 0
         && name.SequenceEqual(ByteText.Encode(options.ClusterUser))
         && AclPassword.AreEqual(password, ByteText.Encode(options.ClusterPassword))
-            ? new AclUser(AclText.Decode(name), Rights)
+            ? Create(name)
             : null;
+
+    /// <summary>Returns a user restricted to the inter-node commands.</summary>
+    public AclUser Create(ReadOnlySpan<byte> name) => new(AclText.Decode(name), Rights);
 
     /// <summary>False for the commands of a module that this build lacks.</summary>
     private bool IsKnown(string fullName) => users.Table.Find(ByteText.Encode(fullName.Split('|')[0])) is not null;

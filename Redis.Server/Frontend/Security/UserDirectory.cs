@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Security;
 /// <remarks>
 /// The log cannot change a node's configuration. So deleting a local user through the log leaves a tombstone: a
 /// replicated record without rights, which hides the local user. A replicated user keeps the local passwords until a
-/// command changes them.
+/// command changes them. An edit that all members have made changes the replicated user too (<see cref="LineEdits"/>).
 /// </remarks>
 internal sealed class UserDirectory
 {
@@ -60,6 +60,8 @@ internal sealed class UserDirectory
 
     /// <summary>The users that were defined through the Raft log.</summary>
     public ReplicatedUsers Replicated { get; }
+
+    public FileLines Files { get; } = new();
 
     /// <summary>The user of a connection before it logs in. Never deleted.</summary>
     public AclUser Default { get; }
@@ -199,6 +201,11 @@ internal sealed class UserDirectory
                 || _saved.GetValueOrDefault(name)?.Accepts(hash) == true;
         }
     }
+
+    /// <summary>Whether a lone node's files accept a login, and may yet change the replicated user to do so.</summary>
+    public bool MayAcceptAfterStart(string name, string hash) =>
+        !Files.IsStartAnnounced && Replicated.Announced.Members.Length == 1 && IsReplicated(name)
+        && IsConfigured(name, hash);
 
     /// <summary>Compares an accepted login with this node's configuration.</summary>
     public LoginNeeds NeedsOf(string name, string hash)

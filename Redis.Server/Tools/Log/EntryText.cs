@@ -60,6 +60,7 @@ internal sealed class EntryText(string command, byte[] text)
         EntryPayload.Options or EntryPayload.GroupOptions or EntryPayload.OptionChanges
             or EntryPayload.MemberMemory => "(options)",
         EntryPayload.MemberPasswords => "(configured passwords)",
+        EntryPayload.MemberLines => "(configured users)",
         EntryPayload.ScriptAnswer => "(answer to a script)",
         EntryPayload.Subscribers => "(subscribers)",
         EntryPayload.Version => "(group version)",

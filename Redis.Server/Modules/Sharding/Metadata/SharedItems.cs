@@ -59,6 +59,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// </summary>
     public long OldestBasis => LastSweepVersion - KeptVersions;
 
+    public bool HasOtherGroups => state.HasOthers;
+
+    public bool AcceptsChanges => Coordination.AcceptsChanges;
+
     private bool ForgetsTombstones => context.Version >= GroupVersion.ForgottenTombstones;
 
     private long LastSweepVersion => Latest / Period * Period;
