@@ -1,8 +1,12 @@
+using System.Collections.Concurrent;
 using System.Runtime.Serialization;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Store;
+using Raft.Storage.Typed;
 
 namespace Raft.Core.Tests.Storage.Store;
 
@@ -237,6 +241,26 @@ internal sealed partial class TransactionTests
             int RunOnce(object request) =>
                 Node.Call(_ => Node.Store.RunOnceAsync($"{index}", request, tx => tx.Increment(Numbers, "a")));
         }
+    }
+
+    [Test]
+    public void ARetry_IsRecognized_ByAnotherBuildOrProcess()
+    {
+        ValueCodecs codecs = new(new JsonRaftSerializer(JsonSerializerOptions.Default), () => NullLogger.Instance);
+        KeyValuePair<int, int>[] items =
+            [new(1, 2), new(40, 3), .. Enumerable.Range(2, 9).Select(key => KeyValuePair.Create(key * 100, 4))];
+        ConcurrentDictionary<int, int> small = new(items), large = new(concurrencyLevel: 1, capacity: 1000);
+        Array.ForEach(items, item => large[item.Key] = item.Value);
+        Assert.That(small.Select(item => item.Key), Is.Not.EqualTo(large.Select(item => item.Key)));
+
+        Assert.That(HashOf(new { Items = small }), Is.EqualTo(HashOf(new { Items = large })));
+        large[1] = 3;
+        large[40] = 2;
+        Assert.That(HashOf(new { Items = small }), Is.Not.EqualTo(HashOf(new { Items = large })));
+        Assert.That(HashOf(new { B = 1, Note = (string?)null, A = "a", IsUrgent = false }),
+            Is.EqualTo(HashOf(new { A = "a", B = 1 })).And.EqualTo("87285A005E2CF8F25ABE0CA8CFDA6C81"), "stored hashes must stay valid");
+
+        string HashOf(object request) => Convert.ToHexString(codecs.HashOf(request));
     }
 
     internal sealed record Order(string Item);

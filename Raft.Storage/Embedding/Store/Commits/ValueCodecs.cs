@@ -1,6 +1,4 @@
 using System.Collections.Concurrent;
-using System.Security.Cryptography;
-using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Typed;
 
@@ -9,11 +7,9 @@ namespace Raft.Storage.Store;
 /// <summary>The formats of a store's values, results and requests, one for each type. Thread-safe.</summary>
 internal sealed class ValueCodecs(IRaftSerializer serializer, Func<ILogger> logger)
 {
-    public const int HashSize = 16;
-
     private readonly ConcurrentDictionary<Type, object> _ofTables = new();
     private readonly ConcurrentDictionary<Type, object> _ofResults = new();
-    private readonly ConcurrentDictionary<Type, ImageFormat> _ofRequests = new();
+    private readonly ConcurrentDictionary<Type, RequestHash> _ofRequests = new();
 
     /// <summary>The format of a dictionary with values of this type.</summary>
     /// <exception cref="ArgumentException">The JSON options have no metadata for the type.</exception>
@@ -24,20 +20,11 @@ internal sealed class ValueCodecs(IRaftSerializer serializer, Func<ILogger> logg
     public ValueCodec<T> OfResult<T>() =>
         (ValueCodec<T>)_ofResults.GetOrAdd(typeof(T), static (_, self) => self.Create<T>(), this);
 
-    /// <summary>
-    /// Hashes all fields of a request, also with a custom serializer, which need not know its type. The name of an
-    /// anonymous type changes from build to build, and is left out.
-    /// </summary>
-    /// <exception cref="System.Runtime.Serialization.SerializationException">It cannot be serialized.</exception>
-    public byte[] HashOf(object? request)
-    {
-        if (request?.GetType() is not { } type)
-            return new byte[HashSize];
-
-        ImageFormat format = _ofRequests.GetOrAdd(type, static (key, self) => self.CreateForRequest(key), this);
-        byte[] name = type.IsGenerated() ? [] : Encoding.UTF8.GetBytes(type.Name);
-        return SHA256.HashData(format.ToBytes(request, header: name))[..HashSize];
-    }
+    /// <summary>Hashes the fields of a request, also with a custom serializer, which need not know its type.</summary>
+    /// <inheritdoc cref="RequestHash.Of" path="/exception"/>
+    public byte[] HashOf(object? request) => request is null
+        ? new byte[RequestHash.Size]
+        : _ofRequests.GetOrAdd(request.GetType(), static (type, self) => self.CreateHash(type), this).Of(request);
 
     private ValueCodec<T> CreateChecked<T>()
     {
@@ -49,9 +36,10 @@ internal sealed class ValueCodecs(IRaftSerializer serializer, Func<ILogger> logg
 
     private ValueCodec<T> Create<T>() => new(serializer, typeof(RaftDictionary<T>), logger);
 
-    private ImageFormat CreateForRequest(Type type)
+    private RequestHash CreateHash(Type type)
     {
-        JsonRaftSerializer json = serializer as JsonRaftSerializer ?? new JsonRaftSerializer(BuiltInJson.Fallback);
-        return new ImageFormat(json.Describe(type, owner: type, ImagePurpose.Value), type, logger);
+        StateTypes types = new(serializer, type, owner: type, logger);
+        ImageFormat format = new(types.Json.Describe(type, owner: type, ImagePurpose.Value), type, logger);
+        return new RequestHash(type, types, format);
     }
 }
