@@ -20,6 +20,7 @@ namespace Raft.Core.Tests.Storage.Node;
 public sealed class ContinuationTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(60);
+    private static readonly RaftTable<int> Numbers = new("numbers");
 
     /// <summary>Calls that wait for a leader. They run in this order on one cluster.</summary>
     private static readonly OrderedDictionary<string, Func<Member, CancellationToken, Task>> ClusterCalls = new()
@@ -49,6 +50,11 @@ public sealed class ContinuationTests
         ["RaftDictionary.ListAsync(prefix)"] = (m, c) => m.Map.ListAsync("", c),
         ["RaftDictionary.ViewAsync(prefix, local)"] = (m, c) => m.Map.ViewAsync("", local: true, c),
         ["RaftDictionary.RemoveAsync(key, expectedVersion)"] = (m, c) => m.Map.RemoveAsync("a", null, c),
+        ["RaftStore.WatchAsync(table, prefix, afterVersion)"] = (m, c) => NextAsync(
+            m.Store.WatchAsync(Numbers, "w", null, c), () => m.Store.RunAsync(tx => tx.Increment(Numbers, "w"))),
+        ["RaftStore.RunAsync(function)"] = (m, c) => m.Store.RunAsync(tx => tx.Increment(Numbers, "a"), c),
+        ["RaftStore.RunOnceAsync(requestId, request, function)"] = (m, c) => m.Store.RunOnceAsync("id", 1, _ => 1, c),
+        ["RaftStore.ReadAsync(function)"] = (m, c) => m.Store.ReadAsync(tx => tx.Version, c),
         ["RaftNode.LeadAsync()"] = (m, c) => After(m.Node.LeadAsync(c), () => m.Node.HandOverToAsync(m.Node.NodeId)),
         ["RaftNode.HandOverAsync()"] = (m, c) => m.Node.HandOverAsync(c),
         ["RaftNode.HandOverToAsync(nodeId)"] = (m, c) => m.Node.HandOverToAsync(m.Other, c),
@@ -124,6 +130,7 @@ public sealed class ContinuationTests
             from method in type.GetMethods(declared)
             where method.IsPublic || ((method.IsFamily || method.IsFamilyOrAssembly) && !method.IsFinal)
             where !method.IsDefined(typeof(ExperimentalAttribute))
+            where method.GetCustomAttribute<ObsoleteAttribute>() is not { IsError: true } // no program can call it
             where MayContinue(method.ReturnType) || method.GetParameters().Any(one => IsDelegate(one.ParameterType))
             select NameOf(method);
 
@@ -306,8 +313,9 @@ public sealed class ContinuationTests
         await After(probe.Await(transport.AcceptAsync(MemoryTransport.CreatePair().Far)), () => FailAsync(node));
     }
 
-    /// <summary>One process of three clusters, which differ in their state machines.</summary>
-    private sealed record Member(RaftNode<long> Node, Counter Typed, RaftDictionary<int> Map, int Other = 2);
+    /// <summary>One process of four clusters, which differ in their state machines.</summary>
+    private sealed record Member(
+        RaftNode<long> Node, Counter Typed, RaftDictionary<int> Map, RaftStore Store, int Other = 2);
 
     /// <summary>Fails if a task or a token continues anywhere but on the thread pool.</summary>
     private sealed class Probe(string name)
@@ -342,14 +350,15 @@ public sealed class ContinuationTests
     /// <summary>Uses real sockets, whose replies arrive on the socket loop.</summary>
     private sealed class Clusters : IAsyncDisposable
     {
-        private readonly string[][] _addresses = [.. TestCluster.FreeAddresses(9).Chunk(3)];
+        private readonly string[][] _addresses = [.. TestCluster.FreeAddresses(12).Chunk(3)];
         private readonly List<RaftNode<long>> _nodes = [];
 
         public async Task<Member> StartAsync(int node)
         {
             Counter typed = new(0, (machine, amount) => machine.Current += amount);
             RaftDictionary<int> map = new(JsonSerializerOptions.Default);
-            IStateMachine<long>[] machines = [new TestCounters(), typed, map];
+            RaftStore store = new();
+            IStateMachine<long>[] machines = [new TestCounters(), typed, map, store];
             foreach ((string[] members, IStateMachine<long> machine) in _addresses.Zip(machines))
             {
                 RaftNodeOptions options =
@@ -357,7 +366,7 @@ public sealed class ContinuationTests
                 _nodes.Add(await RaftNode.StartAsync(options, machine));
             }
 
-            return new Member(_nodes[^3], typed, map);
+            return new Member(_nodes[^4], typed, map, store);
         }
 
         public void Fail() => _nodes.ForEach(node => node.Member.Fail(null));
