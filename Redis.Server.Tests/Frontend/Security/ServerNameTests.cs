@@ -80,7 +80,7 @@ internal sealed class ServerNameTests : IDisposable
         string[] arguments = ["--raft.addr", "10.0.0.2:6380", "--tls-peer-names", listed];
         ServerOptions options = OptionsWith("a", arguments);
         bool isAccepted = FindFault(server, TlsSettings.Load(options).ClientTo("10.0.0.2")) is null;
-        string? atTool = FindFault(server, TlsSettings.ForTool(options, false, listed)("10.0.0.2"));
+        string? atTool = FindFault(server, TlsSettings.ForTool(options, false, [listed])("10.0.0.2"));
 
         Assert.That(atTool is null, Is.EqualTo(isAccepted), atTool);
         ServerOptions ofServer = OptionsWith(server, arguments);
