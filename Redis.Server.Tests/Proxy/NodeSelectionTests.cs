@@ -340,20 +340,6 @@ internal sealed class NodeSelectionTests : ProxySimulation
     }
 
     [Test]
-    public void AGroupOfAnEarlierVersion_IsAwaited_AndTheLogSaysWhy()
-    {
-        Restart(new ClusterSettings { VersionLimit = 12 });
-        SimulatedClient client = Proxy.Connect();
-        client.Send("INCR n");
-        Cluster.RunFor(3000);
-        Assert.That(client.Available, Is.Zero);
-        Assert.That(Proxy.Log, Has.Some.Contain("needs group version 13"));
-
-        Cluster.VersionLimit = 13;
-        Assert.That(client.Read(), Is.EqualTo("1"));
-    }
-
-    [Test]
     public void ClientsThatLeave_AtAnyStageOfADial_LeaveNothingBehind()
     {
         for (int i = 0; i < 200; i++)

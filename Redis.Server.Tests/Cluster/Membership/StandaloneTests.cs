@@ -1,5 +1,6 @@
 using System.Text;
 using NUnit.Framework;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.Membership;
@@ -116,7 +117,8 @@ public sealed class StandaloneTests
         node.Start();
         FirstCall(cluster, node, "SET a 1");
 
-        Assert.That(node.Call($"raft.peer 13 {new string('a', 32)} 2 1 10.0.0.2:6379"), Does.Contain("belongs to"));
+        Assert.That(node.Call($"raft.peer {GroupVersion.Newest} {new string('a', 32)} 2 1 10.0.0.2:6379"),
+            Does.Contain("belongs to"));
 
         cluster.RunFor(2000);
         Assert.That(node.Call("INCR a"), Is.EqualTo("2"));

@@ -159,8 +159,8 @@ internal sealed class FenceTests : LinkSimulation
     [Test]
     public void AnEarlierGroupVersion_RunsNoFence()
     {
-        Cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = GroupVersion.Fences - 1 });
-        SimulatedClient link = Link(Cluster[2]);
+        SimulatedClient link = Link(Cluster[1]);
+        Cluster.ApplyAsOf(GroupVersion.Fences - 1);
 
         Assert.That(link.Call(Fence("t", "INCR n")), Does.StartWith("-ERR"));
         Assert.That(link.Call("RAFT.ONCE t INCR n"), Is.EqualTo("1"));

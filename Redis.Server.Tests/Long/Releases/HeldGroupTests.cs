@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Raft.Core.Tests.Harness;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 
@@ -54,6 +55,41 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     }
 
     [Test]
+    public async Task TheProxy_AwaitsTheRaise_AndItsLogSaysWhy()
+    {
+        await FormHeldAsync(Released.V0140, nodes: 1, GroupVersion.OldestPeer - 1);
+        TestNode node = Cluster.Nodes[0];
+        int port = LoopbackPorts.Next();
+        using ServerProcess proxy = ServerProcess.Start("proxy", node.Address, "--port", $"{port}");
+        await proxy.PrintedAsync("needs group version 13");
+        using TestClient client = await TestClient.ConnectAsync(port);
+        Task<string> reply = client.AskAsync("INCR", "n");
+        Assert.That(await node.AskAsync("INCR", "n"), Is.EqualTo(":1"));
+
+        await node.AskAsync("CONFIG", "SET", "raft.max-group-version", "0");
+
+        Assert.That(await reply, Is.EqualTo(":2"));
+    }
+
+    [Test]
+    public async Task AGroupThatCannotKeepItsUsers_IsRestoredOnlyWithTheFlag()
+    {
+        await FormHeldAsync(Released.V0140, nodes: 1, GroupVersion.KeptUsers - 1);
+        TestNode node = Cluster.Nodes[0];
+        using TemporaryDirectory backups = new();
+        string[] restore = [node.Address, "--from", backups.Path, "--replace"];
+        await node.AskAsync("ACL", "SETUSER", "former", "on", ">leaked");
+        await Tool.RunAsync(ExitCode.Success, "backup", node.Address, "--to", backups.Path);
+        await node.AskAsync("ACL", "DELUSER", "former");
+
+        Assert.That(await Tool.RunAsync(ExitCode.CommandFailed, "restore", restore), Does.Contain("--restore-users"));
+        Assert.That(await node.AskAsync("SET", "k", "v"), Is.EqualTo("+OK"));
+        Assert.That(await node.AskAsync("ACL", "USERS"), Is.EqualTo("[$default]"));
+        await Tool.RunAsync(ExitCode.Success, "restore", [.. restore, "--restore-users"]);
+        Assert.That(await node.AskAsync("ACL", "USERS"), Is.EqualTo("[$default, $former]"));
+    }
+
+    [Test]
     public async Task AnUpgradedFollower_IsRefusedByAnOlderRelease_SaysWhatToDo_AndCanGoBack()
     {
         await FormHeldAsync(Released.V0130, nodes: 3, GroupVersion.OldestPeer - 1);
@@ -90,7 +126,8 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
                 await node.AskAsync("EVAL", "redis.call('incr', 'n') return redis.call('time')[2] % 1000", "0")
                     is var reply && reply.StartsWith("-LOADING", StringComparison.Ordinal) ? null : reply);
             Assert.That(time, Does.Match("^:[1-9]"));
-            Assert.That(await RollingUpgrade.VersionAsync(node), Is.EqualTo(GroupVersion.OldestPeer));
+            Assert.That(await RollingUpgrade.VersionAsync(node), Is.EqualTo(GroupVersion.OldestPeer),
+                "the absent member may still run the previous release");
         }
 
         await RestartAsync(nodes[2], program: null);

@@ -1,6 +1,5 @@
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
-using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Tests.Simulation;
 
@@ -40,18 +39,6 @@ internal sealed class PresentUsersTests : FreshSimulation, IDisposable
         Cluster[1].Call("ACL DELUSER former");
         Restore(ExitCode.Success);
         Assert.That(Cluster[1].Call("ACL USERS"), Is.EqualTo("[app, default]"));
-    }
-
-    [Test]
-    public void AGroupThatCannotKeepItsUsers_IsRestoredOnlyWithTheFlag()
-    {
-        Cluster = SimulatedCluster.Start(new ClusterSettings { VersionLimit = GroupVersion.KeptUsers - 1 });
-        (string saved, string present) = BackUpAndRevoke();
-
-        Assert.That(Restore(ExitCode.CommandFailed), Does.Contain("--restore-users"));
-        Assert.That(Cluster[1].Connect().Pipeline("SET k v", "ACL LIST"), Is.EqualTo(["OK", present]));
-        Restore(ExitCode.Success, "--restore-users");
-        Assert.That(Cluster[1].Call("ACL LIST"), Is.EqualTo(saved));
     }
 
     [Test]
