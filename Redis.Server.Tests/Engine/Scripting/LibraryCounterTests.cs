@@ -19,7 +19,18 @@ internal sealed class LibraryCounterTests
     [TestCase("local n = 0 local function id() n = n + 1 return n end F return id() end)", "n")]
     [TestCase("local n, m = 0, {} function m.id() n = n + 1 return n end F return m.id() end)", "n")]
     [TestCase("local n = 0 local function f() n = n + 1 return n end redis.register_function('f', f)", "n")]
-    [TestCase("local n = 0 redis.register_function{function_name = 'f', callback = function() n = n + 1 end}", "n")]
+    [TestCase("local n = 0 redis.register_function{function_name = 'f', callback = function() C end}", "n")]
+    [TestCase("local n = 0 local function f() C end redis.register_function{function_name = 'f', callback = f}", "n")]
+    [TestCase("local n = 0 local function add(f) redis.register_function('f', f) end add(function() C end)", "n")]
+    [TestCase("local n = 0 local function new() return function() C end end redis.register_function('f', new())", "n")]
+    [TestCase("local n = 0 local function f() C end local t = {f = f} redis.register_function('f', t.f)", "n")]
+    [TestCase("local n = 0 local function f() C end local t = {f = f} redis.register_function('f', t['f'])", "n")]
+    [TestCase("local n = 0 local function id() C end local t = {id = id} F return t[a[1]]() end)", "n")]
+    [TestCase("local n = 0 local function id() C end local t = {id = id} F return t.id() end)", "n")]
+    [TestCase("local n = 0 F return (function() C end)() end)", "n")]
+    [TestCase("local n = 0 F return pcall(function() C end) end)", "n")]
+    [TestCase("local n = 0 local function run(f) return f() end F return run(function() C end) end)", "n")]
+    [TestCase("local n = 0 local function get() return n end F n = n + 1 return get() end)", "n")]
     public void ALibraryThatCounts_IsRefused(string code, string variable)
     {
         using MemoryBudgetTests.Replica node = new();
@@ -53,7 +64,29 @@ internal sealed class LibraryCounterTests
         Assert.That((node.Run("FCALL f 0"), node.Run("FCALL f 0")), Is.EqualTo((":2", ":2")));
     }
 
+    [TestCase("local n = 1 local first = (function() C end)() F return n end)")]
+    [TestCase("local n = 0 local text = ('ab'):gsub('.', function() n = n + 1 end) F return n end)")]
+    [TestCase("local n = 0 local function twice(f) f() f() end twice(function() C end) F return n end)")]
+    [TestCase("local n = 0 local function up() C end local function twice(f) f() f() end twice(up) F return n end)")]
+    [TestCase("local n = 0 local function id() C end local a, b = id(), id() F local t = {id = b} return t.id end)")]
+    [TestCase("local n = 0 local function id() C end local a, b = id(), id() F local id = b return id end)")]
+    [TestCase("local n = 0 local function id() C end local m = {id = id} local a, b = m.id(), id() F return b end)")]
+    [TestCase("local n = 0 F n = n + 1 return 2 end)")]
+    [TestCase("local s = {calls = 0, size = 2} F s.calls = s.calls + 1 return s.size end)")]
+    [TestCase("local n = 2 local first = n F n = n + 1 return first end)")]
+    public void AHarmlessCounter_IsRefusedOnlyInOlderEntries(string code)
+    {
+        using MemoryBudgetTests.Replica node = new();
+        node.Context.Version = GroupVersion.HarmlessCounters - 1;
+        Assert.That(Load(node, code), Does.StartWith("-ERR A function counts"));
+        node.Context.Version = GroupVersion.HarmlessCounters;
+
+        Assert.That(Load(node, code), Does.EndWith("\nlib"));
+        Assert.That((node.Run("FCALL f 0"), node.Run("FCALL f 0")), Is.EqualTo((":2", ":2")));
+    }
+
     [TestCase("end end")]
+    [TestCase(") ] } (")]
     [TestCase("local n F n =")]
     [TestCase("local n F n = (")]
     [TestCase("function")]
@@ -82,10 +115,11 @@ internal sealed class LibraryCounterTests
         Assert.That(node.Run("FCALL f 0"), Is.EqualTo(":1"));
     }
 
-    // F begins the function f.
+    // F begins the function f, and C counts.
     private static string Load(MemoryBudgetTests.Replica node, string code)
     {
         code = code.Replace(" F ", " redis.register_function('f', function(k, a) ", StringComparison.Ordinal);
+        code = code.Replace(" C ", " n = n + 1 return n ", StringComparison.Ordinal);
         return node.Run(new Request("FUNCTION", "LOAD", "REPLACE", "#!lua name=lib\n" + code));
     }
 }

@@ -112,7 +112,7 @@ internal static class FunctionCommands
             return null;
 
         return LibraryHeader.TryRead(code, out _, out int codeStart, out _)
-            ? LibraryCounters.Find(Encoding.Latin1.GetString(code.AsSpan(codeStart)))
+            ? LibraryCounters.Find(Encoding.Latin1.GetString(code.AsSpan(codeStart)), context.Version)
             : null;
     }
 

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Formats;
+
 namespace Redis.Server.Engine.Scripting.Language;
 
 /// <summary>
@@ -12,7 +14,9 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// if not cache then n = n + 1     a lazy cache: the code is "guarded" by a condition on a library variable
 /// local RED = next_id()           a helper that runs only while the library loads
 /// </code>
-/// It decides whether FUNCTION LOAD succeeds, so a change needs a group version.
+/// From <see cref="GroupVersion.HarmlessCounters"/> on, a counter must also be read by some function, and the
+/// <see cref="LibraryCallGraph"/> must agree that a call advances it. This decides whether FUNCTION LOAD succeeds, so a
+/// change needs a group version.
 /// </remarks>
 internal sealed class LibraryCounters
 {
@@ -20,7 +24,7 @@ internal sealed class LibraryCounters
 
     private readonly List<LuaToken> _tokens = [];
     private readonly Stack<Block> _blocks = [];
-    private readonly Function _library = new(outer: null);
+    private readonly Function _library = new(outer: null, node: "");
     private readonly List<(string? Name, Function Function)> _functions = [];
     private readonly List<Update> _updates = [];
 
@@ -31,10 +35,15 @@ internal sealed class LibraryCounters
     // The names that are used as values, such as a callback, so that anything may call them.
     private readonly HashSet<string> _callbacks = [];
 
+    private readonly LibraryCallGraph _graph = new();
+
+    // How often functions read each variable or field, including the one read in each of its updates.
+    private readonly Dictionary<string, int> _reads = [];
+
     private Block Current => _blocks.Peek();
 
     /// <summary>Returns a counter's name, or null. The source is Latin-1, and need not compile.</summary>
-    public static string? Find(string source)
+    public static string? Find(string source, int version)
     {
         LibraryCounters counters = new();
         try
@@ -48,7 +57,7 @@ internal sealed class LibraryCounters
             return null; // the compiler reports it
         }
 
-        return counters.TryScan() ? counters.FindCounter() : null;
+        return counters.TryScan() ? counters.FindCounter(version) : null;
     }
 
     /// <summary>Returns false if the blocks are not nested properly.</summary>
@@ -64,6 +73,7 @@ internal sealed class LibraryCounters
     // Each Scan method returns the index of the next token.
     private int ScanSymbol(int at)
     {
+        ScanBracket(at);
         switch (_tokens[at].Text)
         {
             case "local" or "for" when IsName(at + 1):
@@ -96,6 +106,48 @@ internal sealed class LibraryCounters
         return at + 1;
     }
 
+    private void ScanBracket(int at)
+    {
+        if (Is(at, "(") && IsName(at - 1))
+            Current.Callees.Push(NodeOf(at - 1));
+        else if (Is(at, "(") && !Is(at - 1, ")") && !Is(at - 1, "]"))
+            Current.Callees.Push(LibraryCallGraph.Parentheses);
+        else if (Is(at, "(") || Is(at, "{") || Is(at, "["))
+            Current.Callees.Push(null);
+        else if (Is(at, ")") || Is(at, "}") || Is(at, "]"))
+            Current.Callees.TryPop(out _);
+
+        _graph.HasComputedCallee |= Is(at, "(") && Is(at - 1, "]");
+    }
+
+    /// <summary>Tells the graph where a value goes, which may be a function.</summary>
+    private void ScanValue(int at, string value)
+    {
+        bool isAssigned = Is(at - 1, "=") && IsName(at - 2);
+        bool isListed = Is(at - 1, "(") || Is(at - 1, ",");
+        if (isAssigned && _tokens[at - 2].Text == "callback")
+            _graph.AddArgument(Current.Function.Node, LibraryCallGraph.Register, value);
+        else if (isAssigned)
+            _graph.AddAlias(NodeOf(at - 2), value);
+        else if (isListed && Current.Callees.TryPeek(out string? callee) && callee is not null)
+            _graph.AddArgument(Current.Function.Node, callee, value);
+        else
+            _graph.AddCallback(value);
+    }
+
+    /// <summary>The graph's node for a name. Fields, and each function's locals, have nodes of their own.</summary>
+    private string NodeOf(int at)
+    {
+        string name = _tokens[at].Text;
+        if (Is(at - 1, ".") || Is(at - 1, ":") || (Is(at + 1, "=") && Current.OpenTables > 0))
+            return "." + name;
+
+        Function function = Current.Function;
+        while (function.Outer is { } outer && !function.Locals.Contains(name))
+            function = outer;
+        return function == _library ? name : $"{name} in {function.Start}";
+    }
+
     private int ScanDeclarations(int at)
     {
         for (; IsName(at); at += 2)
@@ -112,10 +164,17 @@ internal sealed class LibraryCounters
     {
         bool isAssigned = Is(at - 1, "=") && IsName(at - 2) && _tokens[at - 2].Text != "callback";
         string? name = isAssigned ? _tokens[at - 2].Text : null;
+        int start = at;
         for (at++; IsName(at) || Is(at, ".") || Is(at, ":"); at++)
             name = _tokens[at].Text;
 
-        Function function = new(Current.Function) { HasGuardedReturn = Current.IsGuarded };
+        int nameAt = isAssigned ? start - 2 : at - 1;
+        string node = IsName(nameAt) ? NodeOf(nameAt) : $"{start}";
+        _graph.AddFunction(node);
+        if (name is null)
+            ScanValue(start, node);
+
+        Function function = new(Current.Function, node) { Start = start, HasGuardedReturn = Current.IsGuarded };
         _functions.Add((name, function));
         _blocks.Push(new Block(function));
         return ScanDeclarations(at + 1); // the parameters
@@ -131,12 +190,20 @@ internal sealed class LibraryCounters
         else if (!isCall && !Is(end, "="))
             _callbacks.Add(_tokens[end - 1].Text);
 
+        if (isCall)
+            ScanCall(at, end);
+        else if (!Is(end, "="))
+            ScanValue(at, NodeOf(end - 1));
+
         bool isField = Is(at - 1, ".") || Is(at - 1, ":") || (Is(end, "=") && Current.OpenTables > 0);
         if (isField || !IsLibraryVariable(_tokens[at].Text))
             return end;
 
         Current.IsGuarded |= Current.IsInCondition && !isCall;
         string path = PathOf(at, end);
+        if (!Is(end, "="))
+            _reads[path] = _reads.GetValueOrDefault(path) + 1;
+
         if (Is(end, "="))
             ScanAssignment(at, end, isGuarded);
         else if (isCall)
@@ -147,6 +214,12 @@ internal sealed class LibraryCounters
             _shared.Add(path);
 
         return end;
+    }
+
+    private void ScanCall(int at, int end)
+    {
+        bool isOfLocal = end == at + 1 && Current.Function.Locals.Contains(_tokens[at].Text);
+        _graph.AddCall(Current.Function.Node, NodeOf(end - 1), isOfLocal);
     }
 
     /// <summary>Recognizes "x = x + ...", "x = (x + ...)", "x = (x or 0) + ..." and "x = 1 + x".</summary>
@@ -166,14 +239,22 @@ internal sealed class LibraryCounters
             _set.Add(path);
     }
 
-    private string? FindCounter()
+    private string? FindCounter(int version)
     {
+        bool sparesHarmless = version >= GroupVersion.HarmlessCounters;
         HashSet<Function> called = FindCalledFunctions();
+        if (sparesHarmless)
+        {
+            HashSet<string> reached = _graph.FindReachedByCalls();
+            called.RemoveWhere(function => !reached.Contains(function.Node));
+        }
+
         foreach (IGrouping<string, Update> updates in _updates.GroupBy(update => update.Path))
         {
             bool goesBothWays = updates.Any(update => update.IsDown) && updates.Any(update => !update.IsDown);
             bool runsInCalls = updates.Any(update => !update.IsGuarded && called.Contains(update.Function));
-            if (runsInCalls && !goesBothWays && !MayBeSet(updates.Key))
+            bool isRead = !sparesHarmless || _reads.GetValueOrDefault(updates.Key) > updates.Count();
+            if (runsInCalls && isRead && !goesBothWays && !MayBeSet(updates.Key))
                 return updates.Key;
         }
 
@@ -246,9 +327,15 @@ internal sealed class LibraryCounters
 
     private readonly record struct Update(string Path, Function Function, bool IsDown, bool IsGuarded);
 
-    private sealed class Function(Function? outer)
+    private sealed class Function(Function? outer, string node)
     {
         public Function? Outer => outer;
+
+        /// <summary>Its name in the <see cref="LibraryCallGraph"/>.</summary>
+        public string Node => node;
+
+        /// <summary>The index of its first token.</summary>
+        public int Start { get; init; }
 
         public HashSet<string> Locals { get; } = [];
 
@@ -269,5 +356,8 @@ internal sealed class LibraryCounters
 
         /// <summary>Within a table constructor, "n = ..." sets a field.</summary>
         public int OpenTables { get; set; }
+
+        /// <summary>For each open bracket, the function whose arguments it holds, or null.</summary>
+        public Stack<string?> Callees { get; } = [];
     }
 }
