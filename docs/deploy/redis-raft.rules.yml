@@ -364,6 +364,16 @@ groups:
           action: "Its log names the command. Check that command's keys, and report the bug. CONFIG RESETSTAT ends this warning."
           runbook: "docs/rare-faults.md#an-internal-error"
 
+      - alert: RedisRaftScriptRunsLong
+        expr: max by (job) (raft_script_running_seconds) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} serves no data: {{ $labels.script }} has written, and has run for {{ $value }} s"
+          action: "Wait for its end, or undo it with RAFT.HELD SKIP and the index from RAFT.HELD SHOW."
+          runbook: "docs/rare-faults.md#a-script-does-not-end"
+
       - alert: RedisRaftProxyHasNoNode
         expr: client_proxy_ready == 0
         for: 30s

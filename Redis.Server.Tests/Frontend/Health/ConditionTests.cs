@@ -449,6 +449,12 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             () => UnderLoad(() => Cluster.Limp(Cluster[3], "delay 500")), () => Cluster.EndLimps()),
         "InternalError" => new("has had 1 internal errors", () => Cluster[2].InjectInternalError("set"),
             () => Follow(2, "CONFIG RESETSTAT")),
+        "ScriptRunsLong" => new("a script that has written has run for", () => Cluster[1].Connect().Send(
+            "EVAL \"redis.call('incr', 'n') while true do redis.call('info', 'cluster') end\" 0"), () =>
+        {
+            Follow(1, @"RAFT.HELD SKIP \d+");
+            Cluster.RunFor(2000);
+        }, "--busy-reply-threshold 100"),
         _ => throw new AssertionException($"Add the cause and the cure of {name} here."),
     };
 

@@ -81,6 +81,12 @@ internal sealed class CommandContext
     /// </summary>
     public long ExpiryCutoff => Databases.ExpiryCutoff;
 
+    /// <summary>
+    /// Whether the calling script will get an error instead of the reply that has been written, as on every node. A
+    /// command that replies with what it removes therefore writes its reply first, and changes nothing if this is true.
+    /// </summary>
+    public bool IsReplyLost => Request.ScriptReply?.TryAccept() == false;
+
     public void Select(int database)
     {
         if (Keyspace.Number != database)

@@ -36,6 +36,9 @@ internal struct CurrentRequest
     /// </summary>
     public bool RepliesToScript { get; set; }
 
+    /// <summary>The limits of a reply to a script; null for other callers, and in older entries.</summary>
+    public IScriptReply? ScriptReply { get; set; }
+
     /// <summary>
     /// The work of the command that a script is calling, in Lua instructions. A handler adds the steps that it
     /// takes (<see cref="WorkCost"/>). The sum must be the same on every node.
@@ -49,6 +52,9 @@ internal struct CurrentRequest
 
     /// <summary>The data that the running transaction deletes after it has built its results.</summary>
     public long BytesDeletedLater { get; set; }
+
+    /// <summary>What the running transaction may use beyond its limits, for the error of its forecast.</summary>
+    public long ForecastMargin { get; set; }
 
     /// <summary>Whether a command or script of the request has failed for lack of memory, as on every node.</summary>
     public bool HasLackedMemory { get; set; }

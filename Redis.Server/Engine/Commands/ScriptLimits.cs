@@ -17,6 +17,20 @@ internal readonly record struct ScriptLimits(long Instructions, long Memory)
 
     public static ScriptLimits Default { get; } = new(DefaultInstructions, DefaultMemory);
 
+    /// <summary>Whether the operator has chosen the default number of instructions, so that it always holds.</summary>
+    public bool IsDefaultChosen { get; init; }
+
+    /// <summary>The limits for the values of the two options. Without a chosen limit, instructions is 0.</summary>
+    public static ScriptLimits OfOptions(long instructions, long memory) =>
+        new(instructions == 0 ? DefaultInstructions : instructions, memory)
+        {
+            IsDefaultChosen = instructions == DefaultInstructions,
+        };
+
+    /// <summary>Whether a script that has written runs to its end, because stopping would leave it half done.</summary>
+    public bool SparesWriters(int version) =>
+        version >= GroupVersion.WholeRequests && Instructions == DefaultInstructions && !IsDefaultChosen;
+
     /// <summary>The limits of an entry that states none. Older entries must keep their results.</summary>
     public static ScriptLimits DefaultIn(int version) =>
         version < GroupVersion.ScriptCosts ? Default with { Instructions = 200_000_000 } : Default;

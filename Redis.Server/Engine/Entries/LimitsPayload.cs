@@ -14,6 +14,7 @@ internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
     private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4, ReleasesToken = 8, HasSlotRevision = 16;
+    private const int DefaultChosen = 32; // release 0.14.0 ignores it
 
     public static int LengthOf(RequestFlags flags) => HeaderSize + (flags.SlotRevision != 0 ? sizeof(long) : 0);
 
@@ -21,7 +22,7 @@ internal static class LimitsPayload
     {
         int bits = (flags.IsOutOfMemory ? OutOfMemory : 0) | (flags.SpansGroups ? SpansGroups : 0)
             | (flags.LacksReplicas ? LacksReplicas : 0) | (flags.ReleasesToken ? ReleasesToken : 0)
-            | (flags.SlotRevision != 0 ? HasSlotRevision : 0);
+            | (flags.SlotRevision != 0 ? HasSlotRevision : 0) | (limits.IsDefaultChosen ? DefaultChosen : 0);
         ByteWriter writer = new ByteWriter(to).Put(EntryPayload.Limits).Put((byte)bits)
             .Put(limits.Instructions).Put(limits.Memory);
         if (flags.SlotRevision != 0)
@@ -38,8 +39,11 @@ internal static class LimitsPayload
             return null;
 
         ByteReader reader = new(payload, 2);
-        ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long());
         int bits = payload[1];
+        ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long())
+        {
+            IsDefaultChosen = (bits & DefaultChosen) != 0,
+        };
         bool hasRevision = (bits & HasSlotRevision) != 0;
         flags = new RequestFlags
         {

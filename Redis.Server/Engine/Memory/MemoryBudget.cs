@@ -114,8 +114,14 @@ internal sealed class MemoryBudget(CommandContext context)
     public long MeasureWritingScriptMemory()
     {
         UpdateUsedBytes();
+        return PredictWritingScriptMemory(freedBytes: 0);
+    }
+
+    /// <summary>The same for the time after the running command, which is about to remove so much data.</summary>
+    public long PredictWritingScriptMemory(long freedBytes)
+    {
         long configured = context.Request.ScriptLimitsIn(context.Version).Memory;
-        return Rules.WritingScriptMemory(Members.Smallest, UsedBytes, configured);
+        return Rules.WritingScriptMemory(Members.Smallest, Math.Max(UsedBytes - freedBytes, 0), configured);
     }
 
     /// <summary>Lets the rest of the request pass the hard limit, if it began below maxmemory.</summary>
@@ -214,6 +220,16 @@ internal sealed class MemoryBudget(CommandContext context)
             return false;
 
         AllowOverdraft();
+        return DoEvidentResultsFit(payload, commands, admittedBytes)
+            && TransactionForecast.TryAdmit(context, payload, commands, admittedBytes);
+    }
+
+    /// <summary>What a command of this request could allocate and store, had the data grown by so much.</summary>
+    public (long Heap, long Data) PredictAllowances(long growth, bool addsData) =>
+        MeasureAllowances(addsData, Math.Max(UsedBytes + growth, 0));
+
+    private bool DoEvidentResultsFit(ReadOnlySpan<byte> payload, ITransactionReader commands, long admittedBytes)
+    {
         if (!context.Request.MayOverdraw || !commands.Any(payload, TransactionResults.BuildsResult))
             return true;
 
@@ -254,8 +270,8 @@ internal sealed class MemoryBudget(CommandContext context)
             return;
         }
 
-        _heapLeft = heapLeft;
-        _dataLeft = dataLeft;
+        _heapLeft = heapLeft + context.Request.ForecastMargin;
+        _dataLeft = addsData ? dataLeft + context.Request.ForecastMargin : dataLeft;
         _resultBytes = 0;
         int replyAt = context.Reply.Length;
         try
@@ -402,12 +418,14 @@ internal sealed class MemoryBudget(CommandContext context)
     private static void ThrowExceeded() => throw new BudgetExceededException();
 
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
-    private (long Heap, long Data) MeasureAllowances(bool addsData)
+    private (long Heap, long Data) MeasureAllowances(bool addsData) => MeasureAllowances(addsData, UsedBytes);
+
+    private (long Heap, long Data) MeasureAllowances(bool addsData, long usedBytes)
     {
         // Commands from an upstream Redis may exceed the hard limit. The leader has checked them already, and refusing
         // one would end the replication.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
-        (long heap, long data) = Rules.Space(GroupHeap, UsedBytes, limit, context.State.Once.CapturedBytes);
+        (long heap, long data) = Rules.Space(GroupHeap, usedBytes, limit, context.State.Once.CapturedBytes);
         if (context.Request.MayOverdraw)
         {
             // A member that is smaller than the limits assume has nothing to lend.

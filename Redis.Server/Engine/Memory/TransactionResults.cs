@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
@@ -29,6 +30,9 @@ internal sealed class TransactionResults(CommandContext context)
     /// <summary>The size of the keys that are deleted, or replaced by RENAME, after the last result.</summary>
     public long BytesDeletedLater { get; private set; }
 
+    /// <summary>The least size of the result of the last write that was added; 0 if it builds none.</summary>
+    public long LastResultBytes { get; private set; }
+
     public static Predicate<Command> BuildsResult { get; } = static command => command.Name
         is "copy" or "sunionstore" or "sinterstore" or "sdiffstore" or "zunionstore" or "zinterstore" or "zdiffstore"
         or "zrangestore" or "geosearchstore" or "georadius" or "georadiusbymember" or "sort" or "bitop" or "setrange"
@@ -36,6 +40,9 @@ internal sealed class TransactionResults(CommandContext context)
 
     public void Add(Command command, CommandArgs args)
     {
+        if (command == OnceCommand.Row && context.Version >= GroupVersion.WholeRequests)
+            return; // the transaction's token changes no key
+
         bool builds = BuildsResult(command);
         if (builds || command.NeedsCallerRights) // as a script does, which may build anything
             BytesDeletedLater = 0;
@@ -46,6 +53,7 @@ internal sealed class TransactionResults(CommandContext context)
             return;
 
         long result = builds ? LeastResultOf(command, args) : 0;
+        LastResultBytes = result;
         foreach (KeyPosition key in _keys)
             CountAsShrunk(command, args, key);
 

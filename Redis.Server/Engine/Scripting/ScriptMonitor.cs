@@ -37,7 +37,7 @@ internal enum ScriptVerdict
 /// busy-reply-threshold.
 /// </para>
 /// </summary>
-/// <remarks>Used only on the apply thread, except for <see cref="BusyError"/>.</remarks>
+/// <remarks>Used only on the apply thread, except for <see cref="BusyError"/> and <c>Unkillable</c>.</remarks>
 internal sealed class ScriptMonitor(CommandContext context)
 {
     // The minimum time between two rounds of serving other clients, in milliseconds.
@@ -49,6 +49,7 @@ internal sealed class ScriptMonitor(CommandContext context)
         "-BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.\r\n"u8.ToArray();
 
     private volatile byte[]? _busyError;
+    private volatile UnkillableScript? _unkillable;
     private ScriptEngine? _engine;
 
     // The SHA-1 digest or function name of the running script; null while no script runs.
@@ -67,6 +68,9 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// <summary>The BUSY error for other clients during a long script; otherwise null. Thread-safe.</summary>
     public byte[]? BusyError => _busyError;
 
+    /// <summary>The script that causes <see cref="BusyError"/>, if it has written; otherwise null.</summary>
+    public UnkillableScript? Unkillable => _unkillable;
+
     public bool IsFunction => _isFunction;
 
     /// <summary>The node that runs the scripts, or null if the engine runs without one.</summary>
@@ -76,6 +80,8 @@ internal sealed class ScriptMonitor(CommandContext context)
 
     [MemberNotNullWhen(true, nameof(_name))]
     private bool IsScriptRunning => _name is not null;
+
+    private bool IsUnkillable => IsScriptRunning && _engine!.HasWritten;
 
     /// <summary>Whether BUSY replies and the periodic check for SCRIPT KILL are disabled.</summary>
     public bool IsDisabled { get; set; }
@@ -120,6 +126,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     {
         _name = null;
         _busyError = null;
+        _unkillable = null;
     }
 
     /// <summary>
@@ -183,7 +190,10 @@ internal sealed class ScriptMonitor(CommandContext context)
             return;
         _servedAt = now;
         bool isFirst = _busyError is null;
-        _busyError = _isFunction ? BusyInFunction : BusyInScript;
+        if (IsUnkillable)
+            _unkillable ??= DescribeUnkillable();
+
+        _busyError = _unkillable?.BusyError ?? (_isFunction ? BusyInFunction : BusyInScript);
         Host.ServeOtherClients(isFirst);
     }
 
@@ -194,13 +204,14 @@ internal sealed class ScriptMonitor(CommandContext context)
         {
             reply.Error("NOTBUSY No scripts in execution right now."u8);
         }
+        else if (IsUnkillable)
+        {
+            reply.Error("UNKILLABLE Sorry the script already executed write commands against the dataset. "
+                + $"If {DescribeUnkillable().Remedy}.");
+        }
         else if (_runsOnAllNodes && !Host!.IsLeader)
         {
             reply.Error("UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be killed."u8);
-        }
-        else if (_engine!.HasWritten)
-        {
-            reply.Error("UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."u8);
         }
         else if (isFunction != _isFunction)
         {
@@ -233,6 +244,9 @@ internal sealed class ScriptMonitor(CommandContext context)
         reply.BulkString("duration_ms"u8);
         reply.Integer(Milliseconds - _startedAt);
     }
+
+    private UnkillableScript DescribeUnkillable() =>
+        new(UnkillableScript.NameOf(_name!, _isFunction), _entryIndex, _startedAt);
 
     private bool IsBusyAt(long now) => _busyError is not null || now - _startedAt >= Host?.BusyThreshold;
 }

@@ -10,16 +10,18 @@ namespace Redis.Server.Frontend.Cluster;
 /// <param name="Index">The index of its entry.</param>
 /// <param name="Command">The name of its command, or the names of those in its transaction.</param>
 /// <param name="User">The user who sent it. Entries do not name the users of an aclfile.</param>
-internal sealed record StuckEntry(long Index, string Command, string User)
+/// <param name="Script">The scripts and functions that it runs, or null.</param>
+internal sealed record StuckEntry(long Index, string Command, string User, string? Script = null)
 {
     public const string Unknown = "unknown";
 
     private const int MaxCommands = 8;
-    private const int MaxUserLength = 64;
+    private const int MaxNameLength = 64;
 
     /// <summary>The error for clients of a held node.</summary>
     public Refusal Refusal { get; } = Refusal.Held.With(string.Create(CultureInfo.InvariantCulture,
-        $"cannot apply entry {Index} of its log, and waits for an operator: see INFO raft"));
+        $"cannot apply entry {Index} of its log, and waits for an operator: see INFO raft")
+        + (Script is null ? "" : $". If {UnkillableScript.RemedyFor(Script, Index)}"));
 
     /// <summary>
     /// Describes the request that <c>part</c> selects among the pipelined requests of an entry, or all of them. It
@@ -28,6 +30,7 @@ internal sealed record StuckEntry(long Index, string Command, string User)
     public static StuckEntry Of(in LogEntry entry, EntryPart part, CommandTable table)
     {
         SortedSet<string> commands = new(StringComparer.Ordinal);
+        SortedSet<string> scripts = new(StringComparer.Ordinal);
         string user = Unknown;
         try
         {
@@ -40,7 +43,12 @@ internal sealed record StuckEntry(long Index, string Command, string User)
                     continue;
 
                 user = UserOf(new Envelope(request));
-                new PayloadCommands(table).ForEach(request, (command, _) => commands.Add(command.FullName));
+                new PayloadCommands(table).ForEach(request, (command, args) =>
+                {
+                    commands.Add(command.FullName);
+                    if (command is ScriptCommand && args.Count > 1 && scripts.Count < MaxCommands)
+                        scripts.Add(ScriptOf(command, args[1]));
+                });
             }
         }
         catch (Exception exception) when (exception is InvalidDataException or FormatException or ArgumentException
@@ -49,12 +57,17 @@ internal sealed record StuckEntry(long Index, string Command, string User)
             commands.Add("malformed");
         }
 
-        return new StuckEntry(
-            entry.Index, commands.Count == 0 ? "internal" : string.Join('+', commands.Take(MaxCommands)), user);
+        string names = commands.Count == 0 ? "internal" : string.Join('+', commands.Take(MaxCommands));
+        return new StuckEntry(entry.Index, names, user, scripts.Count == 0 ? null : string.Join(" or ", scripts));
     }
 
     public override string ToString() =>
-        string.Create(CultureInfo.InvariantCulture, $"entry {Index} (command {Command}, user {User})");
+        string.Create(CultureInfo.InvariantCulture, $"entry {Index} (command {Command}, user {User})")
+        + (Script is null ? "" : $" with {Script}");
+
+    private static string ScriptOf(Command command, ReadOnlySpan<byte> argument) => UnkillableScript.NameOf(
+        command.Name is "eval" or "eval_ro" ? ScriptCache.ComputeDigest(argument) : Printable(argument),
+        isFunction: command.Name.StartsWith("fcall", StringComparison.Ordinal));
 
     // A request's headers (its envelope) may name the user directly, or have a Caller of the form "user NAME rules…".
     private static string UserOf(Envelope envelope)
@@ -70,12 +83,11 @@ internal sealed record StuckEntry(long Index, string Command, string User)
         int end = name.IndexOf((byte)' ');
         if (end >= 0)
             name = name[..end]; // a caller's rules follow
-        if (name.IsEmpty)
-            return Unknown;
-
-        byte[] shown = name[..Math.Min(name.Length, MaxUserLength)].ToArray();
-        return string.Concat(shown.Select(ToPrintable));
+        return name.IsEmpty ? Unknown : Printable(name);
     }
+
+    private static string Printable(ReadOnlySpan<byte> name) =>
+        string.Concat(name[..Math.Min(name.Length, MaxNameLength)].ToArray().Select(ToPrintable));
 
     private static char ToPrintable(byte value) => (char)value is >= '!' and <= '~' ? (char)value : '?';
 }

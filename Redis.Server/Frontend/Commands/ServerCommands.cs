@@ -29,6 +29,8 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
             NeedsAllWritesIf = static args => HasArgument(args, "keyspace"u8),
             WaitsAtFollowers = true,
             NeedsReplayedLogIf = self => self.CountsKeysAfterLoading,
+            // Redis has no such section. It shows no data, and status needs it to name the script.
+            RunsWhileBusyIf = static args => args.Count == 2 && args.Is(1, "raft"u8),
         },
         new Local("role", 1, Always | CommandFlags.NoScript, AclCategories.Admin | AclCategories.Dangerous,
             self => self.Role) { AllowsPipelining = true },

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tests.Cluster.Determinism;
 
 namespace Redis.Server.Tests.Cluster.Crashes;
 
@@ -67,6 +68,44 @@ internal sealed class HeldProcessTests
         Assert.That(await node.AskAsync("RAFT.HELD", "SKIP", index), Is.EqualTo("+OK"));
         Assert.That(await script, Does.Contain("an operator has skipped it"));
         Assert.That(await client.IsClosedAsync());
+        await AssertAllServeAsync(cluster, without: "half");
+    }
+
+    /// <summary>An orchestrator may first ask a node to stop. After two deaths, the nodes are held.</summary>
+    [TestCase(1, "term")]
+    [TestCase(3, "kill")]
+    [TestCase(3, "term kill")]
+    public async Task AnEndlessScript_IsUndone_AfterAnOrchestratorHasEndedItsNodes(int nodes, string signals)
+    {
+        using TestCluster cluster = await TestCluster.FormAsync(
+            nodes, [.. TestCluster.ProductTiming, .. Options, "--shutdown-timeout", "1"]);
+        TestNode node = cluster.Nodes[^1];
+        Assert.That(await node.AskAsync("SET", "kept", "1"), Is.EqualTo("+OK"));
+        using TestClient client = await node.ConnectAsync();
+        await client.SendAsync(TestClient.Encode(new Request(
+            "EVAL", $"redis.call('incr', 'half') {EndlessScriptTests.MuchWork} while true do end", "0")));
+        foreach (string signal in signals.Split(' '))
+        {
+            await Task.WhenAll(cluster.Nodes.Select(one => one.PrintedAsync("is still applying entry")));
+            if (signal == "term")
+                await Task.WhenAll(cluster.Nodes.Select(one => one.TerminateAsync()));
+            else
+                cluster.Nodes.ToList().ForEach(one => one.Process.Kill());
+
+            cluster.Nodes.ToList().ForEach(one => one.Start());
+        }
+
+        await Task.WhenAll(cluster.Nodes.Select(one => one.PrintedAsync("with script ", "RAFT.HELD SKIP")));
+        await Eventually.TrueAsync("a leader", async () => await node.TryInfoAsync() is { LeaderId: > 0 });
+        string error = await node.AskAsync("GET", "kept");
+        bool isHeld = signals.Contains(' ', StringComparison.Ordinal);
+        Assert.That(error, Does.StartWith(isHeld ? "-HELD " : "-BUSY "));
+        string index = error.Split("RAFT.HELD SKIP ")[1].Split(' ')[0];
+        Assert.That(await Tool.RunAsync(ExitCode.Success, "status", node.Address),
+            Does.Match($"WARNING.*If script [0-9a-f]{{40}} does not end, RAFT.HELD SKIP {index} undoes it"));
+
+        Assert.That(await node.AskAsync("RAFT.HELD", "SKIP", index), Is.EqualTo("+OK"));
+        await Task.WhenAll(cluster.Nodes.Select(one => one.PrintedAsync(isHeld ? "no longer held" : "restarts, in")));
         await AssertAllServeAsync(cluster, without: "half");
     }
 

@@ -272,6 +272,9 @@ internal class Command
     /// </summary>
     public bool MayWait(CommandArgs args) => Has(CommandFlags.Blocking) && (WaitsIf is null || WaitsIf(args));
 
+    /// <summary>Selects the calls that run during a long script, although the command lacks AllowBusy.</summary>
+    public CallPredicate? RunsWhileBusyIf { get; init; }
+
     /// <summary>Whether the command takes effect on receipt, before earlier pipelined commands have run.</summary>
     public virtual bool RunsOnReceipt => false;
 

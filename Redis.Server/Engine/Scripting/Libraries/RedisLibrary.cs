@@ -73,19 +73,23 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         RecordIfWrite(command);
         _cost?.Begin(command, args);
         _buffers.Reply.Version = Version;
-        _dispatcher.Execute(command, args, _buffers.Reply);
+        _buffers.BeginReply(command);
+        _dispatcher.Execute(command, args, _buffers.Reply, _buffers);
         long work = _cost?.End(command, args) ?? 0;
         _buffers.ClearRequest();
         if (command.IsWrite && context.Version >= GroupVersion.WholeTransactions)
-            LendMemory();
+            RaiseLimits();
         machine.Spend(work);
     }
 
-    /// <summary>Stopping a script that has written leaves it half done, so it gets all spare memory.</summary>
-    private void LendMemory()
+    /// <summary>Stopping a script that has written leaves it half done, so its limits give way.</summary>
+    private void RaiseLimits()
     {
+        if (context.Request.ScriptLimitsIn(context.Version).SparesWriters(context.Version))
+            machine.LiftInstructionLimit();
+
         context.Budget.AllowOverdraft();
-        machine.RaiseMemoryLimit(context.Budget.MeasureWritingScriptMemory());
+        machine.RaiseMemoryLimit(Math.Max(context.Budget.MeasureWritingScriptMemory(), _buffers.MemoryForReply));
     }
 
     /// <summary>Reports a command that the script may not call.</summary>
@@ -102,12 +106,14 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     private int PushReply(LuaThread lua, Command command, ErrorMode mode)
     {
         RespWriter reply = _buffers.Reply;
-        if (_buffers.IsReplyTooLong)
+        if (_buffers.IsReplyTooLong || _buffers.IsReplyTooLarge)
         {
             machine.Charge(lua, CallCost + _buffers.MaxLength / ReplyBytesPerInstruction);
             reply.Clear();
             context.Request.HasLackedMemory = true;
-            return Fail(lua, $"the reply to '{command.Name}' is longer than the {_buffers.MaxLength} bytes that the script may hold", mode);
+            string problem = _buffers.IsReplyTooLarge ? "needs more memory than the script may use"
+                : $"is longer than the {_buffers.MaxLength} bytes that the script may hold";
+            return Fail(lua, $"the reply to '{command.Name}' {problem}", mode);
         }
 
         machine.Charge(lua, CallCost + reply.Length / ReplyBytesPerInstruction);

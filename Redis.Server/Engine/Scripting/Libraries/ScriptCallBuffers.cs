@@ -1,6 +1,7 @@
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting.Lua;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Scripting.Libraries;
 
@@ -11,13 +12,17 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// A writer drops (discards) its data for two reasons. In any script, it does so if MayGrowTo refuses a length. If
 /// CanBeDropped is set, it also does so when this node runs out of memory. Both set IsDropped.
 /// </remarks>
-internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext context) : IDisposable
+internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext context) : IScriptReply, IDisposable
 {
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
     private const int SpareBytes = 64;
 
+    // The estimate of a reply's Lua values is a little low, so an accepted reply gets this part of it in addition.
+    private const int MarginDivisor = 8;
+
     private readonly RespWriter _request = new();
     private ArgRange[] _ranges = new ArgRange[16]; // where each argument lies in _request
+    private AclCategories _categories; // of the command that is being called
 
     public RespWriter Reply { get; } = new();
 
@@ -25,6 +30,40 @@ internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext conte
     public long MaxLength { get; private set; }
 
     public bool IsReplyTooLong => IsTooLong(Reply);
+
+    // What the data counts for a string of the reply besides its text. In RESP2, a score is a string too.
+    private int EntryBytesPerString =>
+        (_categories & AclCategories.SortedSet) != 0 ? CountedSize.OrderedEntry / (Reply.Version == 2 ? 2 : 1)
+        : (_categories & AclCategories.Set) != 0 ? CountedSize.TableEntry
+        : 0;
+
+    /// <summary>Whether <see cref="TryAccept"/> has found that the script lacks the memory for the reply.</summary>
+    public bool IsReplyTooLarge { get; private set; }
+
+    /// <summary>The memory that the script must get for a reply that <see cref="TryAccept"/> has measured.</summary>
+    public long MemoryForReply { get; private set; }
+
+    public void BeginReply(Command command)
+    {
+        _categories = command.Categories;
+        IsReplyTooLarge = false;
+        MemoryForReply = 0;
+    }
+
+    public bool TryAccept()
+    {
+        if (IsReplyTooLong)
+            return false;
+        if ((long)Reply.Length * LuaReplySize.MaxBytesPerByte <= machine.MemoryLimit)
+            return true;
+
+        // Many short elements take several times their length as Lua values. Removing them raises the script's limit.
+        (long needed, long strings) = LuaReplySize.Measure(Reply.Written);
+        long limit = context.Budget.PredictWritingScriptMemory(Reply.Length + (strings * EntryBytesPerString));
+        IsReplyTooLarge = needed > Math.Max(limit, machine.MemoryLimit);
+        MemoryForReply = IsReplyTooLarge ? 0 : needed + (needed / MarginDivisor);
+        return !IsReplyTooLarge;
+    }
 
     public void BeginScript()
     {

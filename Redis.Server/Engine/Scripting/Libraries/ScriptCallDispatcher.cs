@@ -62,13 +62,14 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
     }
 
     /// <summary>Runs a command, with its reply redirected from the client to the given writer.</summary>
-    public void Execute(Command command, CommandArgs args, RespWriter reply)
+    public void Execute(Command command, CommandArgs args, RespWriter reply, IScriptReply limits)
     {
         RespWriter clientReply = context.Reply;
         reply.UsesRedis70Format = context.Version < GroupVersion.NewerScriptReplies;
         reply.UsesShortestDigits = context.Version < GroupVersion.Redis88;
         context.Reply = reply;
         context.Request.RepliesToScript = true;
+        context.Request.ScriptReply = context.Version >= GroupVersion.WholeRequests ? limits : null;
         context.Observers.OnCalling(isInScript: true);
         try
         {
@@ -83,6 +84,7 @@ internal sealed class ScriptCallDispatcher(CommandContext context)
         {
             context.Reply = clientReply;
             context.Request.RepliesToScript = false;
+            context.Request.ScriptReply = null;
         }
 
         try

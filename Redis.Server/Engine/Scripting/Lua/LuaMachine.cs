@@ -355,6 +355,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>Sets the running script's memory limit, but never below the one with which it began.</summary>
     public void RaiseMemoryLimit(long bytes) => _meter?.MemoryLimit = Math.Max(bytes, _memoryLimit);
 
+    /// <inheritdoc cref="WorkMeter.LiftInstructionLimit"/>
+    public void LiftInstructionLimit() => _meter?.LiftInstructionLimit();
+
     /// <summary>Resets the script thread for the next script, however the last one ended.</summary>
     public void Reset()
     {

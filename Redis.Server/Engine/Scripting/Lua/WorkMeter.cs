@@ -206,6 +206,9 @@ internal sealed unsafe class WorkMeter : IDisposable
         ScheduleCollection();
     }
 
+    /// <summary>Lets the running script do any amount of work. It still pauses, and its memory stays limited.</summary>
+    public void LiftInstructionLimit() => _instructionLimit = long.MaxValue;
+
     /// <summary>Call when the script has returned, failed or yielded. Returns false if it was stopped.</summary>
     public bool EndRun()
     {

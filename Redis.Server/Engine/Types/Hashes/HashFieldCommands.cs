@@ -42,6 +42,9 @@ internal static class HashFieldCommands
             return;
         }
 
+        if (WouldLoseReply(context, args, hash, firstField))
+            return;
+
         bool isDeleted = false;
         for (int index = firstField; index < args.Count; index++)
         {
@@ -104,6 +107,8 @@ internal static class HashFieldCommands
     {
         if (!TryBeginReply(context, args, keywordAt, out int firstField))
             return;
+        if (time <= context.ExpiryCutoff && WouldLoseReply(context, args, hash, firstField))
+            return;
 
         bool isChanged = false;
         for (int index = firstField; index < args.Count; index++)
@@ -132,6 +137,28 @@ internal static class HashFieldCommands
             return false;
         context.Reply.ArrayHeader(args.Count - firstField);
         return true;
+    }
+
+    /// <summary>
+    /// Tries out the reply of a command that deletes its fields, if that may be too long for the calling script.
+    /// </summary>
+    private static bool WouldLoseReply(CommandContext context, CommandArgs args, HashValue? hash, int firstField)
+    {
+        const long MaxReplyOverhead = 32; // of a value, beyond its size in the hash
+        if (hash is null || context.Request.ScriptReply?.MaxLength is not { } limit)
+            return false;
+        if (hash.CountedBytes + (args.Count * MaxReplyOverhead) <= limit)
+            return false;
+
+        int start = context.Reply.Length;
+        HashSet<ulong> deleted = []; // a field that is repeated has no value any more
+        for (int index = firstField; index < args.Count; index++)
+            HashCommands.ReplyField(context, deleted.Add(SipHash.Hash(args[index])) ? hash : null, args[index]);
+        if (context.IsReplyLost)
+            return true;
+
+        context.Reply.Truncate(start);
+        return false;
     }
 
     private static void HSetEx(CommandContext context, CommandArgs args)

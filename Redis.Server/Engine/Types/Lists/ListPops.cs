@@ -53,6 +53,9 @@ internal static class ListPops
             return PopResult.KeyAbsent;
         if (!context.TryWrite(destination, out QuickList? target))
             return PopResult.Replied;
+        context.Reply.BulkString(list.At(from).Element);
+        if (context.IsReplyLost)
+            return PopResult.Replied;
         byte[] element = list.At(from).Element.ToArray();
 
         // The move may need memory, because a snapshot in progress keeps the element in its old place too.
@@ -65,7 +68,6 @@ internal static class ListPops
         }
         target.Push(to, element, context.Options);
         context.Keyspace.SignalModified(destination, EventClass.List, to == ListEnd.Head ? "lpush"u8 : "rpush"u8);
-        context.Reply.BulkString(element);
         OnElementsRemoved(context, source, list, from == ListEnd.Head ? "lpop"u8 : "rpop"u8);
         return PopResult.Replied;
     }
@@ -77,6 +79,8 @@ internal static class ListPops
         context.State.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count: 1));
         QuickListCursor cursor = list.At(end);
         context.Reply.BulkString(cursor.Element);
+        if (context.IsReplyLost)
+            return;
         list.Remove(cursor);
         OnElementsRemoved(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
     }
@@ -88,6 +92,8 @@ internal static class ListPops
         int count = (int)Math.Min(maxCount, list.Count);
         context.State.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count));
         ListReplies.Range(context.Reply, list.At(end), count, end);
+        if (context.IsReplyLost)
+            return;
         list.RemoveRange(end == ListEnd.Head ? 0 : list.Count - count, count);
         OnElementsRemoved(context, key, list, end == ListEnd.Head ? "lpop"u8 : "rpop"u8);
     }

@@ -12,6 +12,9 @@ internal static class SetRandom
     // As in Redis, if the popped members outnumber the rest by this factor, the rest are copied to a new set.
     private const long RebuildFactor = 5;
 
+    // A member takes at most this much more in a reply than in its set, as the longest integer does.
+    private const long MaxReplyOverhead = 32;
+
     public static void SPop(CommandContext context, CommandArgs args)
     {
         if (args.Count > 3)
@@ -68,7 +71,10 @@ internal static class SetRandom
     private static void PopOne(CommandContext context, ReadOnlySpan<byte> key, SetValue set)
     {
         int index = context.Step.Random.Next(set.Count);
-        Pop(context, set, index);
+        context.Reply.BulkString(set[index]);
+        if (context.IsReplyLost)
+            return;
+        Remove(context, set, index);
         SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
     }
 
@@ -82,6 +88,8 @@ internal static class SetRandom
         if (count >= set.Count)
         {
             SetCommands.ReplyAll(context.Reply, set);
+            if (context.IsReplyLost)
+                return;
             context.Keyspace.Notify(EventClass.Set, "spop"u8, key);
             context.Keyspace.Remove(key);
             context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
@@ -91,6 +99,12 @@ internal static class SetRandom
         // Redis replicas cannot repeat the random choice, so they receive the popped members. Charge that memory.
         context.Budget.ChargeEffect(set.CountedBytes / set.Count * count);
         context.Reply.SetHeader((int)count);
+        if (set.CountedBytes + ((count + 1) * MaxReplyOverhead) > context.Request.ScriptReply?.MaxLength)
+        {
+            ReplyThenRemove(context, key, set, (int)count);
+            return;
+        }
+
         if ((set.Count - count) * RebuildFactor <= count)
         {
             PopAllBut(context, key, set, (int)(set.Count - count));
@@ -100,14 +114,30 @@ internal static class SetRandom
         for (; count > 0; count--)
         {
             int index = context.Step.Random.Next(set.Count);
-            Pop(context, set, index);
+            context.Reply.BulkString(set[index]);
+            Remove(context, set, index);
         }
         SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
     }
 
-    private static void Pop(CommandContext context, SetValue set, int index)
+    /// <summary>Chooses all members before it removes one, because the reply may be too long for the script.</summary>
+    private static void ReplyThenRemove(CommandContext context, ReadOnlySpan<byte> key, SetValue set, int count)
     {
-        context.Reply.BulkString(set[index]);
+        int[] chosen = [.. Sample.Distinct(context, count, set.Count)];
+        foreach (int index in chosen)
+            context.Reply.BulkString(set[index]);
+        if (context.IsReplyLost)
+            return;
+
+        // A removal changes no lower index.
+        Array.Sort(chosen);
+        for (int at = count - 1; at >= 0; at--)
+            Remove(context, set, chosen[at]);
+        SetCommands.OnMembersRemoved(context, key, set, "spop"u8);
+    }
+
+    private static void Remove(CommandContext context, SetValue set, int index)
+    {
         context.Step.Effects?.OnMemberPopped(set[index]);
         set.RemoveAt(index);
     }

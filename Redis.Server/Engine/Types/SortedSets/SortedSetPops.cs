@@ -94,6 +94,8 @@ internal static class SortedSetPops
             else
                 cursor.MoveNext();
         }
+        if (context.IsReplyLost)
+            return;
         set.RemoveRange(range);
         SortedSetCommands.OnMembersRemoved(context, key, set, isMax ? "zpopmax"u8 : "zpopmin"u8);
     }

@@ -91,7 +91,7 @@ internal static class StringCommands
         bool isMet = options.Allows(!old.IsNone);
         if (isMet && !options.Condition.TryCompare(context, old, out isMet))
             return;
-        if (options.ReturnOld && !TryReplyOld(context, old))
+        if (options.ReturnOld && (!TryReplyOld(context, old) || context.IsReplyLost))
             return;
 
         if (isMet)
@@ -144,6 +144,8 @@ internal static class StringCommands
         if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "getex", out expiresAt))
             return;
         Reply(context, value);
+        if (context.IsReplyLost)
+            return;
         if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && expiresAt <= context.ExpiryCutoff)
         {
             context.Keyspace.Remove(key);
@@ -166,7 +168,7 @@ internal static class StringCommands
         if (!TryFindForGetAndSet(context, args[1], out RedisValue value))
             return;
         Reply(context, value);
-        if (value.IsNone)
+        if (value.IsNone || context.IsReplyLost)
             return;
         context.Keyspace.Remove(args[1]);
         context.Keyspace.SignalModified(args[1], EventClass.Generic, "del"u8);
@@ -177,7 +179,8 @@ internal static class StringCommands
         if (!TryFindForGetAndSet(context, args[1], out RedisValue value))
             return;
         Reply(context, value);
-        SetAndNotify(context, args[1], args[2]);
+        if (!context.IsReplyLost)
+            SetAndNotify(context, args[1], args[2]);
     }
 
     public static void MGet(CommandContext context, CommandArgs args)

@@ -525,6 +525,22 @@ internal static class Conditions
         Gauge = new("raft.internal.errors", "Commands that a bug has made fail, since startup or CONFIG RESETSTAT"),
     });
 
+    public static HealthCondition ScriptRunsLong { get; } = Add(new()
+    {
+        Name = "RedisRaftScriptRunsLong",
+        Severity = Critical,
+        Summary = terms => $"{terms.ClusterCapitalized} serves no data: "
+            + $"{terms.Label("script")} has written, and has run for {terms.Value} s",
+        Action = "Wait for its end, or undo it with RAFT.HELD SKIP and the index from RAFT.HELD SHOW.",
+        Runbook = "rare-faults.md#a-script-does-not-end",
+        Field = "raft_script_warning",
+        IsOfGroup = true,
+        Measure = node => [Measurements.LongScript(node)],
+        Gauge = new("raft.script.running.seconds", "Run time of a script that has written and causes BUSY, or 0"),
+        AlertAfter = "30s",
+        LogAfter = TimeSpan.Zero,
+    });
+
     private static HealthCondition Add(HealthCondition row)
     {
         Rows.Add(row);

@@ -1,6 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 using Raft.Storage.Limping;
+using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Peers;
 
 namespace Redis.Server.Frontend.Hosting;
@@ -59,10 +60,23 @@ internal static class Measurements
         if (node.Status.Held is not { } held)
             return Healthy;
 
-        return new Reading(held.Index, $"it is held at {held}, and serves no data: see RAFT.HELD HELP")
+        string? remedy = held.Script is { } script ? $"If {UnkillableScript.RemedyFor(script, held.Index)}." : null;
+        return new Reading(held.Index, $"it is held at {held}, and serves no data: see RAFT.HELD HELP. {remedy}".Trim())
         {
             Labels = [("command", held.Command), ("user", held.User)],
+            Hint = remedy,
         };
+    }
+
+    public static Reading LongScript(ModuleContext node)
+    {
+        // In an outage, a script waits for a leader however short it is.
+        if (Scripts.Of(node.Engine).Monitor.Unkillable is not { } script || node.Group.Is(NodeCondition.CannotCommit))
+            return Healthy;
+
+        long seconds = Math.Max((Platform.TickCount - script.StartedAt) / 1000, 1);
+        string text = $"a script that has written has run for {seconds} s, and clients get BUSY. If {script.Remedy}";
+        return new Reading(seconds, text) { Labels = [("script", script.Name)], Hint = $"If {script.Remedy}." };
     }
 
     /// <summary>One reading for each option's file: that of the certificate whose warning begins first.</summary>

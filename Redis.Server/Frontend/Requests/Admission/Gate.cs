@@ -351,7 +351,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (isPatient && node.Group.Is(NodeCondition.CannotCommit))
             return null;
 
-        return command.Has(CommandFlags.AllowBusy) ? null : node.Engine.BusyError;
+        bool mayRun = command.Has(CommandFlags.AllowBusy) || command.RunsWhileBusyIf?.Invoke(args) == true;
+        return mayRun ? null : node.Engine.BusyError;
     }
 
     public bool WouldGetReadOnly(Command command) =>

@@ -67,7 +67,7 @@ internal readonly struct HeaderRules(PipelineContext node, ClientConnection clie
 
     private void AddLimits(ref RequestHeaders headers, RequestFlags flags)
     {
-        headers.Limits = new ScriptLimits(node.Options.Data.ScriptMaxInstructions, node.Options.Data.ScriptMaxMemory);
+        headers.Limits = node.Options.Data.ScriptLimits;
         headers.Flags = flags;
     }
 }

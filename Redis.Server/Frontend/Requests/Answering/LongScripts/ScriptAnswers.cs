@@ -46,6 +46,10 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
     private volatile bool _hasUnapplied;
     private bool _expectsNoMoreAnswers;
+    private long _lastAnswerIndex;
+
+    // An endless script never lets its answers be applied, so none is kept for this question or an earlier one.
+    private (long Entry, int Number) _lastAnswered;
 
     // Raft delivers only a limited amount of committed entries ahead of the apply thread. Answers beyond that limit are
     // read from the log, and have been up to this index. Apply thread only.
@@ -87,7 +91,10 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         (long entry, int number, ScriptVerdict verdict) = ScriptAnswerPayload.Read(answer.Payload.Span);
         lock (_lock)
         {
-            _answers.TryAdd((entry, number), new Answer(verdict, ScriptAnswerPayload.Reply(answer.Payload.Span)));
+            if ((entry, number).CompareTo(_lastAnswered) > 0)
+                _answers.TryAdd((entry, number), new Answer(verdict, ScriptAnswerPayload.Reply(answer.Payload.Span)));
+
+            _lastAnswerIndex = Math.Max(_lastAnswerIndex, answer.Index);
             _hasUnapplied = true;
             Monitor.PulseAll(_lock);
         }
@@ -141,6 +148,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             }
         }
 
+        lock (_lock)
+        {
+            _lastAnswered = (entry, number);
+            _answers.Remove(_lastAnswered);
+        }
+
         IsStalledByOutage = false;
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
         return answer.Value;
@@ -180,6 +193,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         {
             _expectsNoMoreAnswers = false;
             _hasUnapplied = false;
+            _lastAnswerIndex = 0;
+            _lastAnswered = default;
             _answers.Clear();
         }
 
@@ -187,7 +202,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         IsStale = false;
     }
 
-    /// <summary>Called after each request has run. Forgets an answer once it is applied.</summary>
+    /// <summary>Called after each request has run. Forgets an unused answer once it is applied.</summary>
     public void OnApplied(in LogEntry applied)
     {
         if (IsAnswer(applied))
@@ -196,7 +211,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             lock (_lock)
             {
                 _answers.Remove((entry, number));
-                _hasUnapplied = _answers.Count > 0;
+                _hasUnapplied = applied.Index < _lastAnswerIndex;
             }
         }
     }

@@ -110,7 +110,7 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
     private bool TryWriteReply(RequestQueue queue, ClientRequest request)
     {
         BeginReply(queue);
-        bool mayRun = request.Command is { } command && (command.Has(CommandFlags.AllowBusy) || command.RunsOnReceipt);
+        bool mayRun = MayRun(request);
         if (!mayRun && WaitsThroughOutage(queue, request))
         {
             _hasPatientRequest = true;
@@ -146,6 +146,15 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
                 return false;
         }
     }
+
+    private bool MayRun(ClientRequest request) => request.Command switch
+    {
+        null => false,
+        { RunsWhileBusyIf: not null } when loop.IsRunningRequestSkipped => false, // it would hide the coming restart
+        { RunsWhileBusyIf: { } selects } => request is { Kind: RequestKind.Local, State: RequestState.Ready }
+            && selects(RequestParser.ArgsOf(request.Payload.Span)),
+        var command => command.Has(CommandFlags.AllowBusy) || command.RunsOnReceipt,
+    };
 
     /// <summary>
     /// In an outage, BUSY would close the connection of a request such as SUBSCRIBE or EXEC. It waits instead, as it
