@@ -49,7 +49,8 @@ internal sealed class Node : INode
         // As in Redis, each log line shows the node's role: M for master, S for replica.
         _host.Group.StateChanged += change => sink?.Role = change.Role == RaftRole.Leader ? 'M' : 'S';
 
-        _clients = new ClientRegistry(_host.Membership.Instance, _host.Group, new ClientPause());
+        ClientPause pause = new(new PauseDoubt(_host.Group, options.Raft));
+        _clients = new ClientRegistry(_host.Membership.Instance, _host.Group, pause);
         Parts = new(options, RenamedCommands.BuildTable(engine.Table, options.Security.RenamedCommands),
             Context, _host.Group, Proposer: _host.Consensus, ReadBarrier: _host.Consensus, Submitter: _host.Consensus,
             _host.ApplyLoop, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls, engine.Users,

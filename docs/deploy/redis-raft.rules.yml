@@ -374,6 +374,16 @@ groups:
           action: "Wait for its end, or undo it with RAFT.HELD SKIP and the index from RAFT.HELD SHOW."
           runbook: "docs/rare-faults.md#a-script-does-not-end"
 
+      - alert: RedisRaftClientsPaused
+        expr: max by (job, commands) (raft_pause_left_seconds) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "CLIENT PAUSE holds back {{ $labels.commands }} in {{ $labels.job }} for another {{ $value | humanizeDuration }}"
+          action: "To end the pause sooner, send CLIENT UNPAUSE to any node."
+          runbook: "docs/troubleshooting.md#clients-are-paused"
+
       - alert: RedisRaftProxyHasNoNode
         expr: client_proxy_ready == 0
         for: 30s

@@ -78,22 +78,124 @@ internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user n
     }
 
     [Test]
-    public void APauseOfAllCommands_LetsMembersLogIn_ButNoClient()
+    public void APauseOfAllCommands_OutlivesARollingRestart_UntilAnOperatorLogsInAndEndsIt(
+        [Values("AUTH app pw", "HELLO 2 AUTH app pw")] string login)
     {
-        Cluster[1].Call("ACL SETUSER app on >pw +@all");
+        Cluster[1].Call("ACL SETUSER app on >pw ~* +@all");
         Cluster.Converge();
-        Assert.That(Cluster[2].Call("CLIENT PAUSE 20000"), Is.EqualTo("OK"));
-        SimulatedClient client = Cluster[1].Connect();
-        client.Send("AUTH app pw");
-        Cluster[3].Crash();
-        Cluster[3].Restart();
-        Cluster.RunFor(5000);
+        Assert.That(Cluster[2].Call("CLIENT PAUSE 3600000"), Is.EqualTo("OK"));
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            node.Restart();
+            Cluster.RunFor(5000);
+            Assert.That(node.Call("RAFT.HEALTH"), Does.EndWith(" ready"));
+        }
 
-        Assert.That(Cluster[3].Call("RAFT.HEALTH"), Does.EndWith(" ready"));
-        Assert.That(Cluster[3].Server.Parts.Clients.Pause.Kind, Is.EqualTo(PauseKind.All));
-        Assert.That(client.Available, Is.Zero);
-        Cluster.RunFor(15_000);
-        Assert.That(client.Read(), Is.EqualTo("OK"));
+        SimulatedClient[] readers = [.. Cluster.Nodes.Select(node => Send(node, "GET k"))];
+        Assert.That(readers.Select(reader => reader.Available), Is.All.Zero);
+
+        string[] replies = Cluster[3].Connect().Pipeline(
+            login, "CLIENT SETINFO lib-name x", "CLIENT SETNAME x", "COMMAND DOCS get", "INFO raft", "CLIENT UNPAUSE");
+
+        Assert.That(replies[^2], Does.Contain("raft_pause_warning:CLIENT PAUSE holds back all commands"));
+        Assert.That(replies[^1], Is.EqualTo("OK"));
+        Assert.That(readers.Select(reader => reader.Read()), Is.All.EqualTo("nil"));
+    }
+
+    [Test]
+    public void APauseOfAllCommands_HoldsWhatNoOperatorNeeds(
+        [Values("PING", "INFO", "INFO raft keyspace", "CLIENT LIST", "CONFIG GET port", "MULTI")] string command)
+    {
+        Assert.That(Cluster[1].Call("CLIENT PAUSE 60000"), Is.EqualTo("OK"));
+
+        Assert.That(Send(Cluster[2], command).Available, Is.Zero);
+    }
+
+    [Test]
+    public void AMemberThatReturnsIntoAPause_AcknowledgesNoWrite_ButServesReads(
+        [Values("restart", "partition", "reset", "freeze")] string absence)
+    {
+        Cluster.Converge();
+        SimulatedNode member = Cluster[3];
+        SimulatedClient writer = member.Connect();
+        Cluster.RunFor(10);
+        if (absence == "restart")
+            member.Crash();
+        else
+            Cluster.Network.Partition(3);
+
+        member.Pause(absence == "freeze");
+        Cluster.RunFor(absence == "partition" ? 5000 : 0);
+        foreach (int other in (int[])[1, 2])
+        {
+            Cluster.Network.Reset(other, 3);
+            Cluster.Network.Reset(3, other);
+        }
+
+        Cluster.RunFor(absence == "freeze" ? 2000 : 200);
+        Assert.That(Cluster[1].Call("CLIENT PAUSE 60000 WRITE"), Is.EqualTo("OK"));
+        if (absence == "restart")
+        {
+            member.Start();
+            Cluster.RunUntil(() => member.IsLoaded);
+            writer = member.Connect();
+        }
+
+        SimulatedClient reader = member.Connect();
+        writer.Send("INCR k");
+        reader.Send("GET k");
+        Cluster.Network.Heal();
+        member.Pause(false);
+        Cluster.RunFor(8000);
+
+        Assert.That(writer.Available, Is.Zero);
+        Assert.That(reader.Read(TimeSpan.FromSeconds(1)), Is.EqualTo("nil"));
+        Assert.That(Cluster[2].Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+        Assert.That(writer.Read(), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void ARestartedMember_WaitsForItsLeadersAnswer_OnlyForTheConnectionTimeout()
+    {
+        Cluster.Converge();
+        Cluster[3].Crash();
+        Cluster[1].StallApply();
+        Cluster[3].Start();
+        Cluster.RunUntil(() => Cluster[3].KnowsLeader);
+        SimulatedClient writer = Write(Cluster[3]);
+
+        Cluster.RunFor(2500);
+        Assert.That(writer.Available, Is.Zero);
+        Assert.That(writer.Read(TimeSpan.FromSeconds(1)), Is.EqualTo("1"));
+        Cluster[1].StallApply(false);
+    }
+
+    /// <summary>The new leader's apply loop is stalled, so a follower that asked it would have to wait.</summary>
+    [Test]
+    public void APlannedChangeOfLeader_HoldsNoWriteBack()
+    {
+        Cluster.Converge();
+        Cluster.RunFor(100);
+        Cluster[2].StallApply();
+        Cluster[1].Connect().Send("RAFT.TRANSFER_LEADER 2");
+        Cluster.RunUntil(() => Cluster[2].IsLeader);
+
+        Assert.That(Write(Cluster[3]).Available, Is.Positive);
+        Cluster[2].StallApply(false);
+    }
+
+    [Test]
+    public void AnElectionAfterACrash_HoldsNoWriteBack()
+    {
+        Cluster.Converge();
+        Cluster.RunFor(100);
+        Cluster[1].Crash();
+        Cluster.RunUntil(() => Cluster.CurrentLeader is not null);
+        SimulatedNode leader = Cluster.Leader;
+        leader.StallApply();
+
+        Assert.That(Write(Cluster[5 - leader.Id]).Available, Is.Positive);
+        leader.StallApply(false);
     }
 
     [Test]
@@ -152,11 +254,13 @@ internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user n
         Assert.That(Cluster[1].Call("CONFIG SET requirepass new"), Is.EqualTo("OK"));
     }
 
-    private SimulatedClient Write(SimulatedNode node)
+    private SimulatedClient Write(SimulatedNode node) => Send(node, "INCR k");
+
+    private SimulatedClient Send(SimulatedNode node, string command)
     {
-        SimulatedClient writer = node.Connect();
-        writer.Send("INCR k");
+        SimulatedClient client = node.Connect();
+        client.Send(command);
         Cluster.RunFor(200);
-        return writer;
+        return client;
     }
 }

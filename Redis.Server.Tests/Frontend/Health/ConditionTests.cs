@@ -455,6 +455,8 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             Follow(1, @"RAFT.HELD SKIP \d+");
             Cluster.RunFor(2000);
         }, "--busy-reply-threshold 100"),
+        "ClientsPaused" => new("CLIENT PAUSE holds back all commands", () => Send(2, "CLIENT PAUSE 3600000"),
+            () => Follow(3, "CLIENT UNPAUSE"), Logs: "CLIENT PAUSE holds back all commands for 3600 s"),
         _ => throw new AssertionException($"Add the cause and the cure of {name} here."),
     };
 

@@ -18,6 +18,11 @@ internal readonly record struct PauseSpan(PauseKind Kind, long Until)
 
     public PauseKind KindNow => MillisecondsLeft > 0 ? Kind : PauseKind.None;
 
+    /// <summary>What it holds back, in words for an operator.</summary>
+    public string Scope => Kind == PauseKind.All ? "all commands" : "writes";
+
+    public long SecondsLeft => (MillisecondsLeft + 999) / 1000;
+
     /// <summary>As in Redis, overlapping pauses combine to the later deadline and the stricter kind.</summary>
     public PauseSpan With(PauseKind kind, long milliseconds) => new(kind > KindNow ? kind : KindNow,
         Platform.TickCount + Math.Max(MillisecondsLeft, Math.Min(milliseconds, int.MaxValue)));
@@ -37,8 +42,14 @@ internal sealed class ClientPause : IDisposable
     private PauseSpan _drain;
     private int _pausedClients;
 
-    public ClientPause() => _timer =
-        Platform.Time.CreateTimer(_ => Update(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    public ClientPause(PauseDoubt doubt)
+    {
+        Doubt = doubt;
+        _timer = Platform.Time.CreateTimer(_ => Update(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    }
+
+    /// <summary>Holds writes back while there may be a pause of which this node does not know.</summary>
+    public PauseDoubt Doubt { get; }
 
     /// <summary>The stricter of the two pauses.</summary>
     public PauseKind Kind => _kind;
@@ -50,6 +61,16 @@ internal sealed class ClientPause : IDisposable
         {
             lock (_lock)
                 return _requested;
+        }
+    }
+
+    /// <summary>Whether the node holds all requests back because it stops.</summary>
+    public bool DrainsAll
+    {
+        get
+        {
+            lock (_lock)
+                return _drain.KindNow == PauseKind.All;
         }
     }
 

@@ -1,19 +1,32 @@
+using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Redis.Server.Frontend.Cluster;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
 /// Makes CLIENT PAUSE and CLIENT UNPAUSE hold at all members, because each takes writes. They bypass the log, so that
-/// they work without a majority. Apply thread only, except for <see cref="OnTick"/>.
+/// they work without a majority. <see cref="Run"/> and <see cref="Receive"/> are called on the apply thread.
 /// </summary>
 /// <remarks>
 /// The verb is <c>PAUSE milliseconds kind stamp [AGAIN]</c>, and the kind None ends a pause. A member that was down has
 /// missed it, so until the pause would be over, each node repeats its own state to a member that connects again. That
 /// node may itself have missed a later command. A repetition therefore counts only if its stamp is the highest so far.
+/// <para>
+/// A member could serve before the repetition arrives, so it also asks when it returns (<see cref="PauseDoubt"/>). The
+/// question is a repetition with the stamp 0. The reply has the three numbers of the verb; release 0.14.0 replies OK.
+/// </para>
 /// </remarks>
-internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, ServerApplyLoop applyLoop)
+internal sealed class GroupPause(
+    ClientPause pause, IGroupView group, GroupClients groupClients, RaftSection options, ILogger logger)
 {
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
+
+    // Never taken under the consensus lock, because listing the members takes that lock.
+    private readonly Lock _lock = new();
+
     // The members that have been connected ever since they last got this node's state.
     private HashSet<int> _informed = [];
 
@@ -23,16 +36,21 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
     // The tick count at which the longest pause so far is over, or would have been.
     private long _repeatsUntil;
 
-    // An apply loop that is stalled must not collect one action for each tick.
-    private bool _isPosted;
+    // A thread pool that is stalled must not collect one action for each tick.
+    private bool _isQueued;
 
     /// <summary>Runs a client's command. In a transaction, the reply cannot wait for the other members.</summary>
     public LocalResult Run(
         ClientConnection client, PauseKind kind, long milliseconds, RespWriter reply, ClientCall call)
     {
-        Apply(kind, milliseconds, Math.Max(_stamp + 1, Platform.UnixMilliseconds));
-        List<byte[]> words = Words(kind, milliseconds);
-        if (call == ClientCall.Direct && _informed.Count > 0)
+        List<byte[]> words;
+        lock (_lock)
+        {
+            Apply(kind, milliseconds, Math.Max(_stamp + 1, Platform.UnixMilliseconds));
+            words = Words(kind, milliseconds, _stamp);
+        }
+
+        if (call == ClientCall.Direct && groupClients.Peers.Any())
             return groupClients.Ask(client, words, isEnough: static _ => false, WriteOutcome);
 
         groupClients.Tell(groupClients.Peers, words);
@@ -44,31 +62,49 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
     public LocalResult Receive(CommandArgs args, RespWriter reply)
     {
         if (args.Count is not (5 or 6) || !Numbers.TryParseInteger(args[2], out long milliseconds)
-            || !Numbers.TryParseInteger(args[3], out long kind) || kind is < 0 or > (long)PauseKind.All
+            || !Numbers.TryParseInteger(args[3], out long kind) || !IsKind(kind)
             || !Numbers.TryParseInteger(args[4], out long stamp))
         {
             return reply.Fail(Errors.Syntax);
         }
 
-        bool isRepetition = args.Count == 6;
-        if (!isRepetition || stamp > _stamp)
+        lock (_lock)
         {
-            Apply((PauseKind)kind, milliseconds, stamp);
-
-            // A member that the sender cannot reach may still take writes through this one, so repeat it to all.
-            _informed.Clear();
+            Learn((PauseKind)kind, milliseconds, stamp, isRepetition: args.Count == 6);
+            PauseSpan state = pause.Requested;
+            reply.ArrayHeader(3);
+            reply.Integer(state.MillisecondsLeft);
+            reply.Integer((long)state.KindNow);
+            reply.Integer(_stamp);
         }
 
-        reply.Ok();
         return LocalResult.Replied;
     }
 
-    /// <summary>Thread-safe.</summary>
     public void OnTick()
     {
-        if (Platform.TickCount < Volatile.Read(ref _repeatsUntil) && !Interlocked.Exchange(ref _isPosted, true))
-            applyLoop.Post(InformReturnedMembers);
+        if (pause.Doubt.OnTick() is { } inquiry)
+            _ = InquireAsync(inquiry);
+
+        if (Platform.TickCount < Volatile.Read(ref _repeatsUntil) && !Interlocked.Exchange(ref _isQueued, true))
+            Platform.Queue(static self => self.InformReturnedMembers(), this);
     }
+
+    public void OnStateChanged(RaftChange change)
+    {
+        if (pause.Doubt.OnStateChanged(change) is { } inquiry)
+            _ = InquireAsync(inquiry);
+    }
+
+    private static bool IsKind(long number) => number is >= 0 and <= (long)PauseKind.All;
+
+    private static List<byte[]> Words(PauseKind kind, long milliseconds, long stamp) =>
+    [
+        [.. "PAUSE"u8], GroupClients.Digits(milliseconds), GroupClients.Digits((long)kind), GroupClients.Digits(stamp),
+    ];
+
+    private static List<byte[]> Repetition(PauseSpan state, long stamp) =>
+        [.. Words(state.Kind, state.MillisecondsLeft, stamp), [.. "AGAIN"u8]];
 
     private static void WriteOutcome(List<MemberReply> replies, RespWriter writer)
     {
@@ -79,33 +115,102 @@ internal sealed class GroupPause(ClientPause pause, GroupClients groupClients, S
             writer.Error($"TIMEOUT these nodes have not confirmed the command: {string.Join(", ", silent)}");
     }
 
+    private void Learn(PauseKind kind, long milliseconds, long stamp, bool isRepetition)
+    {
+        if (isRepetition && stamp <= _stamp)
+            return;
+
+        Apply(kind, milliseconds, stamp);
+
+        // A member that the sender cannot reach may still take writes through this one, so repeat it to all.
+        _informed.Clear();
+    }
+
     private void Apply(PauseKind kind, long milliseconds, long stamp)
     {
+        bool wasPaused = pause.Requested.KindNow != PauseKind.None;
         if (kind == PauseKind.None)
             pause.End();
         else
             pause.Begin(kind, milliseconds);
 
+        PauseSpan state = pause.Requested;
+        if (state.KindNow != PauseKind.None)
+        {
+            logger.LogInformation("CLIENT PAUSE holds back {Scope} for {Seconds} s, unless CLIENT UNPAUSE ends it",
+                state.Scope, state.SecondsLeft);
+        }
+        else if (wasPaused)
+        {
+            logger.LogInformation("CLIENT UNPAUSE has ended the pause");
+        }
+
         _stamp = Math.Max(_stamp, stamp);
         _informed = [.. groupClients.Peers.Select(static member => member.Id)];
-        Volatile.Write(ref _repeatsUntil, Math.Max(_repeatsUntil, pause.Requested.Until));
+        Volatile.Write(ref _repeatsUntil, Math.Max(_repeatsUntil, state.Until));
     }
 
     private void InformReturnedMembers()
     {
-        Volatile.Write(ref _isPosted, false);
-        Member[] connected = [.. groupClients.Peers];
-        _informed.IntersectWith(connected.Select(static member => member.Id));
-        PauseSpan state = pause.Requested;
-        foreach (Member member in connected)
+        Volatile.Write(ref _isQueued, false);
+        lock (_lock)
         {
-            if (_informed.Add(member.Id))
-                groupClients.Tell([member], [.. Words(state.Kind, state.MillisecondsLeft), [.. "AGAIN"u8]]);
+            Member[] connected = [.. groupClients.Peers];
+            _informed.IntersectWith(connected.Select(static member => member.Id));
+            foreach (Member member in connected)
+            {
+                if (_informed.Add(member.Id))
+                    _ = InformAsync(member, Repetition(pause.Requested, _stamp));
+            }
         }
     }
 
-    private List<byte[]> Words(PauseKind kind, long milliseconds) =>
-    [
-        [.. "PAUSE"u8], GroupClients.Digits(milliseconds), GroupClients.Digits((long)kind), GroupClients.Digits(_stamp),
-    ];
+    /// <summary>If the member does not confirm, a later tick repeats the state again.</summary>
+    private async Task InformAsync(Member member, List<byte[]> words)
+    {
+        byte[] request = groupClients.BuildRequest(member, words);
+        if (await groupClients.CallAsync(member, request, options.ConnectionTimeout).ConfigureAwait(false) is not null)
+            return;
+
+        await Platform.Delay(RetryInterval).ConfigureAwait(false);
+        lock (_lock)
+            _informed.Remove(member.Id);
+    }
+
+    /// <summary>
+    /// A follower asks its leader. A leader asks all others, but only briefly, because one of them may be frozen. The
+    /// apply thread takes no part, because it may be loading a snapshot.
+    /// </summary>
+    private async Task InquireAsync(long inquiry)
+    {
+        try
+        {
+            await Platform.Yield(); // the caller may hold the consensus lock
+            if (group.Members.Leader is { } leader && leader.Id != group.Self.NodeId)
+            {
+                await AskAsync(leader, options.ConnectionTimeout).ConfigureAwait(false);
+            }
+            else
+            {
+                TimeSpan limit = options.ElectionTimeout / 2;
+                await Task.WhenAll(groupClients.Peers.Select(member => AskAsync(member, limit))).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            pause.Doubt.OnInquiryEnded(inquiry);
+        }
+    }
+
+    private async Task AskAsync(Member member, TimeSpan limit)
+    {
+        byte[] request = groupClients.BuildRequest(member, Repetition(default, stamp: 0));
+        RespReply? reply = await groupClients.CallAsync(member, request, limit).ConfigureAwait(false);
+        long[] numbers = [.. reply?.Items.Select(GroupClients.NumberIn) ?? []];
+        if (numbers is not [long milliseconds, long kind, long stamp] || !IsKind(kind))
+            return;
+
+        lock (_lock)
+            Learn((PauseKind)kind, milliseconds, stamp, isRepetition: true);
+    }
 }

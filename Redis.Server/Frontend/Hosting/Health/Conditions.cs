@@ -541,6 +541,22 @@ internal static class Conditions
         LogAfter = TimeSpan.Zero,
     });
 
+    public static HealthCondition ClientsPaused { get; } = Add(new()
+    {
+        Name = "RedisRaftClientsPaused",
+        Severity = Warning,
+        Summary = terms => $"CLIENT PAUSE holds back {terms.Label("commands")} in {terms.Cluster} "
+            + $"for another {terms.Duration}",
+        Action = "To end the pause sooner, send CLIENT UNPAUSE to any node.",
+        Runbook = "troubleshooting.md#clients-are-paused",
+        Field = "raft_pause_warning",
+        IsOfGroup = true,
+        Measure = node => [Measurements.PauseLeft(node)],
+        Gauge = new("raft.pause.left.seconds", "Seconds until CLIENT PAUSE ends, or 0"),
+        Query = "max by (job, commands) (raft_pause_left_seconds)",
+        IsLoggedElsewhere = true,
+    });
+
     private static HealthCondition Add(HealthCondition row)
     {
         Rows.Add(row);

@@ -1,6 +1,7 @@
 using Raft.Core;
 using Raft.Storage;
 using Raft.Storage.Limping;
+using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Peers;
 
@@ -153,8 +154,17 @@ internal static class Measurements
             + "holds another value. Rename or delete that key, or give change-stream another name");
     }
 
+    public static Reading PauseLeft(ModuleContext node)
+    {
+        PauseSpan pause = node.Clients.Pause.Requested;
+        return pause.SecondsLeft is > 0 and long left
+            ? new Reading(left) { Labels = [("commands", pause.Scope)] }
+            : Healthy;
+    }
+
+    /// <summary>A long script makes members answer late, which says nothing about their machines.</summary>
     public static IEnumerable<Reading> LimpingMembers(ModuleContext node) =>
-        MembersWith(node, LimpCause.Network, LimpCause.Processor);
+        node.Group.Is(NodeCondition.Busy) ? [Healthy] : MembersWith(node, LimpCause.Network, LimpCause.Processor);
 
     public static IEnumerable<Reading> BrokenLinks(ModuleContext node) => MembersWith(node, LimpCause.Link);
 

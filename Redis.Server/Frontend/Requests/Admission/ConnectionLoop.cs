@@ -200,26 +200,34 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         client.WaitsFor = WaitReason.None;
     }
 
-    /// <summary>Waits for the end of CLIENT PAUSE, and then for the end of the pause during an election.</summary>
+    /// <summary>Waits only for the pause that holds the request back. The request is then checked again.</summary>
     private async ValueTask WaitForEndOfPauseAsync()
     {
         node.Clients.Pause.AddPausedClients(1);
         try
         {
-            Task unpaused = node.Clients.Pause.WaitForEndAsync();
-            while (!unpaused.IsCompleted && !Lifecycle.HasInputEnded)
-                await ReadAheadAsync(unpaused).ConfigureAwait(false);
-
-            if (unpaused.IsCompleted)
+            if (_pipeline.PausedBy == PauseReason.Election)
                 await ReceiveUntilAsync(node.Submitter.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
+            else if (_pipeline.PausedBy == PauseReason.Doubt)
+                await ReceiveUntilAsync(node.Clients.Pause.Doubt.WaitForEndAsync()).ConfigureAwait(false);
             else
-                Lifecycle.CloseIfGone(); // it has left during CLIENT PAUSE, so its requests never run, as in Redis
+                await WaitForEndOfClientPauseAsync().ConfigureAwait(false);
         }
         finally
         {
             node.Clients.Pause.AddPausedClients(-1);
             Lifecycle.OnLongWaitEnded();
         }
+    }
+
+    private async ValueTask WaitForEndOfClientPauseAsync()
+    {
+        Task unpaused = node.Clients.Pause.WaitForEndAsync();
+        while (!unpaused.IsCompleted && !Lifecycle.HasInputEnded)
+            await ReadAheadAsync(unpaused).ConfigureAwait(false);
+
+        if (!unpaused.IsCompleted)
+            Lifecycle.CloseIfGone(); // it has left during CLIENT PAUSE, so its requests never run, as in Redis
     }
 
     /// <summary>Keeps receiving during a wait, because a blocked client's disconnect must be noticed.</summary>

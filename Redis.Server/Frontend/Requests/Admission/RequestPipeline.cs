@@ -100,6 +100,9 @@ internal sealed class RequestPipeline
 
     public bool MustWait => _client.WaitsFor != WaitReason.None || IsWindowFull;
 
+    /// <summary>Which pause it is, while the connection waits for one.</summary>
+    public PauseReason PausedBy { get; private set; }
+
     /// <summary>Whether so much is in flight that the next batch must wait for the replies.</summary>
     public bool IsWindowFull => _requests.InFlight > (AwaitsSubscription ? RequestWindow.MaxSize : _window.Size)
         || _bytesParsed - _bytesParsedAtLastDrain > MaxInFlightBytes;
@@ -493,7 +496,11 @@ internal sealed class RequestPipeline
         if (_route?.TryEnter(request, _requests.IsEmpty) == false)
             return WaitReason.Replies;
 
-        if (_node.Clients.Order.IsAnyPauseActive && _gate.Waits.MustWaitForPause(request.Command, request.Args))
+        if (!_node.Clients.Order.IsAnyPauseActive)
+            return WaitReason.None;
+
+        PausedBy = _gate.Waits.FindPause(request.Command, request.Args);
+        if (PausedBy != PauseReason.None)
         {
             _arrival.QueueForPause(endInInput);
             return WaitReason.Pause;

@@ -14,25 +14,26 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     private bool ObservesWrites => client.ReceivesPushes || client.Requests.Tracking is not null;
 
     /// <summary>
-    /// Whether the request has to wait for the end of a pause. A request that would be refused anyway does not wait. As
-    /// in Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
+    /// The pause for whose end the request has to wait. A request that would be refused anyway does not wait. As in
+    /// Redis, CLIENT PAUSE also holds back a request that MULTI would only queue.
     /// </summary>
-    public bool MustWaitForPause(Command? command, CommandArgs args)
+    public PauseReason FindPause(Command? command, CommandArgs args)
     {
         if (command is null || IsExemptFromPauses(command, args))
-            return false;
+            return PauseReason.None;
 
-        // There are two pauses: the node's own while it waits for a leader, and CLIENT PAUSE.
+        // They are read in the order of ArrivalOrder.IsAnyPauseActive.
         bool awaitsLeader = node.Group.Is(NodeCondition.Paused) && !node.Group.Is(NodeCondition.Detached);
-        if (awaitsLeader && node.Group.Is(ConditionsThatHoldBack(command, args)))
-            return true;
+        bool isInDoubt = node.Clients.Pause.Doubt.HoldsWrites;
+        if (IsHeldByClientPause(command, args))
+            return PauseReason.Clients;
 
-        return node.Clients.Pause.Kind switch
-        {
-            PauseKind.All => !gate.Barrier.IsPeerLogin(command, args), // it precedes a handshake or RAFT.NODE CLIENTS
-            PauseKind.Write => IsHeldByWritePause(command, args),
-            _ => false,
-        };
+        if (awaitsLeader && node.Group.Is(ConditionsThatHoldBack(command, args)))
+            return PauseReason.Election;
+
+        // Requests such as SUBSCRIBE wait too, so that they keep their order among the writes.
+        bool awaitsAnswer = isInDoubt && OrderingOf(command) != Ordering.None;
+        return awaitsAnswer ? PauseReason.Doubt : PauseReason.None;
     }
 
     /// <summary>
@@ -76,6 +77,26 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
 
         return command is LocalCommand { IgnoresPauseIf: { } ignoresPause } && ignoresPause(args);
     }
+
+    private bool IsHeldByClientPause(Command command, CommandArgs args) => node.Clients.Pause.Kind switch
+    {
+        PauseKind.All when gate.Barrier.IsPeerLogin(command, args) => false, // it precedes a request of another node
+        PauseKind.All => node.Clients.Pause.DrainsAll || client.Transaction.IsOpen || !ServesOperator(command, args),
+        PauseKind.Write => IsHeldByWritePause(command, args),
+        _ => false,
+    };
+
+    /// <summary>
+    /// Whether an operator needs a request to find a pause of all commands and to end it. That includes what redis-cli
+    /// and the client libraries send when they connect. A pause survives restarts, so there is no other way out.
+    /// </summary>
+    private static bool ServesOperator(Command command, CommandArgs args) => command.FullName switch
+    {
+        "client|unpause" or "auth" or "hello" or "client|setinfo" or "client|setname" or "command|docs" => true,
+        "info" => args.Count == 2 && args.Is(1, "raft"u8),
+        "raft.node" => args.Is(1, "report"u8),
+        _ => false,
+    };
 
     private bool IsHeldByWritePause(Command command, CommandArgs args)
     {

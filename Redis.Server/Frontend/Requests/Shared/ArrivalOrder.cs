@@ -61,7 +61,9 @@ internal sealed class ArrivalOrder(IGroupView group, ClientPause pause)
     private volatile bool _isBusy;
 
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
-    public bool IsAnyPauseActive => pause.Kind != PauseKind.None || group.Is(NodeCondition.Paused);
+    /// <remarks>Each of the three can begin as the one before it ends, so they are read in this order.</remarks>
+    public bool IsAnyPauseActive =>
+        group.Is(NodeCondition.Paused) || pause.Doubt.HoldsWrites || pause.Kind != PauseKind.None;
 
     /// <summary>Whether any connection is queued or blocks writes. If not, no request needs TryPass.</summary>
     public bool IsBusy => _isBusy;

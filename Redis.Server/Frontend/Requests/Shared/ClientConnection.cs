@@ -6,6 +6,21 @@ using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Requests;
 
+/// <summary>The pause for whose end a request waits.</summary>
+internal enum PauseReason : byte
+{
+    None,
+
+    /// <summary>CLIENT PAUSE, or the drain of a node that stops or leaves.</summary>
+    Clients,
+
+    /// <summary>The node waits for a leader, or catches up (<see cref="ElectionPause"/>).</summary>
+    Election,
+
+    /// <summary>The node asks whether it has missed a CLIENT PAUSE.</summary>
+    Doubt,
+}
+
 /// <summary>Why a connection does not begin its next request.</summary>
 internal enum WaitReason : byte
 {
