@@ -77,6 +77,8 @@ case $1 in
         retry from_conda huey huey=2.6.0 --no-deps
         retry from_conda redis-py redis-py=7.4.0 --no-deps
         wait
+        # For the cluster page. Ubuntu has no such package, but GitHub's machines have a browser.
+        command -v chromium google-chrome >/dev/null || retry from_debian chromium
         retry from_debian_13 ruby ruby-redis ruby-sidekiq ;;
     image)
         retry "$here/image.sh" base "$tools" ;;

@@ -20,13 +20,6 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    // This replaces the alert's usual text, which would advise running this very tool.
-    private static readonly Reading NoLeader = new(1, "The cluster has no leader: it refuses reads and writes. "
-        + "Start the nodes that do not answer. If all run, read their logs");
-
-    private static readonly Reading NoLeaderThoughAllRun = new(1, "The cluster has no leader: it refuses reads and "
-        + "writes. All nodes seem to run, so check the network between them, and read their logs");
-
     // The group's warnings of which a follower that lags has an outdated view.
     private static readonly string[] WarningsOfLeader = FieldsOf("restore", "archive", "source");
 
@@ -146,22 +139,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             .Any(link => link.Id == $"{member.Id}" && link.Answers);
 
     /// <summary>Whether a member has caught up with a leader. RAFT.HEALTH reports that without a login.</summary>
-    private bool IsReady(MemberStatus member)
-    {
-        if (!IsRunning(member))
-            return false;
-        try
-        {
-            (string memberHost, int memberPort) = HostPort.Parse(member.Address);
-            NodeAccess anonymous = access with { Password = "" };
-            using RespClient connection = anonymous.Connect(memberHost, memberPort, ReplyTimeout);
-            return connection.Call("RAFT.HEALTH").Text.EndsWith(" ready", StringComparison.Ordinal);
-        }
-        catch (IOException)
-        {
-            return false;
-        }
-    }
+    private bool IsReady(MemberStatus member) =>
+        IsRunning(member) && access.QueryHealth(member.Address, ReplyTimeout).IsReady;
 
     /// <summary>INFO raft of the given node. If it cannot be read, prints the reason and returns null.</summary>
     private RaftInfo? QuerySeed(TextWriter output, bool json)
@@ -208,17 +187,44 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         else
         {
             ShowTable(output, seed, members, leader, lastIndex);
-            ShowShardGroups(output);
+            IReadOnlyList<GroupStatus> groups = GroupStatus.Query(host, port, access, ReplyTimeout);
+            ShowShardGroups(output, groups);
+            ClusterVerdict verdict = Judge(seed, members, leader, groups);
+            if (verdict.OfMembers is { } headline && !seed.IsUninitialized)
+                output.WriteLine($"{headline.Text}.");
+
             ShowWarnings(output, seed, members, leader);
-            if (leader == 0 && seed.Number("raft_num_nodes") > 0)
-            {
-                // Without a leader, the members do not check whether their connections still work.
-                Reading advice = members.All(IsRunning) ? NoLeaderThoughAllRun : NoLeader;
-                ShowGroupWarning(output, Conditions.NoLeader.Describe([advice], node: ""));
-            }
+            foreach ((PageWarning alert, string runbook) in verdict.Alerts)
+                ShowGroupWarning(output, $"{alert.Summary}. {alert.Action} See docs/{runbook}");
         }
         output.Flush();
         return leader > 0;
+    }
+
+    private ClusterVerdict Judge(
+        RaftInfo seed, List<MemberStatus> members, long leader, IReadOnlyList<GroupStatus> groups)
+    {
+        MemberFacts[] facts = [.. members.Select(FactsOf)];
+        bool knowsMembers = seed.Number("raft_num_nodes") > 0;
+        GroupFacts[] leaderless =
+        [
+            .. groups.Where(group => group.Leader.Length == 0 && group.Id != seed.Field("raft_dbid"))
+                .Select(group => new GroupFacts(group.Id, group.Slots > 0, [.. group.Addresses.Select(HealthAt)])),
+        ];
+        return new ClusterVerdict(
+            facts.First(member => member.Id == seed.NodeId), knowsMembers ? facts : [], leader > 0, leaderless);
+
+        NodeVerdict HealthAt(string address) => access.QueryHealth(address, ReplyTimeout);
+
+        MemberFacts FactsOf(MemberStatus member)
+        {
+            if (member.IsImpostor)
+                return new(member.Id, member.IsVoting, new NodeVerdict(""), "does not answer");
+
+            NodeVerdict health = HealthAt(member.Id == seed.NodeId ? $"{host}:{port}" : member.Address);
+            string trouble = health.Answers ? "sends no figures" : health.Words;
+            return new(member.Id, member.IsVoting, health, member.Info is null ? trouble : "");
+        }
     }
 
     private MemberStatus QueryMember(RaftMember member, string clusterId)
@@ -253,9 +259,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>Prints a line for each group of a sharded cluster.</summary>
-    private void ShowShardGroups(TextWriter output)
+    private static void ShowShardGroups(TextWriter output, IReadOnlyList<GroupStatus> groups)
     {
-        IReadOnlyList<GroupStatus> groups = GroupStatus.Query(host, port, access, ReplyTimeout);
         if (groups.Count == 0)
             return;
         output.WriteLine();

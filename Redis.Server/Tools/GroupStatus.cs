@@ -12,6 +12,9 @@ namespace Redis.Server.Tools;
 /// <param name="Keys">The number of keys.</param>
 internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slots, int Leaving, long Keys)
 {
+    /// <summary>The addresses of its nodes; given only if there is no reachable leader.</summary>
+    public IReadOnlyList<string> Addresses { get; private init; } = [];
+
     public static string Headings(int width) =>
         $"{"group",-32} {"leader".PadRight(width)} {"nodes",5} {"slots",6} {"leaving",8} {"keys",12}";
 
@@ -49,7 +52,10 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
                 KeysAt(host, port, access, timeout));
         }
 
-        return new GroupStatus(id, Leader: "", nodes.Count, CountOf(SlotsOf(nodes)), Leaving: 0, Keys: 0);
+        return new GroupStatus(id, Leader: "", nodes.Count, CountOf(SlotsOf(nodes)), Leaving: 0, Keys: 0)
+        {
+            Addresses = [.. nodes.Select(AddressOf)],
+        };
     }
 
     /// <summary>The fields of each line of CLUSTER NODES, by group id.</summary>

@@ -10,6 +10,7 @@ namespace Redis.Server.Tools;
 internal sealed class LocalCluster : IDisposable
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
     private readonly LocalClusterPlan _plan;
     private readonly TextWriter _output;
@@ -135,6 +136,7 @@ internal sealed class LocalCluster : IDisposable
     private void Monitor()
     {
         HashSet<LocalNode> exited = [];
+        Dictionary<LocalNode, NodeVerdict> observed = [];
         while (!_stop.WaitHandle.WaitOne(PollInterval))
         {
             foreach ((LocalNode node, LocalClusterPlan plan, RoleChanges changes) in AllNodes())
@@ -144,9 +146,17 @@ internal sealed class LocalCluster : IDisposable
                     Report($"node {node.Number} (pid {node.ProcessId}) ended with exit code {node.ExitCode}; start it again with");
                     _output.WriteLine($"         {LocalNode.CommandLine(plan, node.Number)}");
                 }
-                // A node that was restarted by hand replies on the same port.
-                RaftInfo? info =
-                    RaftInfo.Query(LocalClusterPlan.Host, node.Port, TimeSpan.FromSeconds(1), _plan.Access);
+                // A node that was restarted by hand replies on the same port. INFO is sent only after a change,
+                // because unlike RAFT.HEALTH it would crowd the user's commands out of the slow log.
+                NodeVerdict health = _plan.Access.QueryHealth($"{LocalClusterPlan.Host}:{node.Port}", ReplyTimeout);
+                if (observed.TryGetValue(node, out NodeVerdict earlier) && earlier == health)
+                    continue;
+
+                RaftInfo? info = RaftInfo.Query(LocalClusterPlan.Host, node.Port, ReplyTimeout, _plan.Access);
+                if (info is null && health.Answers)
+                    continue; // it is busy
+
+                observed[node] = health;
                 if (changes.Observe(node.Number, info) is { } change)
                     Report(change);
             }

@@ -16,6 +16,9 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     private const int MinAddressWidth = 22;
     private const int MinRoleWidth = 10;
 
+    /// <summary>Whether another node answers at the member's address.</summary>
+    public bool IsImpostor { get; private init; }
+
     /// <summary>The width of a column for these addresses.</summary>
     public static int WidthOf(IEnumerable<string> addresses) =>
         addresses.Select(one => one.Length).Append(MinAddressWidth).Max();
@@ -38,7 +41,10 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     {
         long id = long.Parse(member.Id, CultureInfo.InvariantCulture);
         string failure = FailureOf(id, clusterId, answer, refusal);
-        return new MemberStatus(id, member.Address, member.IsVoting, failure.Length == 0 ? answer : null, failure);
+        return new MemberStatus(id, member.Address, member.IsVoting, failure.Length == 0 ? answer : null, failure)
+        {
+            IsImpostor = answer is not null && failure.Length > 0,
+        };
     }
 
     private static string RoleOf(RaftInfo info, bool isCurrentLeader)

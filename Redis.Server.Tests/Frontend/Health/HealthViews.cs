@@ -55,6 +55,18 @@ internal sealed class HealthViews(SimulatedCluster cluster) : IDisposable
         return ClusterReport.Of(asked.MemberId, clusterId, members, []).Warnings;
     }
 
+    /// <summary>What the page polls, as the node collects it over the network.</summary>
+    public ClusterReport Report(SimulatedNode asked)
+    {
+        Task<ClusterReport>? report = null;
+        ModuleContext parts = asked.Server.Parts;
+        MemberReportCache cache = new(
+            parts, slowLog => NodeReport.Of(parts, new ActivityHistory(parts.Meter.ReplyLatency), slowLog));
+        asked.Post(() => report = cache.ReportAsync());
+        cluster.RunUntil(() => report is { IsCompleted: true });
+        return report!.GetAwaiter().GetResult();
+    }
+
     public (int ExitCode, string Text) Status(SimulatedNode asked, params string[] options)
     {
         using StringWriter output = new();

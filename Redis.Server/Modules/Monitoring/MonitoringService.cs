@@ -63,12 +63,12 @@ internal sealed class MonitoringService : IModuleService
         SlowLogEntry[] slowLog = [.. _node.Meter.SlowLog.Entries];
 
         // Building the report queries the file system, so keep it off the thread that applies log entries.
-        ThreadPool.UnsafeQueueUserWorkItem(_ =>
+        Platform.Queue(waiting =>
         {
             byte[] report = JsonSerializer.SerializeToUtf8Bytes(
                 NodeReport.Of(_node, _history, slowLog), ReportJson.Default.NodeReport);
-            client.Complete(writer => writer.BulkString(report));
-        }, null);
+            waiting.Complete(writer => writer.BulkString(report));
+        }, client);
         return LocalResult.Deferred;
     }
 }

@@ -62,6 +62,21 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
         }
     }
 
+    /// <summary>Sends RAFT.HEALTH, which needs no login, and which even a busy node answers.</summary>
+    public NodeVerdict QueryHealth(string address, TimeSpan timeout)
+    {
+        try
+        {
+            (string host, int port) = HostPort.Parse(address);
+            using RespClient connection = (this with { Password = "" }).Connect(host, port, timeout);
+            return new NodeVerdict(connection.Call("RAFT.HEALTH") is { IsError: false } reply ? reply.Text : "");
+        }
+        catch (Exception exception) when (exception is IOException or FormatException)
+        {
+            return new NodeVerdict("");
+        }
+    }
+
     private bool MayNeedNoPassword(string error) => error.StartsWith(NoPasswordSet, StringComparison.Ordinal)
         || (User.Length == 0 && error == LoginRefusal.UnknownYet);
 }

@@ -61,7 +61,7 @@ internal sealed class ClusterReportTests
         Assert.That(Report(Member(1, Healthy with { Leader = 0 }),
             follower with { Latest = null, Trouble = MemberReportCache.Unreachable })
             .Warnings.Select(warning => warning.Summary),
-            Is.EqualTo(new[] { "The cluster has no leader: it refuses reads and writes" }));
+            Is.EqualTo(["Node 1 has no leader, and refuses reads and writes: only 1 of 2 voters can be reached"]));
     }
 
     [Test]
@@ -158,6 +158,65 @@ internal sealed class ClusterReportTests
         Assert.That(report.Warnings[1].Action, Does.Contain($"status {report.Members[0].Address} "));
     }
 
+    [Test]
+    public void AFullMaxmemory_IsOneAlert_ButEachFullDiskHasItsOwn()
+    {
+        MemberReport Full(int id) => Member(id, Healthy with
+        {
+            Warnings =
+            [
+                Conditions.MemoryFull.ToPageWarning(new Reading(90 + id), $"node{id}:6379"),
+                Conditions.DiskFull.ToPageWarning(new Reading(id), $"node{id}:6379"),
+            ],
+        });
+
+        ILookup<string, string> alerts =
+            Report(Full(1), Full(2), Full(3)).Warnings.ToLookup(alert => alert.Alert, alert => alert.Summary);
+
+        Assert.That(alerts[Conditions.MemoryFull.Name].Single(), Does.EndWith("The same holds for 2 other nodes"));
+        Assert.That(alerts[Conditions.DiskFull.Name].Count(), Is.EqualTo(3));
+    }
+
+    [TestCase(118, 0)]
+    [TestCase(40, 5)]
+    [TestCase(1, 8)]
+    public void TheHistory_IsIncomplete_UntilTheStartOfARestartedNode(int uptime, int steps)
+    {
+        MemberReport steady = Member(1, Healthy with { Uptime = 121, History = new Activity[8] });
+        MemberReport restarted = Member(2, Healthy with { Uptime = uptime, History = new Activity[uptime / 15] });
+
+        HistoryGap gap = Report(steady, restarted).Gap;
+
+        Assert.That(gap.Steps, Is.EqualTo(steps));
+        Assert.That(gap.Nodes, Is.EqualTo(steps > 0 ? [2] : Array.Empty<int>()));
+    }
+
+    [TestCase("follower ready", 0.1, "The cluster is healthy")]
+    [TestCase("follower ready", 5, "Node 2 is catching up")]
+    [TestCase("follower starting behind", 0.1, "Node 2 is catching up")]
+    [TestCase("follower starting joining", 0.1, "Node 2 is joining the cluster")]
+    public void TheHeadline_AgreesWithTheCards(string health, double lagSeconds, string expected)
+    {
+        NodeReport leader = Healthy with { Leads = true, Followers = [new(2, 7, lagSeconds, 0)] };
+
+        ClusterReport report = Report(Member(1, leader), Member(2, Healthy with { Health = health }));
+
+        Assert.That(report.Headline.Text, Is.EqualTo(expected));
+        Assert.That(report.Members[1].State.Tone, Is.EqualTo(report.Headline.Tone));
+    }
+
+    [Test]
+    public void AnAlert_IsNotHiddenByMembersThatSendNoReport()
+    {
+        PageWarning script = new("OfAScript", Conditions.Critical, "A script runs", "Skip it.");
+
+        ClusterReport report = Report(
+            Member(1, Healthy with { Warnings = [script] }), Member(2, null, "is busy"), Member(3, null, "is busy"));
+
+        Assert.That(report.Headline, Is.EqualTo(new Headline("One problem needs attention", Tone.Bad)));
+        Assert.That(report.Warnings, Is.EqualTo([script]));
+    }
+
     [TestCase(MemberReportCache.Unreachable, ExpectedResult = true)]
     [TestCase("is busy", ExpectedResult = false)]
     public bool OnlyAMemberThatDoesNotAnswer_LosesItsBadge(string trouble) =>
@@ -172,13 +231,15 @@ internal sealed class ClusterReportTests
         [
             ["SET", "user:7", "secret"], ["EVAL", "return 'secret'", "1", "user:8"], ["CONFIG", "SET", "x", "secret"],
             ["XADD", "a\u0007\u202Eb", "*", "f", "secret"], ["RAFT.NODE", "REPORT"], ["GONE", "secret"],
+            ["AUTH", "nodes", "secret"], ["INFO", "raft"], ["INFO", "all"],
         ];
         SlowLogEntry[] entries = [.. commands.Select(words => new SlowLogEntry(
             1, 990, 5000, [.. words.Select(Encoding.UTF8.GetBytes)], "10.0.0.1:5", "")),
             new(2, 990, 5000, ["get"u8.ToArray(), "by-a-script"u8.ToArray()], "?:0", ""),
             new(3, 990, 5000, ["set"u8.ToArray(), "from-the-log"u8.ToArray()], "", "")];
         IReadOnlyList<SlowCommand> slow = SlowCommand.LatestOf(entries, table);
-        Assert.That(slow.Select(command => command.Name), Is.EqualTo(["set", "eval", "config|set", "xadd", "?"]));
+        Assert.That(slow.Select(command => command.Name),
+            Is.EqualTo(["set", "eval", "config|set", "xadd", "?", "info"]));
         Assert.That(Encoding.UTF8.GetString(Report(Member(1, Healthy with { Slow = slow })).ToJson()),
             Does.Not.Contain("user:").And.Not.Contain("secret"));
         Assert.That(Report(Member(1, Healthy with { Slow = slow }) with { Age = 2 }).Slow[0].Ago, Is.EqualTo(12));

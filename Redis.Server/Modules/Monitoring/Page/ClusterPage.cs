@@ -10,6 +10,7 @@ internal sealed class ClusterPage(MemberReportCache reports)
         ["/"] = ("page.html", "text/html; charset=utf-8"),
         ["/page.css"] = ("page.css", "text/css; charset=utf-8"),
         ["/page.js"] = ("page.js", "text/javascript; charset=utf-8"),
+        ["/elements.js"] = ("elements.js", "text/javascript; charset=utf-8"),
         ["/charts.js"] = ("charts.js", "text/javascript; charset=utf-8"),
     };
 

@@ -7,7 +7,8 @@ namespace Redis.Server.Modules.Monitoring;
 /// <param name="Id">The node id.</param>
 /// <param name="Address">Its host:port.</param>
 /// <param name="Role">
-/// "voter", "learner", or "joining" for a member that will become a voter once it has caught up.
+/// "voter", "learner", or "joining" for a member that will become a voter once it has caught up; empty if
+/// this node does not know its members yet.
 /// </param>
 /// <param name="Trouble">Why there is no current report; empty if there is one.</param>
 /// <param name="Age">Seconds since the latest report.</param>
@@ -19,8 +20,25 @@ namespace Redis.Server.Modules.Monitoring;
 internal sealed record MemberReport(int Id, string Address, string Role, string Trouble, double Age, double ClockAhead,
     NodeReport? Latest, FollowerReport? Lag)
 {
+    /// <summary>Its reply to RAFT.HEALTH, if it has sent that but no report.</summary>
+    [JsonIgnore]
+    public string HealthWithoutReport { get; init; } = "";
+
     /// <summary>page.js reads it by this name.</summary>
     public bool IsUnreachable => Trouble == MemberReportCache.Unreachable;
+
+    /// <summary>What its card says.</summary>
+    public Headline State => new(Facts.Words, Facts switch
+    {
+        { IsWell: true } => Tone.Good,
+        { Runs: true } => Tone.Warn,
+        _ => Tone.Bad,
+    });
+
+    [JsonIgnore]
+    public MemberFacts Facts => new(Id, Role == "voter",
+        new NodeVerdict(Trouble == "" ? Latest?.Health ?? "" : HealthWithoutReport), Trouble,
+        Lags: Lag is { LagEntries: > 0, LagSeconds: null or >= 1 });
 }
 
 /// <summary>
@@ -33,7 +51,21 @@ internal sealed record SlotReport(int First, int Last, bool Moves);
 /// <param name="IsOwn">Whether this node belongs to it.</param>
 /// <param name="Nodes">The addresses of its nodes, with the last known leader first.</param>
 /// <param name="Slots">The slots that it serves.</param>
-internal sealed record GroupReport(string Id, bool IsOwn, IReadOnlyList<string> Nodes, IReadOnlyList<SlotReport> Slots);
+internal sealed record GroupReport(string Id, bool IsOwn, IReadOnlyList<string> Nodes, IReadOnlyList<SlotReport> Slots)
+{
+    /// <summary>The verdicts of its nodes; none for this node's own group.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<NodeVerdict> Health { get; init; } = [];
+
+    /// <summary>Why another group cannot be used from here; empty if it can.</summary>
+    public string Trouble => IsOwn ? "" : Facts.Trouble;
+
+    [JsonIgnore]
+    public GroupFacts Facts => new(Id, HasSlots: Slots.Count > 0, Health);
+}
+
+/// <summary>The oldest steps of the history, which lack the figures of some nodes.</summary>
+internal sealed record HistoryGap(int Steps, IReadOnlyList<int> Nodes);
 
 /// <summary>A slow command, the node that ran it, and the seconds since it finished.</summary>
 internal sealed record SlowReport(int Node, double Ago, SlowCommand Command);
@@ -55,6 +87,25 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
 {
     private const int MaxSlowCommands = 10;
 
+    // Members that were started together need this many seconds to be up.
+    private const int StartTolerance = 5;
+
+    public required Headline Headline { get; init; }
+
+    /// <summary>Whether the page shows how to recover from a lost majority.</summary>
+    public required bool IsMajorityLost { get; init; }
+
+    /// <summary>A node loses its history when it restarts.</summary>
+    public HistoryGap Gap
+    {
+        get
+        {
+            (int Node, int Steps)[] gaps =
+                [.. Members.Select(member => (member.Id, StepsMissedBy(member))).Where(gap => gap.Item2 > 0)];
+            return new(gaps.Select(gap => gap.Steps).DefaultIfEmpty().Max(), [.. gaps.Select(gap => gap.Node)]);
+        }
+    }
+
     /// <summary>Seconds since the latest backup that any member knows of; null if there was none.</summary>
     public double? LastBackupAge => Members.Min(member => member.Latest?.LastBackupAge + member.Age);
 
@@ -68,14 +119,24 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         MemberReport[] withLags =
             [.. members.Select(member => member with { Lag = Array.Find(lags, lag => lag.Id == member.Id) })];
         MemberReport[] everReported = [.. members.Where(member => member.Latest is not null)];
+        MemberFacts[] facts = [.. withLags.Select(member => member.Facts)];
+        bool knowsMembers = members.All(member => member.Role != "");
+        ClusterVerdict verdict = new(facts.First(member => member.Id == asked), knowsMembers ? facts : [], leader != 0,
+            [.. groups.Where(group => !group.IsOwn).Select(group => group.Facts)]);
+        IReadOnlyList<PageWarning> alerts = AlertEvaluator.Evaluate(leader, withLags, verdict);
+
         // The members' histories and slow commands are merged below, so each member's own copy is emptied.
         return new ClusterReport(asked, cluster, leader, ActivityHistory.StepLength / 1000.0,
-            Warnings: AlertEvaluator.Evaluate(leader, withLags),
+            Warnings: alerts,
             Members: [.. withLags.Select(WithoutHistory)],
             Groups: groups,
             Now: Sum([.. everReported.Where(IsCurrent).Select(member => member.Latest!.Now)]),
             History: SumHistories(everReported),
-            Slow: [.. everReported.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
+            Slow: [.. everReported.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)])
+        {
+            Headline = verdict.Sum(alerts),
+            IsMajorityLost = verdict.IsMajorityLost,
+        };
 
         static MemberReport WithoutHistory(MemberReport member) =>
             member.Latest is { } latest ? member with { Latest = latest with { History = [], Slow = [] } } : member;
@@ -105,6 +166,12 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
     }
 
     public byte[] ToJson() => JsonSerializer.SerializeToUtf8Bytes(this, ReportJson.Default.ClusterReport);
+
+    private int StepsMissedBy(MemberReport member)
+    {
+        double known = member.Latest is { } latest ? latest.Uptime + member.Age + StartTolerance : 0;
+        return (int)Math.Max(0, Math.Ceiling(History.Count - (known / StepLength)));
+    }
 
     private static bool IsCurrent(MemberReport member) => member.Trouble == "";
 

@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Redis.Server.Modules.Monitoring;
 
 /// <summary>
@@ -13,15 +15,20 @@ internal sealed record SlowCommand(long Time, long Microseconds, string Name)
 
     /// <summary>
     /// Selects the latest commands of this node's own clients. Replicated writes of other nodes' clients have no
-    /// address, and are skipped because every node would report them. RAFT.* commands are skipped too, and so are
-    /// commands that a script has called.
+    /// address, and are skipped because every node would report them. So are commands that a script has called,
+    /// and those with which nodes and tools poll: RAFT.*, AUTH and INFO raft.
     /// </summary>
     public static IReadOnlyList<SlowCommand> LatestOf(IEnumerable<SlowLogEntry> entries, CommandTable table) =>
     [
         .. entries.Where(entry => entry.Address.Length > 0 && entry.Address != ScriptIdentity.Instance.Address)
+            .Where(entry => !IsInfoRaft(entry))
             .Select(entry => Of(entry, table))
-            .Where(command => !command.Name.StartsWith("raft.", StringComparison.Ordinal)).Take(MaxCount),
+            .Where(command => command.Name != "auth" && !command.Name.StartsWith("raft.", StringComparison.Ordinal))
+            .Take(MaxCount),
     ];
+
+    private static bool IsInfoRaft(SlowLogEntry entry) => entry.Arguments is [var name, var section]
+        && Ascii.EqualsIgnoreCase(name, "info"u8) && Ascii.EqualsIgnoreCase(section, "raft"u8);
 
     private static SlowCommand Of(SlowLogEntry entry, CommandTable table)
     {

@@ -1,15 +1,8 @@
 // Line charts of the last hour. Data is only ever inserted as text or numbers, never as markup.
 
-const svg = "http://www.w3.org/2000/svg";
+import { element, keyed, update } from "./elements.js";
 
-/** An element with a class and children; a child that is a string becomes text. */
-export function element(name, kind = "", ...children) {
-  const made = document.createElement(name);
-  if (kind)
-    made.className = kind;
-  made.append(...children);
-  return made;
-}
+const svg = "http://www.w3.org/2000/svg";
 
 export function count(number) {
   return number.toLocaleString("en", { maximumFractionDigits: number < 10 ? 1 : 0 });
@@ -35,65 +28,108 @@ function logarithmic(values) {
   return { at: value => (Math.log10(value) - first) / (last - first), lines };
 }
 
-function path(kind, points) {
+function path(kind, commands) {
   const line = document.createElementNS(svg, "path");
   line.setAttribute("class", kind);
-  line.setAttribute("d", points.map(([x, y], i) =>
-    `${i === 0 || points[i - 1][1] === null || y === null ? "M" : "L"}${x} ${100 - 100 * (y ?? 0)}`).join(""));
+  line.setAttribute("d", commands.join(""));
   return line;
 }
 
-/**
- * A chart of one or two lines.
- * @param title the heading
- * @param lines a name and the values of each line, oldest first; on a logarithmic scale 0 is a gap
- * @param options the number of steps, seconds per step, a value formatter, and whether the scale is logarithmic
- */
-export function chart(title, lines, { steps, stepLength, write, isLogarithmic }) {
-  const values = lines.flatMap(line => line.values);
-  const scale = isLogarithmic ? logarithmic(values) : linear(Math.max(...values, 0));
-  const drawing = document.createElementNS(svg, "svg");
-  drawing.setAttribute("viewBox", "0 0 100 100");
-  drawing.setAttribute("preserveAspectRatio", "none");
-  drawing.setAttribute("role", "img");
-  drawing.setAttribute("aria-label", title);
-  drawing.append(...scale.lines.map(value => path("grid", [[0, scale.at(value)], [100, scale.at(value)]])));
-  const xOf = (i, length) => 100 * (steps - length + i) / (steps - 1);
-  lines.forEach((line, number) => drawing.append(path(number === 0 ? "first" : "second", line.values.map((value, i) =>
-    [xOf(i, line.values.length), isLogarithmic && value === 0 ? null : scale.at(value)]))));
+/** A line through points, of which null is a gap. A point between two gaps makes no line, so it becomes a dot. */
+function paths(kind, points) {
+  const at = ([x, y]) => `${x} ${100 - 100 * y}`;
+  const dots = points.filter((point, i) => point && !points[i - 1] && !points[i + 1]);
+  return [path(kind, points.map((point, i) => point ? `${points[i - 1] ? "L" : "M"}${at(point)}` : "")),
+    path(`${kind} dots`, dots.map(point => `M${at(point)}h0`))];
+}
 
-  const read = element("div", "read");
-  const field = element("div", "field", drawing);
-  const mark = element("div", "mark");
-  const tell = i => {
-    const length = lines[0].values.length;
-    const ago = Math.round((length - 1 - i) * stepLength / 60);
-    read.replaceChildren(...lines.map((line, number) => element("span", number === 0 ? "first" : "second",
-      `${line.name} ${isLogarithmic && !line.values[i] ? "–" : write(line.values[i] ?? 0)}`)),
-      element("span", "quiet", i === length - 1 ? "now" : ago === 0 ? "less than a minute ago" : `${ago} min ago`));
-  };
-  const last = lines[0].values.length - 1;
-  tell(last);
-  field.addEventListener("pointermove", event => {
-    const box = field.getBoundingClientRect();
-    const i = Math.round((event.clientX - box.left) / box.width * (steps - 1)) - (steps - 1 - last);
-    if (i < 0 || i > last)
-      return;
-    mark.style.left = `${xOf(i, last + 1)}%`;
-    field.append(mark);
-    tell(i);
-  });
-  field.addEventListener("pointerleave", () => {
-    mark.remove();
-    tell(last);
-  });
+/** A chart of one or two lines, which shows the values under the pointer. */
+export class Chart {
+  card = element("div", "card");
+  #title;
+  #write;
+  #isLogarithmic;
+  #data;
 
-  const labels = element("div", "scale", ...scale.lines.map(value => {
-    const label = element("span", "", write(value));
-    label.style.bottom = `${100 * scale.at(value)}%`;
-    return label;
-  }));
-  const minutes = Math.round(steps * stepLength / 60);
-  return element("div", "card", element("h3", "", title), read, element("div", "chart", labels, field,
-    element("div", "times", element("span", "", `${minutes} min ago`), element("span", "", "now"))));
+  // From 0 at the left to 1 at the right; null while the pointer is elsewhere.
+  #pointer = null;
+
+  /**
+   * @param title the heading
+   * @param write formats a value
+   * @param isLogarithmic whether the scale is logarithmic, on which 0 is a gap
+   */
+  constructor(title, write, isLogarithmic) {
+    this.#title = title;
+    this.#write = write;
+    this.#isLogarithmic = isLogarithmic;
+    this.card.addEventListener("pointermove", event => {
+      const box = event.target.closest(".field")?.getBoundingClientRect();
+      this.#pointer = box ? (event.clientX - box.left) / box.width : null;
+      this.#draw();
+    });
+    this.card.addEventListener("pointerleave", () => {
+      this.#pointer = null;
+      this.#draw();
+    });
+  }
+
+  /**
+   * @param data lines: a name and the values of each, oldest first; steps: how many values fit; stepLength: seconds
+   * per step; gap: how many of the oldest values are incomplete, and why; end: the time of the last value
+   */
+  show(data) {
+    this.#data = data;
+    this.#draw();
+  }
+
+  #draw() {
+    const { lines, steps, stepLength, gap, end } = this.#data;
+    const values = lines.flatMap(line => line.values);
+    const scale = this.#isLogarithmic ? logarithmic(values) : linear(Math.max(...values, 0));
+    const last = lines[0].values.length - 1;
+    const xOf = i => 100 * (steps - 1 - last + i) / (steps - 1);
+    const kindOf = number => number === 0 ? "first" : "second";
+    const isMissing = value => this.#isLogarithmic && value === 0;
+
+    const drawing = document.createElementNS(svg, "svg");
+    drawing.setAttribute("viewBox", "0 0 100 100");
+    drawing.setAttribute("preserveAspectRatio", "none");
+    drawing.setAttribute("role", "img");
+    drawing.setAttribute("aria-label", this.#title);
+    drawing.append(path("grid", scale.lines.map(value => `M0 ${100 - 100 * scale.at(value)}H100`)),
+      ...lines.flatMap((line, number) =>
+        paths(kindOf(number), line.values.map((value, i) => isMissing(value) ? null : [xOf(i), scale.at(value)]))));
+
+    const field = element("div", "field", drawing);
+    if (gap.steps > 0) {
+      const hatching = keyed("gap", element("div", "gap"));
+      hatching.style.left = `${xOf(0)}%`;
+      hatching.style.right = `${100 - xOf(gap.steps)}%`;
+      field.prepend(hatching);
+    }
+
+    const pointed = this.#pointer === null ? -1 : Math.round(this.#pointer * (steps - 1)) - (steps - 1 - last);
+    const i = pointed >= 0 && pointed <= last ? pointed : last;
+    if (i === pointed) {
+      const mark = element("div", "mark");
+      mark.style.left = `${xOf(i)}%`;
+      field.append(mark);
+    }
+
+    const ago = Math.round((last - i) * stepLength / 60);
+    const time = i === last ? end : ago === 0 ? "less than a minute ago" : `${ago} min ago`;
+    const read = element("div", "read", ...lines.map((line, number) => element("span", kindOf(number),
+      `${line.name} ${isMissing(line.values[i]) ? "–" : this.#write(line.values[i])}`)),
+      element("span", "quiet", time));
+    const labels = element("div", "scale", ...scale.lines.map(value => {
+      const label = element("span", "", this.#write(value));
+      label.style.bottom = `${100 * scale.at(value)}%`;
+      return label;
+    }));
+    const minutes = Math.round(steps * stepLength / 60);
+    update(this.card, [element("h3", "", this.#title), read, element("div", "chart", labels, field,
+      element("div", "times", element("span", "", `${minutes} min ago`), element("span", "", end))),
+    ...(gap.steps > 0 ? [element("small", "", gap.reason)] : [])]);
+  }
 }

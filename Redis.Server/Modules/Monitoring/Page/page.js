@@ -1,6 +1,8 @@
-// Renders /report, and polls it while the page is visible. Data is only ever inserted as text nodes, never as markup.
+// Renders /report, and polls it while the page is visible. The node makes the verdicts, in ClusterVerdict.cs.
+// Data is only ever inserted as text nodes, never as markup.
 
-import { chart, count, element, micros } from "./charts.js";
+import { Chart, count, micros } from "./charts.js";
+import { element, keyed, update } from "./elements.js";
 
 const pollInterval = 2000;
 const requestTimeout = 5000;
@@ -9,7 +11,8 @@ const slots = 16384;
 const noteStyles = { critical: "bad", info: "quiet" };
 
 const byId = id => document.getElementById(id);
-const shown = new Map();
+const requests = new Chart("Requests per second", count, false);
+const latency = new Chart("Reply latency", micros, true);
 let latest = null;
 let receivedAt = Date.now();
 let timer = 0;
@@ -25,13 +28,8 @@ function duration(seconds) {
   return `${Math.floor(seconds / length)} ${unit}`;
 }
 
-/** Redraws a section only if its data has changed, which preserves the user's text selection. */
-function show(id, data, draw) {
-  const text = JSON.stringify(data);
-  if (shown.get(id) === text)
-    return;
-  shown.set(id, text);
-  byId(id).replaceChildren(...draw(data));
+function show(id, ...children) {
+  update(byId(id), children);
 }
 
 function meter(name, text, share) {
@@ -42,7 +40,7 @@ function meter(name, text, share) {
 
 /** A link to a member's own page; null if it has none or is unreachable. */
 function pageOf(member) {
-  if (member.trouble || !member.latest?.pagePort)
+  if (member.isUnreachable || !member.latest?.pagePort)
     return null;
   const host = member.address.slice(0, member.address.lastIndexOf(":"));
   const link = element("a", "theirs", "its page");
@@ -51,23 +49,11 @@ function pageOf(member) {
 }
 
 /** A member's status text and its CSS class. */
-function stateOf(member, leader) {
-  if (member.trouble)
-    return [member.trouble + (member.latest ? `; last seen ${duration(member.age)} ago` : ""), "bad"];
-  const { health, held } = member.latest;
-  if (held)
-    return [`held at entry ${held.index}`, "bad"];
-  if (health.endsWith(" ready")) {
-    const lag = member.lag;
-    if (member.id === leader || !lag || (lag.lagSeconds !== null && lag.lagSeconds < 1))
-      return ["up to date", "good"];
-    return [`${count(lag.lagEntries)} entries behind${lag.lagSeconds === null ? "" : `, or ${duration(lag.lagSeconds)}`}`,
-      "warn"];
-  }
-  const words = { uninitialized: "not in a cluster", joining: "joining the cluster", loading: "loading data",
-    electing: "electing a leader", disconnected: "cannot reach the leader", behind: "catching up",
-    removed: "was removed from its cluster" };
-  return [words[health.split(" ").at(-1)] ?? health, "warn"];
+function stateOf({ state, isUnreachable, latest, age, lag }) {
+  if (isUnreachable)
+    return [state.text + (latest ? `; last seen ${duration(age)} ago` : ""), state.tone];
+  const lags = state.tone !== "good" && lag?.lagEntries > 0;
+  return [state.text + (lags ? `; ${count(lag.lagEntries)} entries behind` : ""), state.tone];
 }
 
 function figures(node) {
@@ -90,26 +76,47 @@ function badgeOf(member, leader) {
     return ["unreachable", "bad"];
   if (member.id === leader)
     return ["leader", "good"];
-  return [member.role === "voter" ? "follower" : member.role, "quiet"];
+  return [member.role === "voter" ? "follower" : member.role || "starting", "quiet"];
 }
 
-function card({ member, leader, isAsked }) {
-  const [state, style] = stateOf(member, leader);
-  const [badge, badgeStyle] = badgeOf(member, leader);
+/** The state and the badge of a member while this node does not answer, so that nothing is known about the others. */
+function staleMarksOf(isAsked) {
+  return isAsked
+    ? [["does not answer", "bad"], ["unreachable", "bad"]]
+    : [["has no current data here", "quiet"], ["unknown", "quiet"]];
+}
+
+function card(member, { leader, asked }, isStale) {
+  const isAsked = member.id === asked;
+  const [[state, style], [badge, badgeStyle]] =
+    isStale ? staleMarksOf(isAsked) : [stateOf(member), badgeOf(member, leader)];
   const where = element("small", "", element("span", "theirs", member.address));
   const page = isAsked ? null : pageOf(member);
   if (isAsked)
     where.append(" · this page");
   else if (page)
     where.append(" · ", page);
-  return element("article", `card${member.trouble ? " gone" : ""}`,
+  return keyed(member.id, element("article", `card${member.trouble || isStale ? " gone" : ""}`,
     element("header", "", element("h3", "", `Node ${member.id}`),
       element("span", `tag ${badgeStyle}`, badge)),
     where, element("p", style, state), ...(member.latest ? [figures(member.latest),
-      element("small", "", `release ${member.latest.release}, up for ${duration(member.latest.uptime)}`)] : []));
+      element("small", "", `release ${member.latest.release}, up for ${duration(member.latest.uptime)}`)] : [])));
+}
+
+function note(warning, isMajorityLost) {
+  const action = element("span", "", warning.action);
+  if (isMajorityLost && warning.alert === "RedisRaftNoLeader") {
+    const link = element("a", "", "How to recover");
+    link.href = "#recover-from-a-lost-majority";
+    action.append(" ", link);
+  }
+  return keyed(warning.alert, element("div", `note ${noteStyles[warning.severity] ?? "warn"}`,
+    element("span", "theirs", warning.summary), action));
 }
 
 function groupLines(groups) {
+  if (groups.length === 0)
+    return [element("p", "quiet", "This node does not know them yet.")];
   const colour = i => `hue${i % 6}`;
   const bar = element("div", "slots", ...groups.flatMap((group, i) => group.slots.map(range => {
     const part = element("div", colour(i));
@@ -124,6 +131,7 @@ function groupLines(groups) {
     const ranges = group.slots.slice(0, 6).map(rangeText).join(", ") + (group.slots.length > 6 ? ", …" : "");
     return element("div", "group", element("span", `key ${colour(i)}`), element("div", "",
       `${count(sum(group.slots))} slots${ranges ? `: ${ranges}` : ""}${moving ? `; ${count(moving)} are moving` : ""}`,
+      ...(group.trouble ? [element("p", "bad", `Down: ${group.trouble}`)] : []),
       element("small", "theirs", `${group.isOwn ? "this group" : "group"} ${group.id}, ${group.nodes.join(", ")}`)));
   }))];
 }
@@ -138,69 +146,64 @@ function slowTable(slow) {
       [element("code", "", name.replace("|", " ").toUpperCase())], [`${node}`, "number"])))))];
 }
 
-/** Whether the mouse is over a chart, which is then not redrawn. */
-function isChartHovered() {
-  return matchMedia("(hover: hover)").matches && document.querySelector(".field:hover") !== null;
-}
-
-function chartsOf(history, stepLength) {
-  const common = { steps: Math.max(minSteps, history.length), stepLength };
-  return [
-    chart("Requests per second", [{ name: "", values: history.map(step => step.requests) }],
-      { ...common, write: count, isLogarithmic: false }),
-    chart("Reply latency", [{ name: "p50", values: history.map(step => step.median) },
-      { name: "p99", values: history.map(step => step.slow) }],
-    { ...common, write: micros, isLogarithmic: true })];
+/** @param end the time of the last values, in words */
+function drawCharts({ history, now, stepLength, gap }, end) {
+  const all = [...history, now];
+  const reason = `The hatched part is incomplete: it lacks the figures of node ${gap.nodes.join(" and node ")}.`;
+  const common = { steps: Math.max(minSteps, all.length), stepLength, gap: { steps: gap.steps, reason }, end };
+  requests.show({ ...common, lines: [{ name: "", values: all.map(step => step.requests) }] });
+  latency.show({ ...common, lines: [{ name: "p50", values: all.map(step => step.median) },
+    { name: "p99", values: all.map(step => step.slow) }] });
 }
 
 function drawHeadline(text, style) {
-  byId("headline").textContent = text;
+  show("headline", text);
   byId("headline").className = style;
   document.title = `${text} – Redis on Raft`;
 }
 
-function draw(report) {
-  const { members, leader, now } = report;
-  const warnings = report.warnings.filter(warning => warning.severity !== "info");
-  const severe = warnings.some(warning => warning.severity === "critical");
-  const gone = members.filter(member => member.trouble).length;
-  const headline = report.cluster === "" ? "This node is not in a cluster"
-    : leader === 0 ? "The cluster has no leader"
-    : warnings.length > 0 ? `${warnings.length === 1 ? "One problem needs" : `${warnings.length} problems need`} attention`
-    : gone > 0 ? `${gone === 1 ? "One node does" : `${gone} nodes do`} not answer` : "The cluster is healthy";
-  drawHeadline(headline, severe || leader === 0 ? "bad" : warnings.length + gone > 0 ? "warn" : "good");
-  const backup = report.cluster === "" ? ""
-    : report.lastBackupAge === null ? "no backup yet" : `last backup ${duration(report.lastBackupAge)} ago`;
-  byId("summary").textContent = [`${members.length === 1 ? "1 node" : `${members.length} nodes`}`,
-    leader ? `leader: node ${leader}` : "", `${count(now.requests)} requests per second`, backup]
+/** The line below the headline; empty while this node does not know its members. */
+function summaryOf({ members, leader, now, lastBackupAge }) {
+  if (members.some(member => member.role === ""))
+    return "";
+  return [members.length === 1 ? "1 node" : `${members.length} nodes`, leader ? `leader: node ${leader}` : "",
+    `${count(now.requests)} requests per second`,
+    lastBackupAge === null ? "no backup yet" : `last backup ${duration(lastBackupAge)} ago`]
     .filter(Boolean).join(" · ");
+}
 
-  show("attention", report.warnings, () => report.warnings.map(warning =>
-    element("div", `note ${noteStyles[warning.severity] ?? "warn"}`,
-      element("span", "theirs", warning.summary), element("span", "", warning.action))));
-  show("members", members.map(member => ({ member, leader, isAsked: member.id === report.asked })),
-    all => all.map(card));
-  const history = [...report.history, now];
-  if (!isChartHovered())
-    show("charts", history, () => chartsOf(history, report.stepLength));
-  show("groups", report.groups, groupLines);
-  show("slow", report.slow.map(({ ago, command, node }) =>
-    ({ ago: duration(ago), took: micros(command.microseconds), name: command.name, node })), slowTable);
+function draw(report) {
+  drawHeadline(report.headline.text, report.headline.tone);
+  show("summary", summaryOf(report));
+  show("attention", ...report.warnings.map(warning => note(warning, report.isMajorityLost)));
+  byId("recovery").hidden = !report.isMajorityLost;
+  show("members", ...report.members.map(member => card(member, report, false)));
+  drawCharts(report, "now");
+  show("groups", ...groupLines(report.groups));
+  show("slow", ...slowTable(report.slow.map(({ ago, command, node }) =>
+    ({ ago: duration(ago), took: micros(command.microseconds), name: command.name, node }))));
   document.querySelector("main").hidden = false;
 }
 
 /** Shows that this node is not responding, with links to the other nodes' pages. */
 function drawUnreachable() {
-  const links = (latest?.members ?? []).filter(member => member.id !== latest.asked)
+  drawHeadline("This node does not answer", "bad");
+  show("summary");
+  byId("silence").hidden = false;
+  if (latest === null) {
+    show("silence", "No data has arrived yet.");
+    return;
+  }
+
+  const links = latest.members.filter(member => member.id !== latest.asked)
     .map(member => [member, pageOf(member)]).filter(([, link]) => link);
   for (const [member, link] of links)
     link.textContent = `node ${member.id}`;
-  drawHeadline("This node does not answer", "bad");
-  byId("silence").replaceChildren(latest
-    ? `The data shown is from ${duration((Date.now() - receivedAt) / 1000)} ago. ` : "No data has arrived yet. ",
-    ...(links.length > 0 ? ["Other nodes serve the same page: ", ...links.flatMap(([, link], i) => i ? [", ", link] : [link])]
-      : []));
-  byId("silence").hidden = false;
+  const ago = `${duration((Date.now() - receivedAt) / 1000)} ago`;
+  show("silence", `The data shown is from ${ago}. `,
+    ...links.flatMap(([, link], i) => [i ? ", " : "Other nodes serve the same page: ", link]));
+  show("members", ...latest.members.map(member => card(member, latest, true)));
+  drawCharts(latest, ago);
 }
 
 /** Fetches the report; returns null if the node does not respond. */
@@ -232,4 +235,5 @@ document.addEventListener("visibilitychange", () => {
   if (!document.hidden)
     poll();
 });
+byId("charts").append(requests.card, latency.card);
 poll();

@@ -47,31 +47,13 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
         Assert.That(page.Headers.GetValues("Content-Security-Policy").Single(),
             Does.StartWith("default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "));
         Assert.That(page.Content.Headers.ContentType!.ToString(), Is.EqualTo("text/html; charset=utf-8"));
-        foreach (string file in (string[])["page.css", "page.js", "charts.js"])
+        foreach (string file in (string[])["page.css", "page.js", "charts.js", "elements.js"])
         {
             string text = await Http.GetStringAsync(new Uri($"http://127.0.0.1:{node.SecondPort}/{file}"));
             Assert.That(text, Does.Not.Match(
                 "innerHTML|outerHTML|insertAdjacentHTML|document\\.write|eval\\(|Function\\(|@import|url\\("));
             Assert.That(text.Replace("http://www.w3.org/2000/svg", "", StringComparison.Ordinal), Does.Not.Match("https?://\\w"));
         }
-    }
-
-    [Test]
-    public async Task InABrowser_ASlowCommandIsShownWithoutItsKey()
-    {
-        string? browser = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)
-            .SelectMany(folder => ((string[])["chromium", "google-chrome", "chrome.exe"])
-                .Select(name => Path.Combine(folder, name))).FirstOrDefault(File.Exists);
-        if (browser is null)
-            Assert.Ignore("There is no Chromium on the PATH.");
-
-        TestNode leader = await Cluster.LeaderAsync();
-        await SlowAsync(leader);
-        string dom = await ShowAsync(browser, $"http://127.0.0.1:{leader.SecondPort}/");
-        Assert.That(dom, Does.Contain("<title>The cluster is healthy – Redis on Raft</title>"));
-        Assert.That(dom, Does.Contain(">SET<").And.Not.Contain("img src=x"));
-        Assert.That(dom, Does.Contain("Node 1").And.Contain("Node 2").And.Contain("Node 3"));
-        Assert.That(dom, Does.Match("no backup yet|last backup \\d+ \\w+ ago"));
     }
 
     [TestCase("HEAD /", "200 OK", false)]
@@ -135,23 +117,5 @@ internal sealed class ClusterPageTests() : SharedCluster(3, "--metrics-port", Te
             && members.Any(member => member.GetProperty("address").GetString() == leader.Address
                 && member.GetProperty("id").GetInt32() == report.GetProperty("leader").GetInt32())
             && members.Max(member => member.GetProperty("trouble").GetString()) == trouble;
-    }
-
-    /// <summary>The document after its scripts have run.</summary>
-    private static async Task<string> ShowAsync(string browser, string address)
-    {
-        string profile = Directory.CreateTempSubdirectory("browser").FullName;
-        try
-        {
-            string[] options = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
-                "--disable-background-networking", "--disable-component-update", "--disable-sync",
-                $"--user-data-dir={profile}", "--virtual-time-budget=5000", "--dump-dom",
-                .. Environment.IsPrivilegedProcess && !OperatingSystem.IsWindows() ? (string[])["--no-sandbox"] : []];
-            return (await ExternalProcess.RunAsync(browser, [.. options, address])).Output;
-        }
-        finally
-        {
-            Directory.Delete(profile, recursive: true);
-        }
     }
 }
