@@ -56,6 +56,24 @@ internal sealed partial class LocalClusterTests
     }
 
     [Test]
+    public void ItsPolls_StayOutOfTheSlowLog()
+    {
+        int port = FreePorts.Next(1);
+        using RunningCluster cluster = new(_directory, port, "--nodes", "1", "--slowlog-log-slower-than", "0");
+        long Count(string field) => new RaftInfo(Call(port, "INFO", "stats")).Number(field);
+        long connections = Count("total_connections_received");
+        Call(port, "SLOWLOG", "RESET");
+
+        // Each check makes one connection, and the others are polls.
+        int checks = 0;
+        Assert.That(() => Count("total_connections_received") - ++checks,
+            Is.GreaterThan(connections + 10).After((int)Deadline.TotalMilliseconds, 500));
+
+        // The first poll may still have been followed by INFO.
+        Assert.That(int.Parse(Call(port, "SLOWLOG", "LEN"), CultureInfo.InvariantCulture) - checks, Is.InRange(1, 2));
+    }
+
+    [Test]
     public void SeveralGroups_ShareTheSlots_AndKnowEachOther()
     {
         using RunningCluster cluster = new(_directory, FreePorts.Next(3), "--groups", "3", "--nodes", "1");

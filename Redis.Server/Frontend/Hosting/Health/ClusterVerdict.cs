@@ -109,7 +109,7 @@ internal sealed class ClusterVerdict(
         var all => new($"{all.Length} nodes do not answer", Tone.Warn),
     };
 
-    /// <summary>The headline of the page. An alert explains more than the state of a member, so it comes first.</summary>
+    /// <summary>The page's headline. An alert explains more than a member's state, so it comes first.</summary>
     /// <param name="alerts">All alerts: those of the members, and <see cref="Alerts"/>.</param>
     public Headline Sum(IReadOnlyList<PageWarning> alerts)
     {
