@@ -74,6 +74,7 @@ internal sealed class ClusterReportTests
         MemberReport there = Member(2, Healthy with { History = [new(1, 9, 90), new(2, 9, 90)], Now = new(3, 8, 80) });
         ClusterReport report = Report(gone, there);
         Assert.That(report.History, Is.EqualTo(new Activity[] { new(100, 5, 50), new(81, 6, 60), new(2, 9, 90) }));
+        Assert.That(report.Gap.Nodes, Is.EqualTo([1]), "it may have served after its last report");
         Assert.That(report.Now, Is.EqualTo(new Activity(3, 8, 80)));
         Assert.That(report.Members[0].Latest!.History, Is.Empty, "it is sent once");
     }

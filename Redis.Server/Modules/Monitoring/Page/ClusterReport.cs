@@ -169,7 +169,11 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
 
     private int StepsMissedBy(MemberReport member)
     {
-        double known = member.Latest is { } latest ? latest.Uptime + member.Age + StartTolerance : 0;
+        // Reports are collected only while a page is open, so a member may have served long after its last one.
+        if (member.Latest is not { } latest || member.Age > StepLength)
+            return History.Count;
+
+        double known = latest.Uptime + member.Age + StartTolerance;
         return (int)Math.Max(0, Math.Ceiling(History.Count - (known / StepLength)));
     }
 
