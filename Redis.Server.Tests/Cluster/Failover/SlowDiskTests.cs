@@ -27,7 +27,9 @@ public sealed class SlowDiskTests
         long term = _cluster[1].Term;
 
         _cluster[1].Crash();
-        _cluster.RunUntil(() => _cluster.CurrentLeader is not null, Milliseconds(2000 + (6 * third)));
+        _cluster.RunUntil(
+            () => _cluster.CurrentLeader is not null && _cluster[2].KnowsLeader && _cluster[3].KnowsLeader,
+            Milliseconds(2000 + (6 * third)));
 
         Assert.That(_cluster[2].Call("GET k"), Is.EqualTo("v"));
         Assert.That(_cluster[3].Call("SET k w"), Is.EqualTo("OK"));
