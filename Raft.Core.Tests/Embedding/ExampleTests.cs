@@ -80,14 +80,37 @@ public sealed class ExampleTests
     {
         using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
         second.AskUntil("A1", "free");
-        second.Ask("A1 ann", "1 booked");
+        second.Ask("A1 ann", "A1 is booked.");
         third.Ask("A1 bob", "A1 is taken.");
+        third.Ask("A2 ann", "A2 is booked.");
+        second.Ask("A3 ann", "ann has two seats already.");
         first.Terminate(); // the bootstrap node, which leads
         third.AskUntil("A1", "ann");
 
         ExampleProcess Start(int node) =>
             new(ProgramOf("SeatBooking"), [.. addresses[node..], .. addresses[..node]], directory);
     });
+
+    [Test]
+    public void SeatStateMachine_KeepsABooking_WhenTheLeaderIsKilled() => Check((addresses, directory) =>
+    {
+        using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
+        second.AskUntil("A1", "free");
+        second.Ask("A1 ann", "1 booked");
+        third.Ask("A1 bob", "A1 is taken.");
+        first.Terminate(); // the bootstrap node, which leads
+        third.AskUntil("A1", "ann");
+
+        ExampleProcess Start(int node) =>
+            new(ProgramOf("SeatStateMachine"), [.. addresses[node..], .. addresses[..node]], directory);
+    });
+
+    [Test]
+    public async Task Bank_KeepsItsMoney_AndFinishesEachJobOnce_ThroughKillsAndANewFee()
+    {
+        using TemporaryDirectory directory = new();
+        await BankProcesses.CheckAsync(ProgramOf("Bank"), TestCluster.FreeAddresses(6), directory.Path);
+    }
 
     [Test]
     public void NetworkCounter_LosesNoWrite_WhenANodeIsKilled() => Check((addresses, directory) =>
@@ -145,10 +168,11 @@ public sealed class ExampleTests
         using ExampleProcess first = Start(0), second = Start(1), third = Start(2);
         string fence = second.Ask("acquire door ann 3600", "held by ann with number ");
         third.Ask("acquire door bob 1", $"held by ann with number {fence}");
-        third.Ask("release door 1", "held by ann");
+        third.Ask("release door 0", "held by ann");
         second.Ask("acquire door ann 2", $"held by ann with number {fence}");
         first.Terminate(); // the bootstrap node, which leads
-        third.AskUntil("show door", "free");
+        third.AskUntil("wait door", "free");
+        second.Ask("show door", "free");
         string next = third.Ask("acquire door bob 3600", "held by bob with number ");
         Assert.That(long.Parse(next, provider: null), Is.GreaterThan(long.Parse(fence, provider: null)));
         second.Ask($"release door {fence}", "held by bob");

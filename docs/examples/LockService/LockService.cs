@@ -1,21 +1,8 @@
-using System.Collections.Immutable;
 using System.Net.Sockets;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using Raft.Storage;
 
 namespace Embedding;
-
-[JsonDerivedType(typeof(Acquire), "acquire")]
-[JsonDerivedType(typeof(Release), "release")]
-public closed record LockCommand(string Name)
-{
-    /// <summary>Takes a free lock. For its owner, this renews the lock, so the command is safe to retry.</summary>
-    public sealed record Acquire(string Name, string Owner, uint Seconds) : LockCommand(Name);
-
-    /// <summary>Frees a lock, unless it has been granted again since it got this number.</summary>
-    public sealed record Release(string Name, long Fence) : LockCommand(Name);
-}
 
 /// <summary>
 /// The holder of a lock. A holder that was paused may not know that its lock has expired. So it sends the fencing
@@ -23,48 +10,64 @@ public closed record LockCommand(string Name)
 /// </summary>
 public sealed record Holder(string Owner, long Fence);
 
-/// <summary>The state machine: locks that expire. A command's result is the lock's holder afterwards.</summary>
-public sealed class Locks()
-    : RaftStateMachine<ImmutableDictionary<string, Holder>, LockCommand, Holder?>([], JsonSerializerOptions.Default)
+/// <summary>Locks that expire. Each call returns the lock's holder afterwards.</summary>
+public sealed class Locks(RaftStore store)
 {
-    protected override bool IsStateImmutable => true;
+    private static readonly RaftTable<Holder> Holders = new("holders");
+    private static readonly RaftTable<long> Counters = new("counters");
 
-    protected override Holder? Apply(LockCommand command) => command switch
+    /// <summary>Takes a free lock. For its owner, this renews the lock, so the call is safe to retry.</summary>
+    public Task<Holder> AcquireAsync(string name, string owner, TimeSpan duration) => store.RunAsync(tx =>
     {
-        LockCommand.Acquire { Owner: null } => State.GetValueOrDefault(command.Name), // changes nothing
-        LockCommand.Acquire acquire => Acquire(acquire.Name, acquire.Owner, acquire.Seconds),
-        LockCommand.Release release => Release(release.Name, release.Fence),
-    };
+        Holder holder = tx.GetValueOrDefault(Holders, name) ?? new Holder(owner, NextFence(tx));
+        if (holder.Owner == owner)
+            tx.Set(Holders, name, holder, expiresAfter: duration);
 
-    private Holder Acquire(string name, string owner, uint seconds)
-    {
-        // Each entry has a higher index than all before it.
-        Holder holder = State.GetValueOrDefault(name) ?? new Holder(owner, Fence: Entry.Index);
-        if (holder.Owner != owner)
-            return holder;
-
-        // The timer replaces the one of an earlier renewal.
-        State = State.SetItem(name, holder);
-        SetTimer(name, TimeSpan.FromSeconds(seconds), new LockCommand.Release(name, holder.Fence));
         return holder;
-    }
+    });
 
-    private Holder? Release(string name, long fence)
+    /// <summary>Frees a lock, unless it has been granted again since it got this number.</summary>
+    public Task<Holder?> ReleaseAsync(string name, long fence) => store.RunAsync(tx =>
     {
-        Holder? holder = State.GetValueOrDefault(name);
+        Holder? holder = tx.GetValueOrDefault(Holders, name);
         if (holder?.Fence != fence)
             return holder;
 
-        CancelTimer(name);
-        State = State.Remove(name);
+        tx.Remove(Holders, name);
         return null;
+    });
+
+    public Task<Holder?> FindAsync(string name) => store.ReadAsync(tx => tx.GetValueOrDefault(Holders, name));
+
+    /// <summary>Waits until the lock is released or expires.</summary>
+    public async Task<Holder?> WaitAsync(string name)
+    {
+        (bool isHeld, long version) = await store.ReadAsync(tx => (tx.ContainsKey(Holders, name), tx.Version));
+        if (!isHeld)
+            return null;
+
+        await foreach (RaftItemChange<Holder> change in store.WatchAsync(Holders, prefix: name, afterVersion: version))
+        {
+            if (change.Key == name && change.IsRemoved)
+                break;
+        }
+
+        return await FindAsync(name);
+    }
+
+    private static long NextFence(RaftTransaction tx)
+    {
+        long fence = tx.GetValueOrDefault(Counters, "fence") + 1;
+        tx.Set(Counters, "fence", fence);
+        return fence;
     }
 }
 
 /// <summary>A lock service. Any node takes commands from its console.</summary>
 public static class LockService
 {
-    private const string Usage = "Type 'acquire LOCK OWNER SECONDS', 'release LOCK NUMBER' or 'show LOCK'.";
+    private const string Usage =
+        "Type 'acquire LOCK OWNER SECONDS', 'release LOCK NUMBER', 'show LOCK' or 'wait LOCK'.";
 
     /// <summary>Runs one node; its own address comes first.</summary>
     public static async Task<int> Main(string[] arguments)
@@ -83,10 +86,11 @@ public static class LockService
 
     private static async Task RunAsync(string[] addresses)
     {
-        Locks locks = new();
+        RaftStore store = new(JsonSerializerOptions.Default);
+        Locks locks = new(store);
         (string self, string directory) = (addresses[0], $"node-locks-{addresses[0].Split(':')[^1]}");
-        await using RaftNode<Holder?> node = await RaftNode.StartAsync(
-            new() { ClusterName = "locks", Directory = directory, Address = self, Members = addresses }, locks);
+        await using RaftNode<long> node = await RaftNode.StartAsync(
+            new() { ClusterName = "locks", Directory = directory, Address = self, Members = addresses }, store);
         Console.Error.WriteLine(Usage);
         while (await Console.In.ReadLineAsync() is { } line)
         {
@@ -94,15 +98,18 @@ public static class LockService
             {
                 Console.WriteLine(line.Split(' ', StringSplitOptions.RemoveEmptyEntries) switch
                 {
-                    ["acquire", string name, string owner, string time] when uint.TryParse(time, out uint seconds) =>
-                        Describe(await locks.ProposeAsync(new LockCommand.Acquire(name, owner, seconds))),
+                    ["acquire", string name, string owner, string time]
+                        when int.TryParse(time, out int seconds) && seconds > 0 =>
+                        Describe(await locks.AcquireAsync(name, owner, TimeSpan.FromSeconds(seconds))),
                     ["release", string name, string number] when long.TryParse(number, out long fence) =>
-                        Describe(await locks.ProposeAsync(new LockCommand.Release(name, fence))),
-                    ["show", string name] => Describe(await locks.ReadAsync(held => held.GetValueOrDefault(name))),
+                        Describe(await locks.ReleaseAsync(name, fence)),
+                    ["show", string name] => Describe(await locks.FindAsync(name)),
+                    ["wait", string name] => Describe(await locks.WaitAsync(name)),
                     _ => Usage,
                 });
             }
-            catch (Exception e) when (e is RaftUnavailableException or RaftOutcomeUnknownException)
+            catch (Exception e)
+                when (e is RaftUnavailableException or RaftOutcomeUnknownException or RaftWatchEndedException)
             {
                 Console.WriteLine(e.Message);
             }

@@ -1,12 +1,12 @@
-using System.Collections.Immutable;
 using System.Text.Json;
 using Raft.Storage;
 
 string[] addresses = args is [] ? ["127.0.0.1:7001"] : args;   // this node's address comes first
 string directory = $"node-seats-{addresses[0].Split(':')[^1]}";
-Seats seats = new();
-await using RaftNode<int> node = await RaftNode.StartAsync(
-    new() { ClusterName = "seats", Directory = directory, Address = addresses[0], Members = addresses }, seats);
+RaftTable<string> guests = new("guests");   // the key is a seat, and the value is its guest
+RaftStore store = new(JsonSerializerOptions.Default);
+await using RaftNode<long> node = await RaftNode.StartAsync(
+    new() { ClusterName = "seats", Directory = directory, Address = addresses[0], Members = addresses }, store);
 
 Console.Error.WriteLine("Type 'SEAT GUEST' to book a seat, or 'SEAT' to see its guest.");
 while (await Console.In.ReadLineAsync() is { } line)
@@ -14,30 +14,19 @@ while (await Console.In.ReadLineAsync() is { } line)
     try
     {
         Console.WriteLine(line.Split(' ') is [string seat, string guest]
-            ? $"{await seats.ProposeAsync(new Booking(seat, guest))} booked"
-            : await seats.ReadAsync(hall => hall.Guests.GetValueOrDefault(line, "free")));
+            ? await store.RunAsync(tx => Book(tx, seat, guest))
+            : await store.ReadAsync(tx => tx.GetValueOrDefault(guests, line) ?? "free"));
     }
-    catch (Exception e) when (e is ArgumentException or RaftUnavailableException or RaftOutcomeUnknownException)
+    catch (Exception e) when (e is RaftUnavailableException or RaftOutcomeUnknownException)
     {
         Console.WriteLine(e.Message);
     }
 }
 
-internal sealed record Hall(ImmutableDictionary<string, string> Guests);
-
-internal sealed record Booking(string Seat, string Guest);
-
-// The type arguments are the state, the command and its result.
-internal sealed class Seats() : RaftStateMachine<Hall, Booking, int>(new Hall([]), JsonSerializerOptions.Default)
+string Book(RaftTransaction tx, string seat, string guest)
 {
-    protected override bool IsStateImmutable => true;
+    if (tx.Scan(guests).Count(booking => booking.Value == guest) >= 2)
+        return $"{guest} has two seats already.";
 
-    protected override int Apply(Booking command)
-    {
-        if (State.Guests.ContainsKey(command.Seat))
-            throw new ArgumentException($"{command.Seat} is taken.");
-
-        State = State with { Guests = State.Guests.Add(command.Seat, command.Guest) };
-        return State.Guests.Count;
-    }
+    return tx.TryAdd(guests, seat, guest) ? $"{seat} is booked." : $"{seat} is taken.";
 }
