@@ -27,6 +27,8 @@ public sealed class ExampleListingTests
     [TestCase("raft-core.md")]
     [TestCase("library/raft-differences.md")]
     [TestCase("embedding.md")]
+    [TestCase("library/store.md")]
+    [TestCase("library/state-machines.md")]
     [TestCase("library/embedding-deploys.md")]
     public void QuotedCodeIsInItsExample(string page)
     {
@@ -37,8 +39,8 @@ public sealed class ExampleListingTests
     }
 
     [Test]
-    public void TheManualHasThePackagesFirstExample() =>
-        Assert.That(Read("embedding.md").Split("```"), Does.Contain(Read("../Raft.Storage/README.md").Split("```")[1]));
+    public void TheManualHasThePackagesLastExample() => Assert.That(
+        Read("embedding.md").Split("```"), Does.Contain(Read("../Raft.Storage/README.md").Split("```")[^2]));
 
     private static string Read(string path) => Regex.Replace(File.ReadAllText(Path.Combine(Docs, path)), @"\s+", " ");
 }

@@ -58,7 +58,7 @@ public sealed class LibraryPackageTests
         await _cli.RunAsync("programs/job", "dotnet", "add", "package", "Raft.Storage", "--version", "0.*");
         string readme = await File.ReadAllTextAsync(Path.Combine(SourceTree.Root, "Raft.Storage", "README.md"));
         await File.WriteAllTextAsync(
-            _cli["programs/job", "Program.cs"], readme.Split("```csharp")[1].Split("```")[0]);
+            _cli["programs/job", "Program.cs"], readme.Split("```csharp")[^1].Split("```")[0]);
         await _cli.RunAsync("programs/job", "dotnet", "build", "--output", "built");
 
         string[] command = ["dotnet", _cli["programs/job", "built", "job.dll"]];
