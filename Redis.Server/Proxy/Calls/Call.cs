@@ -31,17 +31,14 @@ internal enum CallFlags : byte
 {
     None = 0,
 
-    /// <summary>It is MULTI or a queued command, and is kept until the transaction ends.</summary>
-    Queued = 1,
-
     /// <summary>It is a queued command that a node has refused, so its transaction must fail at any node.</summary>
-    Rejected = 2,
-    Blocks = 4,
-    Pops = 8,
-    OwnToken = 16,
+    Rejected = 1,
+    Blocks = 2,
+    Pops = 4,
+    OwnToken = 8,
 
     /// <summary>It is an EXEC whose transaction changes the connection's settings or subscriptions.</summary>
-    ChangesConnection = 32,
+    ChangesConnection = 16,
 }
 
 /// <summary>A client's request, from its arrival until no node can need it again. It is a slot of CallQueue.</summary>
@@ -56,6 +53,9 @@ internal struct Call
     public Verb Verb;
 
     public CallFlags Flags;
+
+    /// <summary>The transaction that it begins, is queued in, or ends.</summary>
+    public Transaction? Transaction;
 
     /// <summary>The position of the request in the client's stream.</summary>
     public long Start;
@@ -82,7 +82,8 @@ internal struct Call
     /// <summary>What the client gets for a settled call.</summary>
     public byte[]? Answer { get; private set; }
 
-    public readonly bool IsQueued => Has(CallFlags.Queued);
+    /// <summary>Whether it is MULTI or a queued command, and so is kept until its transaction ends.</summary>
+    public readonly bool IsQueued => Transaction is not null && Verb is not (Verb.Exec or Verb.Discard or Verb.Reset);
 
     public readonly bool IsScript => Row.Has(CallTraits.Script) && !IsQueued;
 

@@ -33,6 +33,7 @@ internal sealed class CallQueue
     private const int InitialSlots = 2;
     private const int MaxKeptSlots = 256;
 
+    private readonly Stack<Transaction> _spareTransactions = [];
     private Call[] _slots = new Call[InitialSlots];
 
     public ByteQueue Input { get; } = new();
@@ -58,6 +59,9 @@ internal sealed class CallQueue
 
     public long Count => End - First;
 
+    /// <summary>The transaction that the client's next request belongs to.</summary>
+    public Transaction? OpenTransaction => Count > 0 && this[End - 1].IsQueued ? this[End - 1].Transaction : null;
+
     public bool AwaitsNode => Answered < Sent || Added.Count > 0;
 
     /// <summary>The request whose reply comes next, if it is one of the proxy.</summary>
@@ -81,14 +85,9 @@ internal sealed class CallQueue
     /// <summary>Whether a node has an open transaction when it gets this call.</summary>
     public bool IsInTransaction(long number) => number > First && this[number - 1].IsQueued;
 
-    /// <summary>Whether a queued call belongs to a transaction that is known to have run.</summary>
-    public bool HasTransactionRun(long number)
-    {
-        while (number < End && this[number].IsQueued)
-            number++;
-
-        return number < End && this[number].State == CallState.Ran;
-    }
+    /// <summary>Whether a call belongs to a transaction that is known to have run.</summary>
+    public bool HasTransactionRun(in Call call) =>
+        call.Transaction is { Last: { } last } && this[last].State == CallState.Ran;
 
     /// <summary>Whether an undelivered call satisfies a condition.</summary>
     public bool Any(Func<Call, bool> condition)
@@ -102,6 +101,7 @@ internal sealed class CallQueue
         return false;
     }
 
+    /// <summary>Adds a call, which belongs to the open transaction.</summary>
     public ref Call Add()
     {
         if (Count == _slots.Length)
@@ -113,7 +113,29 @@ internal sealed class CallQueue
             _slots = larger;
         }
 
+        this[End].Transaction = OpenTransaction;
         return ref this[End++];
+    }
+
+    /// <summary>Makes the last call the MULTI of a new transaction.</summary>
+    public void BeginTransaction()
+    {
+        Transaction transaction = _spareTransactions.TryPop(out Transaction? spare) ? spare : new Transaction();
+        transaction.Begin(End - 1);
+        this[End - 1].Transaction = transaction;
+    }
+
+    /// <summary>After a failed MULTI, the node runs the commands that follow one by one, without tokens.</summary>
+    public void Dissolve(Transaction transaction)
+    {
+        for (long number = transaction.First; number <= (transaction.Last ?? End - 1); number++)
+        {
+            ref Call call = ref this[number];
+            if (call is { IsQueued: true, Kind: CallKind.Write })
+                call.Kind = CallKind.Unrepeatable;
+
+            call.Transaction = null;
+        }
     }
 
     /// <summary>Notes that the proxy has sent a request of its own, before the next call.</summary>
@@ -129,8 +151,13 @@ internal sealed class CallQueue
 
     public void RemoveUpTo(long number)
     {
-        while (First < number)
-            this[First++] = default;
+        for (; First < number; First++)
+        {
+            if (this[First].Transaction is { } transaction && transaction.Last == First)
+                _spareTransactions.Push(transaction);
+
+            this[First] = default;
+        }
 
         Input.ConsumeUpTo(Count == 0 ? Parsed : this[First].Start);
     }
@@ -141,6 +168,8 @@ internal sealed class CallQueue
         {
             _slots = new Call[InitialSlots];
             Added.TrimExcess();
+            _spareTransactions.Clear();
+            _spareTransactions.TrimExcess();
         }
     }
 }

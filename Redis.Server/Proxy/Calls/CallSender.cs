@@ -21,6 +21,7 @@ internal sealed class CallSender(
     private const int LongRequest = 64 * 1024;
 
     private readonly RequestParser _parser = new();
+    private readonly CallClassifier _classifier = new(calls);
     private Stage _stage = Stage.Open;
     private string _group = ""; // of the node that has got the calls in doubt
     private long _asOf; // the token whose state the link reads; 0 for the present
@@ -46,8 +47,6 @@ internal sealed class CallSender(
         Subscribing,
         Open,
     }
-
-    public CallClassifier Classifier { get; } = new();
 
     /// <summary>Whether no more requests are taken.</summary>
     public bool IsEnding { get; set; }
@@ -178,7 +177,7 @@ internal sealed class CallSender(
         {
             End(row.Verb == Verb.Quit ? Frames.Ok : null);
         }
-        else if (row.Verb == Verb.Tunnel && !Classifier.IsInTransaction)
+        else if (row.Verb == Verb.Tunnel && calls.OpenTransaction is null)
         {
             IsTunnel = !calls.AwaitsNode;
             return false;
@@ -193,7 +192,7 @@ internal sealed class CallSender(
                 call.Frame = core.ResentClientTokens.Filter(args) ?? call.Frame;
 
             calls.Parsed += length;
-            Classifier.Classify(ref call, row, args, hasOwnToken, settings.NeedsLogin);
+            _classifier.Classify(ref call, row, args, hasOwnToken, settings.NeedsLogin);
         }
 
         return true;
@@ -222,7 +221,7 @@ internal sealed class CallSender(
             if (row.Verb != Verb.Other || settings.NeedsLogin || MustWait(hasEffect: true, isUnfenced))
                 return;
 
-            bool needsToken = row.Kind == CallKind.Write && !hasOwnToken && !Classifier.IsInTransaction;
+            bool needsToken = row.Kind == CallKind.Write && !hasOwnToken && calls.OpenTransaction is null;
             _forwardedToken = needsToken ? core.Tokens.Next() : 0;
             EndResumption(node);
             ReadAsOf(0, node);
@@ -336,7 +335,7 @@ internal sealed class CallSender(
         {
             BlockingCalls.RequestEnds(calls.ArgsOf(call), calls, node);
         }
-        else if (call is { Verb: Verb.Multi, AsOf: not 0 } && _isWatching && calls.HasTransactionRun(number))
+        else if (call is { Verb: Verb.Multi, AsOf: not 0 } && _isWatching && calls.HasTransactionRun(call))
         {
             node.Send(Frames.Unwatch); // the transaction itself has changed the watched keys
             calls.Expect(Purpose.Mode);

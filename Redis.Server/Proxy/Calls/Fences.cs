@@ -70,12 +70,10 @@ internal static class Fences
     /// <summary>A fence has the call's command, or those of its transaction, whose keys lead it to a group.</summary>
     private static void SendFence(string token, string group, CallQueue calls, long number, ILink node)
     {
-        long first = number;
-        while (calls.IsInTransaction(first))
-            first--;
-
-        bool hasConditions = calls.ArgsOf(calls[number]).Count > 1;
-        (long from, long to) = first == number ? (number, number) : (first + 1, hasConditions ? number : number - 1);
+        Transaction? transaction = calls[number].Transaction;
+        bool isPlainExec = transaction is not null && calls.ArgsOf(calls[number]).Count == 1;
+        long from = transaction is null ? number : transaction.First + 1;
+        long to = isPlainExec ? number - 1 : number;
         long words = 3;
         for (long command = from; command <= to; command++)
             words += 1 + calls.ArgsOf(calls[command]).Count;
