@@ -40,10 +40,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private const long DepartedClientWait = 1000;
 
     private readonly Conversation _conversation = new(core, client);
-    private NodeLink? _link;
-    private Probe? _probe; // set once the node has answered on the link
-    private long? _drainsUntil; // nothing more is sent on the link
-    private long _linkedAt;
+    private ClientLink? _link;
     private long _retryAt;
     private long _progressAt = core.Now;
     private long _seenDeliveries;
@@ -55,7 +52,6 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private (Probe? Probe, int Count) _losses; // of links to one node in a row
     private bool _hadLink;
     private bool _hasInputEnded;
-    private bool _hasEndedOutput;
     private bool _wasKilled;
 
     public bool IsClosed { get; private set; }
@@ -80,12 +76,12 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     private ConnectionSettings Settings => _conversation.Settings;
 
-    private bool IsLinked => _probe is not null && !Settings.IsRestoring;
+    private bool IsLinked => _link is { Probe: not null } && !Settings.IsRestoring;
 
     private bool HasRequests => Calls.Input.Length > 0;
 
-    private bool MustLeave => _link is not null
-        && (_link.Address != core.Nodes.Current || _probe is { IsAbandoned: true } || _drainsUntil is not null);
+    private bool MustLeave => _link is { Probe.IsAbandoned: true } or { DrainsUntil: not null }
+        || (_link is not null && _link.Address != core.Nodes.Current);
 
     private long TroubleTime => core.Now - _troubleSince ?? 0;
 
@@ -103,11 +99,11 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         }
 
         if (MustLeave)
-            Leave();
+            Leave(_link!);
         else if (IsLinked)
-            CheckLink();
-        else if (_link is { AwaitsStatus: true, Address: var to } && to.TryTimeOut(_link, _timeouts, to.IsBalancer))
-            OnDialTimedOut();
+            CheckLink(_link!);
+        else if (_link is { Node.AwaitsStatus: true })
+            CheckDial(_link);
 
         Connect();
     }
@@ -119,13 +115,13 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             return;
 
         if (core.Nodes.Current is { Serves: true } address && core.Dials.TryEnter(this, HasRequests))
-            _link = new NodeLink(core, address, this);
+            _link = new ClientLink(new NodeLink(core, address, this));
     }
 
     /// <summary>Takes no more requests, and closes once those in flight are answered. A blocked one is ended.</summary>
     public void SettleAndClose()
     {
-        Sender.IsEnding = true;
+        Sender.End();
         Advance();
     }
 
@@ -169,15 +165,18 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     void ILinkHandler.OnEnded(string? failure)
     {
         _hasInputEnded = true;
-        Sender.IsEnding |= failure is not null;
+        if (failure is not null)
+            Sender.End();
+
         Advance();
     }
 
     void INodeLinkOwner.OnStatus(NodeLink link, ReportedStatus status)
     {
         core.Dials.Leave(this);
-        _probe = link.Address.FindProbeOrAdopt(link);
-        if (_probe is null)
+        Probe? probe = link.Address.FindProbeOrAdopt(link);
+        _link!.Probe = probe;
+        if (probe is null)
         {
             _link = null;
             Connect();
@@ -214,22 +213,22 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         }
         else
         {
-            _conversation.OnFrame(reply, _link!.Status!, MayRetry);
+            _conversation.OnFrame(reply, _link!.Status, MayRetry);
             if (_conversation.HasDiverged)
                 OnDiverged(reply);
-            else if (_conversation.Setback is { } refusal)
+            else if (_conversation.Link.Setback is { } refusal)
                 OnRefused(refusal);
         }
     }
 
     bool INodeLinkOwner.TakesPieces(byte type) => IsLinked && _conversation.TakesPieces(type);
 
-    void INodeLinkOwner.OnReply(LongReply reply) => _conversation.OnLongReply(reply, _link!.Status!);
+    void INodeLinkOwner.OnReply(LongReply reply) => _conversation.OnLongReply(reply, _link!.Status);
 
     void INodeLinkOwner.OnProgress(bool hasReceived)
     {
         if (hasReceived)
-            _probe?.OnHeard();
+            _link?.Probe?.OnHeard();
 
         _progressAt = core.Now;
         Advance();
@@ -237,13 +236,15 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     void INodeLinkOwner.OnLost(LinkLoss loss)
     {
+        bool hasEndedAsAsked = _link!.HasEndedOutput && loss.IsOrderly && _conversation.IsBlocked;
+
         // A new client learns why the node turns it away, as it would without the proxy.
         if (loss.Rejection is not null && !_hadLink)
         {
             client.Send(loss.Rejection);
             Close();
         }
-        else if (_conversation.HasProtocolError || (_hasEndedOutput && loss.IsOrderly && _conversation.IsBlocked))
+        else if (_conversation.Link.HasProtocolError || hasEndedAsAsked)
         {
             Close(); // the node has run nothing after the error, or has ended the blocked command as it was asked to
         }
@@ -251,25 +252,30 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         {
             _failedLinks += IsLinked && _conversation.HasUndelivered ? 1 : 0;
             if (IsLinked && Calls.HeldRefusal is null)
-                CountLoss(loss);
+                CountLoss(_link, loss);
 
             Unlink();
         }
     }
 
-    private void CountLoss(LinkLoss loss)
+    private void CountLoss(ClientLink link, LinkLoss loss)
     {
+        Probe probe = link.Probe!;
+
         // TCP also ends a link whose node has not read for that long, as in a pause of its clients. That is no outage.
-        if (core.Now - _progressAt > TcpSilence && _probe!.Serves)
+        if (core.Now - _progressAt > TcpSilence && probe.Serves)
             _troubleSince = null;
 
-        _losses = (_probe, _losses.Probe == _probe ? _losses.Count + 1 : 1);
-        if (_losses.Count >= LossesUntilWarning && _probe!.IsReady)
-            _link!.Address.OnRepeatedLoss(loss.Reason);
+        _losses = (probe, _losses.Probe == probe ? _losses.Count + 1 : 1);
+        if (_losses.Count >= LossesUntilWarning && probe.IsReady)
+            link.Address.OnRepeatedLoss(loss.Reason);
     }
 
-    private void OnDialTimedOut()
+    private void CheckDial(ClientLink link)
     {
+        if (!link.Address.TryTimeOut(link.Node, _timeouts, link.Address.IsBalancer))
+            return;
+
         core.Dials.Leave(this);
         _link = null;
         _timeouts++;
@@ -291,7 +297,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             ? RestoreResult.Repeat : Settings.OnRestoreReply(reply);
         if (result == RestoreResult.Repeat)
         {
-            _probe = null; // no call was sent on this link
+            _link!.Probe = null; // no call was sent on this link
             Unlink();
         }
         else if (result == RestoreResult.Fail)
@@ -328,7 +334,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
         _hadLink = true;
         _failedDials = _timeouts = 0;
-        _linkedAt = _progressAt = core.Now;
+        _link!.LinkedAt = _progressAt = core.Now;
     }
 
     /// <summary>A node that runs a long script serves, so the client waits for as long as that takes.</summary>
@@ -348,7 +354,9 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         if (IsClosed)
             return;
 
-        Sender.IsEnding |= _hasInputEnded && Sender.NeedsInput && !_conversation.HasUndelivered;
+        if (_hasInputEnded && Sender.NeedsInput && !_conversation.HasUndelivered)
+            Sender.End();
+
         bool awaitsTunnel = Sender.IsTunnel && _hasInputEnded && !core.IsStopping && IsLinked;
         if (Sender.IsEnding && !_conversation.HasUndelivered && !awaitsTunnel)
         {
@@ -363,7 +371,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         LimitBuffers();
     }
 
-    private void UseLink(NodeLink link)
+    private void UseLink(ClientLink link)
     {
         if (_conversation.Deliveries != _seenDeliveries)
             EndTrouble();
@@ -374,7 +382,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             return;
         }
 
-        if (_drainsUntil is { } end)
+        if (link.DrainsUntil is { } end)
         {
             if (!Calls.AwaitsNode || _conversation.IsBlocked || core.Now >= end)
                 Unlink();
@@ -382,20 +390,17 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             return;
         }
 
-        if (_hasEndedOutput)
+        if (link.HasEndedOutput)
             return;
 
         Sender.Forward(link.Wire);
-        link.IsTunnel = Sender.IsTunnel;
+        link.Node.IsTunnel = Sender.IsTunnel;
         link.Wire.Flush();
 
         // At the end of its input, a node ends a blocked command, and still sends an element that it has popped.
         bool isLeaving = _hasInputEnded || Sender.IsEnding;
         if (isLeaving && (_conversation.MayBlock || Sender.IsTunnel))
-        {
-            _hasEndedOutput = true;
-            link.Wire.EndOutput();
-        }
+            link.EndOutput();
     }
 
     private void OnRefused(byte[] refusal)
@@ -411,11 +416,11 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     }
 
     /// <summary>A node that still works first answers what it has, so that as little as possible is in doubt.</summary>
-    private void Leave()
+    private void Leave(ClientLink link)
     {
-        if (IsLinked && _probe!.MayFinishCalls)
+        if (IsLinked && link.Probe!.MayFinishCalls)
         {
-            _drainsUntil ??= core.Now + DrainTime;
+            link.DrainsUntil ??= core.Now + DrainTime;
             Advance();
         }
         else
@@ -431,9 +436,9 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         _failedLinks = 0;
     }
 
-    private void CheckLink()
+    private void CheckLink(ClientLink link)
     {
-        long age = core.Now - _linkedAt;
+        long age = core.Now - link.LinkedAt;
         long quiet = core.Now - _progressAt;
         if (age > StableTime && (_conversation.IsBlocked || !Calls.AwaitsNode))
         {
@@ -443,16 +448,16 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
         if (Calls.HeldRefusal is not null && _conversation.IsBlocked && quiet > StableTime)
         {
-            _conversation.DeliverHeld(_link!.Status!); // the later command is waiting, so it has begun to run
+            _conversation.DeliverHeld(link.Status); // the later command is waiting, so it has begun to run
             Advance();
         }
-        else if (client.IsPaused && _link!.Wire.IsPaused && quiet > core.OutageTimeout)
+        else if (client.IsPaused && link.Wire.IsPaused && quiet > core.OutageTimeout)
         {
             core.Logger.LogWarning("Closing a client that goes on sending, but does not read its replies");
             client.Abort();
             Close();
         }
-        else if (quiet > MaxSilence && IsDelayed && _probe!.IsReady
+        else if (quiet > MaxSilence && IsDelayed && link.Probe!.IsReady
             && !_conversation.Awaits(static call => call.Kind == CallKind.Unrepeatable))
         {
             // Something on the way may have dropped only this connection.
@@ -482,8 +487,8 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     /// <summary>Drops the link. Its calls are resent once <see cref="Connect"/> has made another.</summary>
     private void Unlink()
     {
-        NodeLink link = _link!;
-        link.Abort();
+        ClientLink link = _link!;
+        link.Node.Abort();
         core.Dials.Leave(this);
         if (IsLinked)
             OnLinkEnded(link);
@@ -503,25 +508,22 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private void ScheduleRetry()
     {
         _link = null;
-        _probe = null;
-        _drainsUntil = null;
         _troubleSince ??= core.Now;
         _retryAt = core.Now + Math.Min(25 * (_failedLinks + _failedDials - 1), 2 * Probe.UrgentInterval);
     }
 
-    private void OnLinkEnded(NodeLink link)
+    private void OnLinkEnded(ClientLink link)
     {
         _pausedAt = _progressAt;
         CacheMode cache = Settings.CacheMode;
-        Sender.IsEnding |=
-            _wasKilled || _conversation.Subscriptions.IsBoundToNode || Sender.IsTunnel || cache == CacheMode.Unmovable;
+        if (_wasKilled || _conversation.Subscriptions.IsBoundToNode || Sender.IsTunnel || cache == CacheMode.Unmovable)
+            Sender.End();
         if (cache == CacheMode.Flushable)
             client.Send(Frames.FlushCache);
 
         // A resent blocking command is known to wait only once its link has lasted for a while.
         bool isProven = _conversation.IsBlocked && _troubleSince is null;
-        _conversation.Rewind(link.Status!, isProven ? _probe!.ServedAt : null);
-        _hasEndedOutput = false;
+        _conversation.Rewind(link.Status, isProven ? link.Probe!.ServedAt : null);
     }
 
     private void LimitBuffers()
@@ -537,12 +539,11 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     {
         IsClosed = true;
         if (Calls.AwaitsNode || !IsLinked)
-            _link?.Abort();
+            _link?.Node.Abort();
         else
-            _link!.Close();
+            _link!.Node.Close();
 
         _link = null;
-        _probe = null;
         client.Close();
         core.Dials.Leave(this);
         core.OnClientClosed();

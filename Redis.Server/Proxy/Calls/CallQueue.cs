@@ -38,19 +38,18 @@ internal sealed class CallQueue
 
     public ByteQueue Input { get; } = new();
 
-    /// <summary>The proxy's own requests that have no reply yet.</summary>
-    public Queue<AddedRequest> Added { get; } = [];
+    public LinkState Link { get; private set; } = new(first: 0, LinkStage.Open);
 
     /// <summary>The position in <see cref="Input"/> after the last call.</summary>
     public long Parsed { get; set; }
 
     public long First { get; private set; }
 
-    public long Delivered { get; set; }
+    public long Delivered => Link.Delivered;
 
-    public long Answered { get; set; }
+    public long Answered => Link.Answered;
 
-    public long Sent { get; set; }
+    public long Sent => Link.Sent;
 
     public long End { get; private set; }
 
@@ -62,10 +61,11 @@ internal sealed class CallQueue
     /// <summary>The transaction that the client's next request belongs to.</summary>
     public Transaction? OpenTransaction => Count > 0 && this[End - 1].IsQueued ? this[End - 1].Transaction : null;
 
-    public bool AwaitsNode => Answered < Sent || Added.Count > 0;
+    public bool AwaitsNode => Answered < Sent || Link.Added.Count > 0;
 
     /// <summary>The request whose reply comes next, if it is one of the proxy.</summary>
-    public AddedRequest? NextAdded => Added.TryPeek(out AddedRequest next) && next.Before == Answered ? next : null;
+    public AddedRequest? NextAdded =>
+        Link.Added.TryPeek(out AddedRequest next) && next.Before == Answered ? next : null;
 
     /// <summary>The refusal that is held back; null if there is none.</summary>
     public byte[]? HeldRefusal => Delivered < Answered ? this[Delivered].HeldReply : null;
@@ -139,14 +139,14 @@ internal sealed class CallQueue
     }
 
     /// <summary>Notes that the proxy has sent a request of its own, before the next call.</summary>
-    public void Expect(Purpose purpose, long subject = 0) => Added.Enqueue(new AddedRequest(purpose, Sent, subject));
+    public void Expect(Purpose purpose, long subject = 0) =>
+        Link.Added.Enqueue(new AddedRequest(purpose, Sent, subject));
 
     /// <summary>Begins again at the first call, for another link.</summary>
     public void Rewind()
     {
         ResentEnd = Math.Max(ResentEnd, Sent);
-        Delivered = Answered = Sent = First;
-        Added.Clear();
+        Link = new LinkState(First, LinkStage.Lost);
     }
 
     public void RemoveUpTo(long number)
@@ -167,7 +167,7 @@ internal sealed class CallQueue
         if (Count == 0 && _slots.Length > MaxKeptSlots)
         {
             _slots = new Call[InitialSlots];
-            Added.TrimExcess();
+            Link.Added.TrimExcess();
             _spareTransactions.Clear();
             _spareTransactions.TrimExcess();
         }

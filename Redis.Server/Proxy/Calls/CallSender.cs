@@ -22,34 +22,13 @@ internal sealed class CallSender(
 
     private readonly RequestParser _parser = new();
     private readonly CallClassifier _classifier = new(calls);
-    private Stage _stage = Stage.Open;
     private string _group = ""; // of the node that has got the calls in doubt
-    private long _asOf; // the token whose state the link reads; 0 for the present
-    private bool _isResuming; // the link is between the first and the last RAFT.RESUME
-    private bool _awaitsReply; // all that was sent must be answered before the next call is sent
-    private bool _mustCheckMulti;
-    private bool _isWatching;
-    private long _subscriptionsEnd; // the number after the last call that changes subscriptions
-    private long _refusableEnd; // the number after the last call that needs a confirmed login
     private long _singlesEnd; // the calls before this one are sent one at a time
     private (long Number, long Since) _blocking = (-1, 0);
     private long _receivedAt;
-    private int _forwardedBytes; // of the incomplete request
-    private long _forwardedToken;
-
-    private enum Stage : byte
-    {
-        /// <summary>The last link was lost, and nothing was sent on the present one.</summary>
-        Lost,
-        Fencing,
-
-        /// <summary>Only subscriptions were sent, so further ones can still get the messages of the pause.</summary>
-        Subscribing,
-        Open,
-    }
 
     /// <summary>Whether no more requests are taken.</summary>
-    public bool IsEnding { get; set; }
+    public bool IsEnding { get; private set; }
 
     /// <summary>What the client gets after all replies, such as a protocol error.</summary>
     public byte[]? LastReply { get; private set; }
@@ -60,10 +39,12 @@ internal sealed class CallSender(
     /// <summary>Whether all complete requests were taken.</summary>
     public bool NeedsInput { get; private set; } = true;
 
-    /// <summary>The number of the last call that has run on a lost link.</summary>
-    public long LastRun { get; private set; } = -1;
-
     public long UnparsedBytes => calls.Input.End - calls.Parsed;
+
+    private LinkState Link => calls.Link;
+
+    /// <summary>Takes no more requests.</summary>
+    public void End() => IsEnding = true;
 
     public void Append(ReadOnlySpan<byte> bytes)
     {
@@ -77,22 +58,17 @@ internal sealed class CallSender(
 
     public void OnLinkEnded(string group)
     {
-        if (_stage > Stage.Fencing)
+        if (Link.Stage > LinkStage.Fencing)
             _group = group;
-
-        _stage = Stage.Lost;
-        _asOf = _subscriptionsEnd = _refusableEnd = _forwardedBytes = 0;
-        _isResuming = watches.IsLost = false;
-        _mustCheckMulti = true;
     }
 
     /// <summary>Sends the calls that the link does not have yet, and then new requests.</summary>
     public void Forward(ILink node)
     {
-        if (_stage < Stage.Subscribing && !TryRecover(node))
+        if (Link.Stage < LinkStage.Subscribing && !TryRecover(node))
             return;
 
-        while (!IsTunnel && !(_awaitsReply && calls.AwaitsNode) && calls.HeldRefusal is null)
+        while (!IsTunnel && !(Link.AwaitsReply && calls.AwaitsNode) && calls.HeldRefusal is null)
         {
             bool hasCall = calls.Sent < calls.End || (!IsEnding && !IsWindowFull() && TryTakeRequest(node));
             if (!hasCall || (calls.Sent < calls.End && !TrySend(node)))
@@ -111,24 +87,24 @@ internal sealed class CallSender(
     /// <summary>Returns false while the replies to fences are due.</summary>
     private bool TryRecover(ILink node)
     {
-        if (_stage == Stage.Lost)
+        if (Link.Stage == LinkStage.Lost)
             Fences.Send(core, calls, _group, node);
 
-        _stage = Stage.Fencing;
+        Link.Stage = LinkStage.Fencing;
         if (calls.AwaitsNode)
             return false;
 
-        LastRun = Fences.Conclude(calls, core.Tokens);
-        _stage = Stage.Subscribing;
-        _awaitsReply = _isWatching = !watches.IsEmpty;
-        if (_isWatching)
+        Link.LastRun = Fences.Conclude(calls, core.Tokens);
+        Link.Stage = LinkStage.Subscribing;
+        Link.AwaitsReply = Link.IsWatching = !watches.IsEmpty;
+        if (Link.IsWatching)
         {
             watches.Restore(settings.Database, calls, node);
             SendOwn(node, Purpose.Mode, ProxyProtocol.AsOfCommand);
         }
 
-        _isResuming = subscriptions.IsSubscribed;
-        if (_isResuming)
+        Link.IsResuming = subscriptions.IsSubscribed;
+        if (Link.IsResuming)
             subscriptions.Restore(node);
 
         return true;
@@ -136,11 +112,11 @@ internal sealed class CallSender(
 
     private void EndResumption(ILink node)
     {
-        if (_isResuming)
+        if (Link.IsResuming)
             SendOwn(node, Purpose.Resumption, ProxyProtocol.ResumeCommand);
 
-        _isResuming = false;
-        _stage = Stage.Open;
+        Link.IsResuming = false;
+        Link.Stage = LinkStage.Open;
     }
 
     private void SendOwn(ILink node, Purpose purpose, params string[] words)
@@ -159,7 +135,7 @@ internal sealed class CallSender(
         ParseStatus status = _parser.Parse(input, out int length);
         NeedsInput = status == ParseStatus.Incomplete;
         if (status == ParseStatus.Error)
-            End(Frames.Error(_parser.Error!));
+            EndWith(Frames.Error(_parser.Error!));
         else if (NeedsInput && !input.IsEmpty && input[0] == '*' && _parser.MinRequestLength > LongRequest)
             ForwardIncomplete(input, node);
 
@@ -175,7 +151,7 @@ internal sealed class CallSender(
         }
         else if (row.Verb is Verb.Quit or Verb.Http)
         {
-            End(row.Verb == Verb.Quit ? Frames.Ok : null);
+            EndWith(row.Verb == Verb.Quit ? Frames.Ok : null);
         }
         else if (row.Verb == Verb.Tunnel && calls.OpenTransaction is null)
         {
@@ -198,7 +174,7 @@ internal sealed class CallSender(
         return true;
     }
 
-    private void End(byte[]? lastReply)
+    private void EndWith(byte[]? lastReply)
     {
         IsEnding = true;
         LastReply = lastReply;
@@ -213,7 +189,7 @@ internal sealed class CallSender(
     /// <summary>The command's name decides about its token, unless the proxy treats the command specially.</summary>
     private void ForwardIncomplete(ReadOnlySpan<byte> input, ILink node)
     {
-        if (_forwardedBytes == 0)
+        if (Link.ForwardedBytes == 0)
         {
             CommandArgs args = _parser.Args(input);
             CommandRow row = CommandRows.Find(ref args, out bool hasOwnToken);
@@ -222,25 +198,26 @@ internal sealed class CallSender(
                 return;
 
             bool needsToken = row.Kind == CallKind.Write && !hasOwnToken && calls.OpenTransaction is null;
-            _forwardedToken = needsToken ? core.Tokens.Next() : 0;
+            Link.ForwardedToken = needsToken ? core.Tokens.Next() : 0;
             EndResumption(node);
             ReadAsOf(0, node);
-            SendWithToken(input, _forwardedToken, node);
+            SendWithToken(input, Link.ForwardedToken, node);
         }
         else
         {
-            node.Send(input[_forwardedBytes..]);
+            node.Send(input[Link.ForwardedBytes..]);
         }
 
-        _forwardedBytes = input.Length;
+        Link.ForwardedBytes = input.Length;
     }
 
     /// <summary>
     /// Fences cannot order a write without a token of the proxy among other calls, nor a subscription before a write.
     /// A refused call could not be resent after a later write.
     /// </summary>
-    private bool MustWait(bool hasEffect, bool isUnfenced) =>
-        isUnfenced ? calls.AwaitsNode : hasEffect && calls.Answered < Math.Max(_subscriptionsEnd, _refusableEnd);
+    private bool MustWait(bool hasEffect, bool isUnfenced) => isUnfenced
+        ? calls.AwaitsNode
+        : hasEffect && calls.Answered < Math.Max(Link.SubscriptionsEnd, Link.RefusableEnd);
 
     private bool TrySend(ILink node)
     {
@@ -248,13 +225,13 @@ internal sealed class CallSender(
         ref Call call = ref calls[number];
         if (MustWait(call.HasEffect, call.IsUnfenced))
             return false;
-        if (call.Verb == Verb.Subscription && calls.Answered < _refusableEnd)
+        if (call.Verb == Verb.Subscription && calls.Answered < Link.RefusableEnd)
             return false;
 
         Prepare(ref call, number);
-        if (_forwardedBytes > 0)
+        if (Link.ForwardedBytes > 0)
         {
-            node.Send(calls.FrameOf(call)[_forwardedBytes..]);
+            node.Send(calls.FrameOf(call)[Link.ForwardedBytes..]);
         }
         else
         {
@@ -262,21 +239,21 @@ internal sealed class CallSender(
             SendWithToken(SubstituteFor(call) ?? calls.FrameOf(call), call.Verb == Verb.Exec ? 0 : call.Token, node);
         }
 
-        calls.Sent++;
+        Link.Sent++;
         core.Statistics.ResentCalls += number < calls.ResentEnd ? 1 : 0;
-        _forwardedBytes = 0;
+        Link.ForwardedBytes = 0;
         if (call.Has(CallFlags.OwnToken) && number < calls.ResentEnd)
             core.ResentClientTokens.Add(RequestParser.ArgsOf(calls.FrameOf(call)));
         if (call is { Verb: Verb.Subscription, IsQueued: false })
-            _subscriptionsEnd = calls.Sent;
+            Link.SubscriptionsEnd = calls.Sent;
         if (call.Row.Has(CallTraits.NeedsConfirmedLogin))
-            _refusableEnd = calls.Sent;
+            Link.RefusableEnd = calls.Sent;
         if (Watches.AreEndedBy(call))
-            watches.IsLost = _isWatching = false;
+            Link.EndWatches();
 
-        _isWatching |= call.Verb == Verb.Watch;
-        _awaitsReply = number < _singlesEnd || DecidesLaterCalls(call, isResent: number < calls.ResentEnd);
-        _mustCheckMulti &= call.Verb != Verb.Multi;
+        Link.IsWatching |= call.Verb == Verb.Watch;
+        Link.AwaitsReply = number < _singlesEnd || DecidesLaterCalls(call, isResent: number < calls.ResentEnd);
+        Link.HasSentMulti |= call.Verb == Verb.Multi;
         return true;
     }
 
@@ -285,7 +262,7 @@ internal sealed class CallSender(
     {
         if (call.MayHaveRunEarlier && !ResendRules.MayResend(call, core.Moment))
             call.Settle(Frames.OutcomeUnknown);
-        else if (call is { Verb: Verb.Exec, State: CallState.New or CallState.Overtaken } && watches.IsLost)
+        else if (call is { Verb: Verb.Exec, State: CallState.New or CallState.Overtaken } && Link.HasLostWatch)
             call.Settle(settings.Protocol == 3 ? Frames.Resp3Null : Frames.Resp2Null);
         else if (call.State == CallState.New && call.Has(CallFlags.Blocks))
             KeepDeadline(ref call, number);
@@ -294,7 +271,7 @@ internal sealed class CallSender(
             return;
 
         if (call is { HasEffect: true, IsUnfenced: false })
-            call.Token = _forwardedBytes > 0 ? _forwardedToken : core.Tokens.Next();
+            call.Token = Link.ForwardedBytes > 0 ? Link.ForwardedToken : core.Tokens.Next();
         if (call.HasEffect || number >= calls.ResentEnd)
             call.SentAt = core.Moment;
 
@@ -324,7 +301,7 @@ internal sealed class CallSender(
     /// <summary>Sends the requests that the proxy adds before a call.</summary>
     private void SendPreceding(in Call call, long number, ILink node)
     {
-        if (_stage == Stage.Subscribing)
+        if (Link.Stage == LinkStage.Subscribing)
             ResumeOrEnd(call, number, node);
 
         // A stored reply is the same in any mode.
@@ -335,7 +312,7 @@ internal sealed class CallSender(
         {
             BlockingCalls.RequestEnds(calls.ArgsOf(call), calls, node);
         }
-        else if (call is { Verb: Verb.Multi, AsOf: not 0 } && _isWatching && calls.HasTransactionRun(call))
+        else if (call is { Verb: Verb.Multi, AsOf: not 0 } && Link.IsWatching && calls.HasTransactionRun(call))
         {
             node.Send(Frames.Unwatch); // the transaction itself has changed the watched keys
             calls.Expect(Purpose.Mode);
@@ -364,16 +341,16 @@ internal sealed class CallSender(
         long age = number < calls.ResentEnd ? core.Moment.Monotonic - call.SentAt.Monotonic : core.Now - _receivedAt;
         string milliseconds = age.ToString(CultureInfo.InvariantCulture);
         SendOwn(node, Purpose.Resumption, ProxyProtocol.ResumeCommand, "AGO", milliseconds);
-        _isResuming = true;
+        Link.IsResuming = true;
     }
 
     /// <summary>A transaction keeps the mode of its MULTI.</summary>
     private void ReadAsOf(long token, ILink node)
     {
-        if (token == _asOf || calls.IsInTransaction(calls.Sent))
+        if (token == Link.AsOf || calls.IsInTransaction(calls.Sent))
             return;
 
-        _asOf = token;
+        Link.AsOf = token;
         string[] arguments = token == 0 ? [] : [core.Tokens.TextOf(token)];
         SendOwn(node, Purpose.Mode, [ProxyProtocol.AsOfCommand, .. arguments]);
     }
@@ -395,7 +372,7 @@ internal sealed class CallSender(
     /// </summary>
     private bool DecidesLaterCalls(in Call call, bool isResent) => call.Verb switch
     {
-        Verb.Multi => _mustCheckMulti && isResent,
+        Verb.Multi => !Link.HasSentMulti && isResent,
         _ when call.IsQueued => false,
         Verb.Auth or Verb.Hello or Verb.Reset => true,
         Verb.Select => isResent,

@@ -22,8 +22,7 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
     private byte[] _position = [];
     private int _positionLength; // 0 if the client is at no known position
     private int _wanted; // the names in the oldest unanswered call
-    private int _confirmed; // of that call or of a resubscription, on this link
-    private int _passedOn; // of that call, on any link
+    private int _passedOn; // the confirmations of that call that the client has, from any link
     private bool _hasGap;
 
     /// <summary>Whether it gets pushes that no other node could continue.</summary>
@@ -36,6 +35,8 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
     /// <summary>Whether the client would miss something if its node were replaced now.</summary>
     public bool IsBoundToNode => IsMonitor || IsUnmovable || _hasGap
         || (IsSubscribed && (_positionLength == 0 || _names[0]?.Contains(InvalidationChannel) == true));
+
+    private LinkState Link => calls.Link;
 
     /// <summary>Whether the call whose reply is due changes subscriptions.</summary>
     private bool AwaitsConfirmation => calls.Answered < calls.Sent && calls.NextAdded is null
@@ -58,14 +59,13 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
         }
 
         _held.ConsumeUpTo(_held.End);
-        _confirmed = 0;
     }
 
     /// <summary>Messages are missing, so the client gets no later ones either.</summary>
     public void OnGap() => _hasGap = true;
 
     /// <summary>The oldest call has its reply.</summary>
-    public void OnAnswered() => _confirmed = _passedOn = 0;
+    public void OnAnswered() => Link.Confirmations = _passedOn = 0;
 
     /// <summary>Begins to resume the confirmed subscriptions. The caller ends that with a plain RAFT.RESUME.</summary>
     public void Restore(ILink node)
@@ -116,17 +116,17 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
 
         if (calls.NextAdded is { Purpose: Purpose.Resubscription, Subject: var count })
         {
-            if (++_confirmed == count)
+            if (++Link.Confirmations == count)
             {
-                _confirmed = 0;
-                calls.Added.Dequeue();
+                Link.Confirmations = 0;
+                Link.Added.Dequeue();
             }
 
             return true;
         }
 
-        bool isRepeated = _confirmed < _passedOn && AwaitsConfirmation;
-        _confirmed += isRepeated ? 1 : 0;
+        bool isRepeated = Link.Confirmations < _passedOn && AwaitsConfirmation;
+        Link.Confirmations += isRepeated ? 1 : 0;
         return isRepeated;
     }
 
@@ -145,18 +145,18 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
             return true;
 
         // While it resumes, a node sends no position, and the last one is too early for a new subscription.
-        if (calls.Added.Any(static added => added.Purpose == Purpose.Resumption))
+        if (Link.Added.Any(static added => added.Purpose == Purpose.Resumption))
             _positionLength = 0;
 
-        if (_wanted == 0 || _confirmed == 0)
+        if (_wanted == 0 || Link.Confirmations == 0)
             _wanted = calls.ArgsOf(calls[calls.Answered]).Count - 1;
 
         // Without names, the command ends all subscriptions of its kind.
         if (_wanted == 0)
             return left > 0;
 
-        _passedOn = ++_confirmed;
-        return _confirmed < _wanted;
+        _passedOn = ++Link.Confirmations;
+        return Link.Confirmations < _wanted;
     }
 
     /// <summary>The first word of a push; empty for a reply.</summary>

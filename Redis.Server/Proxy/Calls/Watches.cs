@@ -13,9 +13,6 @@ internal sealed class Watches
 
     public bool IsEmpty => _confirmed.Count == 0;
 
-    /// <summary>Whether a change may go unnoticed on this link, so that the next EXEC must not run.</summary>
-    public bool IsLost { get; set; }
-
     public static bool AreEndedBy(in Call call) => call.Verb is Verb.Exec or Verb.Discard or Verb.Unwatch or Verb.Reset;
 
     public void Add(ReadOnlySpan<byte> request, byte[] database, ReadOnlySpan<byte> reply) =>
