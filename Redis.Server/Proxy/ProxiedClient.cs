@@ -19,9 +19,6 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private const long MaxKeptBytes = 1024 * 1024 * 1024;
     private const int CallOverhead = 128;
 
-    // A call that this many links in a row have failed to serve is itself the cause, like a reply above a node's limit.
-    private const int MaxFailedLinks = 12;
-
     private const int LossesUntilWarning = 3;
 
     // A link that has lasted this long without owing a reply has worked.
@@ -40,16 +37,11 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private const long DepartedClientWait = 1000;
 
     private readonly Conversation _conversation = new(core, client);
+    private readonly LinkFailures _failures = new(core.Now);
     private ClientLink? _link;
-    private long _retryAt;
     private long _progressAt = core.Now;
     private long _seenDeliveries;
-    private long? _troubleSince = core.Now;
-    private int _failedLinks;
-    private int _failedDials;
-    private int _timeouts;
     private long _pausedAt; // since when calls have waited for a new link
-    private (Probe? Probe, int Count) _losses; // of links to one node in a row
     private bool _hadLink;
     private bool _hasInputEnded;
     private bool _wasKilled;
@@ -83,10 +75,6 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private bool MustLeave => _link is { Probe.IsAbandoned: true } or { DrainsUntil: not null }
         || (_link is not null && _link.Address != core.Nodes.Current);
 
-    private long TroubleTime => core.Now - _troubleSince ?? 0;
-
-    private bool MayRetry => _failedLinks < MaxFailedLinks && TroubleTime < core.OutageTimeout;
-
     public void Tick()
     {
         if (IsClosed)
@@ -111,7 +99,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     /// <summary>Begins a link if the client needs one, and a node serves.</summary>
     public void Connect()
     {
-        if (IsClosed || core.IsClosed || _link is not null || core.Now < _retryAt)
+        if (IsClosed || core.IsClosed || _link is not null || !_failures.MayDial(core.Now))
             return;
 
         if (core.Nodes.Current is { Serves: true } address && core.Dials.TryEnter(this, HasRequests))
@@ -184,7 +172,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         else if (!core.Nodes.Accepts(status))
         {
             link.Address.Discard(link, link.Address.IsBalancer);
-            _failedDials++;
+            _failures.OnDialFailed();
             ScheduleRetry();
         }
         else if (_hadLink && status.NeedsLogin && !Settings.NeedsLogin && Settings.Login is null)
@@ -213,7 +201,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         }
         else
         {
-            _conversation.OnFrame(reply, _link!.Status, MayRetry);
+            _conversation.OnFrame(reply, _link!.Status, _failures.MayRetry(core.Now, core.OutageTimeout));
             if (_conversation.HasDiverged)
                 OnDiverged(reply);
             else if (_conversation.Link.Setback is { } refusal)
@@ -250,7 +238,8 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         }
         else
         {
-            _failedLinks += IsLinked && _conversation.HasUndelivered ? 1 : 0;
+            if (IsLinked && _conversation.HasUndelivered)
+                _failures.OnLinkFailed();
             if (IsLinked && Calls.HeldRefusal is null)
                 CountLoss(_link, loss);
 
@@ -264,21 +253,20 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
         // TCP also ends a link whose node has not read for that long, as in a pause of its clients. That is no outage.
         if (core.Now - _progressAt > TcpSilence && probe.Serves)
-            _troubleSince = null;
+            _failures.ExcuseWait();
 
-        _losses = (probe, _losses.Probe == probe ? _losses.Count + 1 : 1);
-        if (_losses.Count >= LossesUntilWarning && probe.IsReady)
+        if (_failures.CountLoss(probe) >= LossesUntilWarning && probe.IsReady)
             link.Address.OnRepeatedLoss(loss.Reason);
     }
 
     private void CheckDial(ClientLink link)
     {
-        if (!link.Address.TryTimeOut(link.Node, _timeouts, link.Address.IsBalancer))
+        if (!link.Address.TryTimeOut(link.Node, _failures.DialTimeouts, link.Address.IsBalancer))
             return;
 
         core.Dials.Leave(this);
         _link = null;
-        _timeouts++;
+        _failures.OnDialTimedOut();
     }
 
     private void OnSettingReply(ReadOnlySpan<byte> reply)
@@ -328,21 +316,19 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private void OnLinked()
     {
         if (!_hadLink)
-            _troubleSince = null;
+            _failures.ExcuseWait();
         else if (HasRequests)
             core.Statistics.CountPause(core.Now - _pausedAt);
 
         _hadLink = true;
-        _failedDials = _timeouts = 0;
+        _failures.OnLinked();
         _link!.LinkedAt = _progressAt = core.Now;
     }
 
-    /// <summary>A node that runs a long script serves, so the client waits for as long as that takes.</summary>
     private void OnBusy()
     {
         Unlink();
-        _troubleSince = core.Now;
-        _retryAt = core.Now + 2 * Probe.UrgentInterval;
+        _failures.OnBusy(core.Now);
     }
 
     /// <summary>Does whatever the last input has made possible.</summary>
@@ -411,7 +397,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             return;
         }
 
-        _failedLinks++;
+        _failures.OnLinkFailed();
         Unlink();
     }
 
@@ -432,8 +418,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private void EndTrouble()
     {
         _seenDeliveries = _conversation.Deliveries;
-        _troubleSince = null;
-        _failedLinks = 0;
+        _failures.OnServed();
     }
 
     private void CheckLink(ClientLink link)
@@ -468,13 +453,15 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     private bool HasWaitedTooLong()
     {
+        long troubleTime = _failures.TroubleTime(core.Now);
+
         // A client that has left may have repeated its calls on another connection.
-        bool isInOutage = Math.Min(TroubleTime, core.Now - core.Nodes.ServedAt) > DepartedClientWait;
+        bool isInOutage = Math.Min(troubleTime, core.Now - core.Nodes.ServedAt) > DepartedClientWait;
         bool hasLeft = !IsLinked && _hasInputEnded && (_hadLink || isInOutage);
-        if (hasLeft || _failedLinks > MaxFailedLinks)
+        if (hasLeft || _failures.HasTooManyFailedLinks)
             return true;
 
-        long waited = Math.Max(core.IsDown ? core.Now - core.Nodes.ServedAt : 0, IsLinked ? 0 : TroubleTime);
+        long waited = Math.Max(core.IsDown ? core.Now - core.Nodes.ServedAt : 0, IsLinked ? 0 : troubleTime);
         if (waited < core.OutageTimeout)
             return false;
 
@@ -493,7 +480,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         if (IsLinked)
             OnLinkEnded(link);
         else
-            _failedDials++;
+            _failures.OnDialFailed();
 
         ScheduleRetry();
 
@@ -508,8 +495,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private void ScheduleRetry()
     {
         _link = null;
-        _troubleSince ??= core.Now;
-        _retryAt = core.Now + Math.Min(25 * (_failedLinks + _failedDials - 1), 2 * Probe.UrgentInterval);
+        _failures.OnUnlinked(core.Now);
     }
 
     private void OnLinkEnded(ClientLink link)
@@ -522,7 +508,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             client.Send(Frames.FlushCache);
 
         // A resent blocking command is known to wait only once its link has lasted for a while.
-        bool isProven = _conversation.IsBlocked && _troubleSince is null;
+        bool isProven = _conversation.IsBlocked && !_failures.IsInTrouble;
         _conversation.Rewind(link.Status, isProven ? link.Probe!.ServedAt : null);
     }
 
