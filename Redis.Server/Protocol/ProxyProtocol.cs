@@ -45,6 +45,21 @@ internal static class ProxyProtocol
     /// <summary>The reason for which a node that is shutting down is of no use to a proxy.</summary>
     public const string Stopping = "stopping";
 
+    // The proxy recognizes these errors by their first words, and others as a Refusal.
+    public const string Aborted = "EXECABORT ";
+    public const string ExecRefused = Aborted + "Transaction discarded because of: ";
+    public const string Busy = "BUSY Redis is busy";
+    public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
+    public const string ProtocolError = "ERR Protocol error";
+    public const string ReplyNotStored = "ERR it was done";
+    public const string Superseded = "UNBLOCKED the same request was sent again";
+    public const string TokenReused = "ERR the token belongs to another request";
+    public const string Unblocked = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+    public const string UnknownCommand = "ERR unknown command";
+    public const string WrongArity = "ERR wrong number of arguments";
+    public const string NoAuth = "NOAUTH";
+    public const string WrongPassword = "WRONGPASS";
+
     /// <summary>Precedes a close that is meant for the client, as after CLIENT KILL. No reply looks like it.</summary>
     public static ReadOnlySpan<byte> KillNotice => ">1\r\n+killed\r\n"u8;
 

@@ -148,11 +148,11 @@ internal sealed class RequestParser
         if (line == LengthLine.Partial)
             return NeedAtLeast(Math.Max(MinLineLength, input.Length + 1));
         if (line == LengthLine.TooLong)
-            return Fail("ERR Protocol error: too big mbulk count string");
+            return Fail("too big mbulk count string");
         if (line == LengthLine.Invalid || length > int.MaxValue)
-            return Fail("ERR Protocol error: invalid multibulk length");
+            return Fail("invalid multibulk length");
         if (length > MaxUnauthenticatedArguments && !IsAuthenticated)
-            return Fail("ERR Protocol error: unauthenticated multibulk length");
+            return Fail("unauthenticated multibulk length");
         _position = end;
         _announcedCount = (int)Math.Max(length, 0);
         return ParseStatus.Complete;
@@ -210,17 +210,17 @@ internal sealed class RequestParser
             if (line == LengthLine.Partial)
                 return NeedAtLeast(Math.Max(_position + MinLineLength, input.Length + 1));
             if (line == LengthLine.TooLong)
-                return Fail("ERR Protocol error: too big bulk count string");
+                return Fail("too big bulk count string");
             if (!isBulk)
-                return Fail($"ERR Protocol error: expected '$', got '{(char)input[_position]}'");
+                return Fail($"expected '$', got '{(char)input[_position]}'");
             if (line == LengthLine.Invalid || length < 0 || length > MaxBulkLength
                 || length > Array.MaxLength - end - (long)CrLfLength)
             {
-                return Fail("ERR Protocol error: invalid bulk length");
+                return Fail("invalid bulk length");
             }
 
             if (length > MaxUnauthenticatedBulkLength && !IsAuthenticated)
-                return Fail("ERR Protocol error: unauthenticated bulk length");
+                return Fail("unauthenticated bulk length");
             _position = end;
             _bulkLength = (int)length;
         }
@@ -282,14 +282,14 @@ internal sealed class RequestParser
         if (lineFeed < 0)
         {
             return input.Length > MaxLineLength
-                ? Fail("ERR Protocol error: too big inline request") : NeedAtLeast(input.Length + 1);
+                ? Fail("too big inline request") : NeedAtLeast(input.Length + 1);
         }
 
         ReadOnlySpan<byte> line = input[..lineFeed];
         if (line.Length > 0 && line[^1] == '\r')
             line = line[..^1];
         if (!InlineCommand.TrySplit(line, out List<byte[]> words))
-            return Fail("ERR Protocol error: unbalanced quotes in request");
+            return Fail("unbalanced quotes in request");
         consumed = lineFeed + 1;
         if (words.Count > 0)
             BuildInlineFrame(words);
@@ -319,9 +319,9 @@ internal sealed class RequestParser
         return ParseStatus.Incomplete;
     }
 
-    private ParseStatus Fail(string error)
+    private ParseStatus Fail(string reason)
     {
-        Error = error;
+        Error = $"{ProxyProtocol.ProtocolError}: {reason}";
         Reset();
         return ParseStatus.Error;
     }

@@ -61,6 +61,10 @@ internal static class Frames
 
     public static bool IsError(ReadOnlySpan<byte> reply) => reply[0] == '-';
 
+    /// <summary>Whether a reply is an error that begins with these words.</summary>
+    public static bool IsError(ReadOnlySpan<byte> reply, string words) =>
+        IsError(reply) && reply.Length > words.Length && Ascii.Equals(reply.Slice(1, words.Length), words);
+
     /// <summary>The length of a frame's first line, with its CR LF.</summary>
     public static int HeaderLength(ReadOnlySpan<byte> frame) => frame.IndexOf((byte)'\r') + 2;
 

@@ -28,8 +28,6 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> ReadOnly => "READONLY You can't write against a read only replica."u8;
 
-    public static ReadOnlySpan<byte> Unblocked => "UNBLOCKED client unblocked via CLIENT UNBLOCK"u8;
-
     public static ReadOnlySpan<byte> OutOfRange => "ERR value is out of range"u8;
 
     public static ReadOnlySpan<byte> NotNegatable =>
@@ -49,8 +47,6 @@ internal static class Errors
         "ERR the request could not be applied, and an operator has skipped it. It has changed no data"u8;
 
     public static ReadOnlySpan<byte> NotInTransaction => "ERR Command not allowed inside a transaction"u8;
-
-    public static ReadOnlySpan<byte> TokenReused => "ERR the token belongs to another request"u8;
 
     public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
 

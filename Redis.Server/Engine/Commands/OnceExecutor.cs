@@ -42,6 +42,8 @@ internal sealed class OnceExecutor(CommandContext context)
     private const int RationDivisor = 256;
     private const long MaxRationBytes = 256 * 1024;
 
+    private const string TooLongError = ProxyProtocol.ReplyNotStored + ", but the answer is too long";
+
     // The elements of the captured reply that the client gets in another form, in their order.
     private readonly List<(Range Stored, byte[] Sent)> _localParts = [];
 
@@ -84,8 +86,6 @@ internal sealed class OnceExecutor(CommandContext context)
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayGrowCapturedReply };
 
-    private static ReadOnlySpan<byte> TooLongError => "ERR it was done, but the answer is too long"u8;
-
     private long RetainedUntil => context.Now + context.Options.OnceRetention;
 
     private StoredReplies Replies => context.Databases.StoredReplies;
@@ -108,7 +108,7 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             if (!request.Fingerprint.Matches(stored.Fingerprint))
             {
-                context.Reply.Error(Errors.TokenReused);
+                context.Reply.Error(ProxyProtocol.TokenReused);
             }
             else if (stored.Reply.IsEmpty) // the reply was too long to store
             {
@@ -128,7 +128,7 @@ internal sealed class OnceExecutor(CommandContext context)
 
         if (!request.Fingerprint.Matches(waiter.Once!.Fingerprint))
         {
-            context.Reply.Error(Errors.TokenReused);
+            context.Reply.Error(ProxyProtocol.TokenReused);
             return true;
         }
 

@@ -65,7 +65,7 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
         if (refusal is not null)
         {
             context.Reply.Error(
-                AclText.Bytes(isTransaction ? $"EXECABORT Transaction discarded because of: {refusal}" : refusal));
+                AclText.Bytes(isTransaction ? ProxyProtocol.ExecRefused + refusal : refusal));
         }
 
         return refusal is null;

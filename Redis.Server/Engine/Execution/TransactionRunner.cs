@@ -1,3 +1,4 @@
+using System.Text;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
@@ -9,10 +10,14 @@ namespace Redis.Server.Engine.Execution;
 internal sealed class TransactionRunner(
     CommandContext context, CommandRunner runner, RequestDecoder decoder, ICommandMeter? meter)
 {
+    private static readonly byte[] AsciiAbortPrefix = Encoding.ASCII.GetBytes(ProxyProtocol.ExecRefused);
+    private static readonly byte[] LostReply =
+        Encoding.ASCII.GetBytes($"-{ProxyProtocol.ReplyNotStored}, but its reply was lost with its node\r\n");
+
     private readonly Command? _exec = context.Table.Find("exec"u8);
     private readonly PayloadCommands _commands = new(context.Table);
 
-    public static ReadOnlySpan<byte> AbortPrefix => "EXECABORT Transaction discarded because of: "u8;
+    public static ReadOnlySpan<byte> AbortPrefix => AsciiAbortPrefix;
 
     // A later command may rely on the one that failed, as when it deletes what that one was to copy.
     private bool IsStoppedForMemory => context.Request.HasLackedMemory && context.Step.IsApplying
@@ -137,7 +142,7 @@ internal sealed class TransactionRunner(
         else if (command.FullName is "unwatch")
             stored.Ok();
         else
-            stored.Raw("-ERR it was done, but its reply was lost with its node\r\n"u8);
+            stored.Raw(LostReply);
 
         if (client is not null)
             context.State.Once.ReplaceForClient(start..stored.Length, sent.Written);

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Text;
 using Redis.Server.Engine.Commands;
 
 namespace Redis.Server.Engine.Scripting;
@@ -43,10 +44,10 @@ internal sealed class ScriptMonitor(CommandContext context)
     // The minimum time between two rounds of serving other clients, in milliseconds.
     private const int ServeIntervalMilliseconds = 10;
 
-    private static readonly byte[] BusyInScript =
-        "-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n"u8.ToArray();
-    private static readonly byte[] BusyInFunction =
-        "-BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.\r\n"u8.ToArray();
+    private static readonly byte[] BusyInScript = Encoding.ASCII.GetBytes(
+        $"-{ProxyProtocol.Busy} running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n");
+    private static readonly byte[] BusyInFunction = Encoding.ASCII.GetBytes(
+        $"-{ProxyProtocol.Busy} running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.\r\n");
 
     private volatile byte[]? _busyError;
     private volatile UnkillableScript? _unkillable;

@@ -18,7 +18,8 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale
         | CommandFlags.NoBarrier;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
-    private const string WrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
+    private const string WrongPassword =
+        ProxyProtocol.WrongPassword + " invalid username-password pair or user is disabled.";
 
     public static IReadOnlyList<Command> Rows { get; } =
     [

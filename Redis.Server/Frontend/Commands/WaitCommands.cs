@@ -150,7 +150,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
             if (hasClientLeft)
                 client.Lifecycle.CloseIfGone();
             else if (fails)
-                reply.Error(Errors.Unblocked);
+                reply.Error(ProxyProtocol.Unblocked);
             else
                 wanted.Reply(reply, copies);
         });

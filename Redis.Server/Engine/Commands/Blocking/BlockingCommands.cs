@@ -188,7 +188,7 @@ internal sealed class BlockingCommands
         if (_clients.Find(id) is not { } client)
             return false;
         if (reason == UnblockReason.Error)
-            EndWithReply(client, static reply => reply.Error(Errors.Unblocked));
+            EndWithReply(client, static reply => reply.Error(ProxyProtocol.Unblocked));
         else
             EndWithReply(client, static reply => reply.NullArray());
         return true;
@@ -238,7 +238,7 @@ internal sealed class BlockingCommands
 
     /// <summary>Fails a waiter whose request was retried with the same token. The retry takes its place.</summary>
     public void Supersede(BlockedClient client) =>
-        EndWithReply(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
+        EndWithReply(client, static reply => reply.Error(ProxyProtocol.Superseded));
 
     /// <summary>Fails all waiters, because the state has been replaced.</summary>
     public void UnblockAll() => ForceUnblock(static _ => true);

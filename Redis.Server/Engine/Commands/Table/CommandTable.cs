@@ -103,14 +103,14 @@ internal sealed class CommandTable
 
         if (command.Accepts(args.Count))
             return command;
-        reply.Error($"ERR wrong number of arguments for '{command.FullName}' command");
+        reply.Error($"{ProxyProtocol.WrongArity} for '{command.FullName}' command");
         return null;
     }
 
     private static void ReplyUnknown(CommandArgs args, RespWriter reply)
     {
         // As Redis: at most 128 bytes of the name and about as many of the arguments are quoted.
-        StringBuilder text = new("ERR unknown command '");
+        StringBuilder text = new(ProxyProtocol.UnknownCommand + " '");
         text.Append(Encoding.Latin1.GetString(Clip(args[0], MaxQuotedBytes))).Append('\'');
         if (args.Count > 1)
             text.Append(", with args beginning with: ");

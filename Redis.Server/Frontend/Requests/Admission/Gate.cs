@@ -18,7 +18,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     public static readonly byte[] OutOfMemory =
         "-OOM command not allowed when used memory > 'maxmemory'.\r\n"u8.ToArray();
 
-    private static readonly byte[] NoAuth = "-NOAUTH Authentication required.\r\n"u8.ToArray();
+    private static readonly byte[] NoAuth =
+        Encoding.ASCII.GetBytes($"-{ProxyProtocol.NoAuth} Authentication required.\r\n");
     private static readonly byte[] ReadOnly = [(byte)'-', .. Errors.ReadOnly, .. "\r\n"u8];
     private static readonly byte[] NotInTransaction = [(byte)'-', .. Errors.NotInTransaction, .. "\r\n"u8];
 

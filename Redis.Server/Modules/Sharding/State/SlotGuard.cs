@@ -18,9 +18,9 @@ namespace Redis.Server.Modules.Sharding;
 /// </remarks>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
-    public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
+    public const string CrossSlot = ProxyProtocol.CrossSlot;
 
-    private const string MixedTransaction = "EXECABORT Transaction discarded because of: users and functions are "
+    private const string MixedTransaction = ProxyProtocol.ExecRefused + "users and functions are "
         + "changed in the coordinator's shard group, so they need a transaction of their own";
 
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };

@@ -18,10 +18,9 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     private static readonly byte[] WatchInside = "-ERR WATCH inside MULTI is not allowed\r\n"u8.ToArray();
     private static readonly byte[] ExecWithoutMulti = "-ERR EXEC without MULTI\r\n"u8.ToArray();
     private static readonly byte[] DiscardWithoutMulti = "-ERR DISCARD without MULTI\r\n"u8.ToArray();
-    private static readonly byte[] CrossSlotError =
-        "-CROSSSLOT Keys in request don't hash to the same slot\r\n"u8.ToArray();
+    private static readonly byte[] CrossSlotError = Encoding.ASCII.GetBytes($"-{ProxyProtocol.CrossSlot}\r\n");
     private static readonly byte[] Aborted =
-        "-EXECABORT Transaction discarded because of previous errors.\r\n"u8.ToArray();
+        Encoding.ASCII.GetBytes($"-{ProxyProtocol.Aborted}Transaction discarded because of previous errors.\r\n");
 
     private static readonly Command Multi = new("multi", 1, Flags | CommandFlags.Fast, AclCategories.Transaction,
         handler: null);
@@ -110,7 +109,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         if (reason.StartsWith("ERR ", StringComparison.Ordinal))
             reason = reason[4..];
         pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
-            Encoding.Latin1.GetBytes($"-EXECABORT Transaction discarded because of: {reason}\r\n"));
+            Encoding.Latin1.GetBytes($"-{ProxyProtocol.ExecRefused}{reason}\r\n"));
         CloseTransaction();
     }
 

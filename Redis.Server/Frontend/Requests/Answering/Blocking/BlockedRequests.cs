@@ -305,7 +305,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     private void SendUnblockedReply(EntryPosition waiter, UnblockReason reason)
     {
         if (reason == UnblockReason.Error)
-            Begin(waiter).Error(Errors.Unblocked);
+            Begin(waiter).Error(ProxyProtocol.Unblocked);
         else
             Begin(waiter).NullArray();
 

@@ -72,7 +72,7 @@ internal sealed class WriteAdmission(NodeCapacity capacity, CommandContext conte
     {
         Affinity.Require(ThreadRole.Consensus);
         byte[] error = reason == ProposalRefusal.DiskIsFull ? DiskIsFull : OutOfMemoryReply.Build(context.Databases);
-        return command is null ? [.. "-EXECABORT Transaction discarded because of: "u8, .. error.AsSpan(1)] : error;
+        return command is null ? [(byte)'-', .. TransactionRunner.AbortPrefix, .. error.AsSpan(1)] : error;
     }
 
     /// <summary>
