@@ -94,9 +94,8 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
         if (_unflushed.WrittenCount == 0)
             return;
 
-        byte[] bytes = _unflushed.WrittenSpan.ToArray();
-        _flushed.Enqueue(bytes);
-        proxy.OnSent(Handler, bytes);
+        _flushed.Enqueue(_unflushed.WrittenSpan.ToArray());
+        proxy.OnSent(Handler);
         _unflushed.ResetWrittenCount();
         SendLater();
     }

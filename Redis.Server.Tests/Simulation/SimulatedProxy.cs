@@ -1,17 +1,18 @@
 using System.Net;
 using System.Net.Sockets;
-using System.Text;
-using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
 using Redis.Server.Proxy;
 using ProxyMoment = Redis.Server.Proxy.Moment;
 
 namespace Redis.Server.Tests.Simulation;
 
+/// <summary>A client's request, known by where it ends in the stream of its connection.</summary>
+internal readonly record struct ProxiedCall(SimulatedSocket Client, long EndOffset);
+
 /// <summary>
 /// A machine that runs the client-side proxy's own code. It is started at once, and finds a node as time passes.
 /// </summary>
-internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
+internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 {
     /// <summary>An address that gives each connection to the next node that runs, even if that is frozen.</summary>
     public const string Balancer = "10.0.1.1";
@@ -27,7 +28,6 @@ internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
     private readonly List<(SimulatedSocket Client, TimeSpan At, bool IsAfterError)> _moves = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
     private readonly List<(SimulatedSocket Client, string Target, TimeSpan At)> _dials = [];
-    private readonly List<(SimulatedSocket Client, string Bytes, TimeSpan At)> _blocking = [];
     private int _balanced;
 
     /// <summary>A proxy for the nodes with these ids, the preferred one first.</summary>
@@ -63,6 +63,12 @@ internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
 
     /// <summary>All lines that it has logged.</summary>
     public List<string> Log { get; } = [];
+
+    /// <summary>The call that each of its tokens belongs to.</summary>
+    public Dictionary<string, ProxiedCall> CallsOfTokens { get; } = [];
+
+    /// <summary>The requests that it has rewritten, each with its call and the time of its first sending.</summary>
+    public Dictionary<byte[], (ProxiedCall Call, TimeSpan At)> Rewrites { get; } = [];
 
     /// <summary>Further names and their IP addresses. They may change at any time, and none means a failure.</summary>
     public Dictionary<string, string[]> Names { get; } = [];
@@ -101,14 +107,8 @@ internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
     public IEnumerable<TimeSpan> DialsOf(SimulatedClient client, SimulatedNode node) =>
         _dials.Where(dial => dial.Client == client.Socket && dial.Target == node.Host).Select(dial => dial.At);
 
-    /// <summary>When it has sent a blocking command of this client that has a token or a text.</summary>
-    public IEnumerable<TimeSpan> TimesOfBlocking(SimulatedClient client, string text) => _blocking
-        .Where(sent => sent.Client == client.Socket && sent.Bytes.Contains(text, StringComparison.Ordinal))
-        .Select(sent => sent.At);
-
-    /// <summary>Whether requests contain a command whose timeout a proxy may shorten.</summary>
-    public static bool MayBeRewritten(ReadOnlySpan<byte> requests) =>
-        BlockingCommand().IsMatch(Encoding.Latin1.GetString(requests));
+    /// <summary>The address to which it has begun this client's last link.</summary>
+    public string? LastTargetOf(SimulatedClient client) => _dials.FindLast(dial => dial.Client == client.Socket).Target;
 
     /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
     public void Stall(bool isStalled = true) => _process.IsPaused = isStalled;
@@ -194,10 +194,22 @@ internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
             _moves.Add((client, _cluster.Now, isAfterError));
     }
 
-    public void OnSent(ILinkHandler? handler, byte[] requests)
+    /// <summary>Records the tokens and the rewritten requests of the calls that a link has in flight.</summary>
+    public void OnSent(ILinkHandler? handler)
     {
-        if (ClientOf(handler) is { } client && MayBeRewritten(requests))
-            _blocking.Add((client, Encoding.Latin1.GetString(requests), _cluster.Now));
+        if (handler is not NodeLink { Owner: ProxiedClient owner } || ClientOf(handler) is not { } client)
+            return;
+
+        CallQueue calls = owner.Calls;
+        for (long number = calls.Answered; number < calls.Sent; number++)
+        {
+            Call call = calls[number];
+            ProxiedCall origin = new(client, call.Start + call.Length);
+            if (call.Token != 0)
+                CallsOfTokens.TryAdd(Core.Tokens.TextOf(call.Token), origin);
+            if (call.Frame is { } rewritten)
+                Rewrites.TryAdd(rewritten, (origin, _cluster.Now));
+        }
     }
 
     public void OnRefusal(ILinkHandler handler)
@@ -241,9 +253,6 @@ internal sealed partial class SimulatedProxy : IProxyNetwork, ILogger
         Log.Add(formatter(state, exception));
         _cluster.Trace($"proxy{Machine.Id} {Log[^1]}");
     }
-
-    [GeneratedRegex(@"\n(b[lrz]m?pop\w*|blmove|block)\r", RegexOptions.IgnoreCase)]
-    private static partial Regex BlockingCommand();
 
     private SimulatedSocket? ClientOf(ILinkHandler? handler) =>
         handler is NodeLink { Status: not null } link ? _clientsOfSessions.GetValueOrDefault(link.Owner) : null;

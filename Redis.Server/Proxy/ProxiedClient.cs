@@ -62,7 +62,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     public long BufferedBytes => IsClosed ? 0 : Calls.Input.Length + client.Unsent + (_link?.Wire.Unsent ?? 0);
 
-    private CallQueue Calls => _conversation.Calls;
+    public CallQueue Calls => _conversation.Calls;
 
     private CallSender Sender => _conversation.Sender;
 

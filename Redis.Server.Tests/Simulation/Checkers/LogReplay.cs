@@ -72,6 +72,7 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
     {
         Operation?[][] requests = [.. Enumerable.Repeat<Operation?[]>([], history.Log.Count + 1)];
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
+        ProxyRecords records = new(history);
         long sharesAfter = history.IndexOfVersion(GroupVersion.Pipelines);
         foreach (LogEntry entry in history.Log.Where(entry => entry.Type == EntryType.Application))
         {
@@ -85,11 +86,11 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
                 Envelope envelope = new(payload[PipelinePayload.Next(payload, ref offset)]);
                 bool isRepeat = repeats.Contains((entry.Index, ordinal));
 
-                // A first copy that meets its fence runs nothing. It would be taken for a later, equal request.
-                if (isRepeat && ProxyTokens.Take(envelope, out _) is { } token && !tokens.IsBound(token))
+                // A first copy that meets its fence runs nothing. Its token need not be released.
+                if (isRepeat && ProxyTokens.Take(envelope, out _) is { } token && !tokens.IsUsed(token))
                     continue;
 
-                Operation? request = FindRequest(history, entry, envelope, parser, tokens);
+                Operation? request = FindRequest(history, entry, envelope, parser, tokens, records);
                 carried[ordinal] = isRepeat ? null : request;
                 carried[ordinal]?.Outcomes.Add(new Outcome(entry.Index, ordinal));
             }
@@ -98,8 +99,8 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         return requests;
     }
 
-    private static Operation? FindRequest(
-        RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser, ProxyTokens tokens)
+    private static Operation? FindRequest(RunHistory history, LogEntry entry, Envelope envelope, RequestParser parser,
+        ProxyTokens tokens, ProxyRecords records)
     {
         byte[]? token = ProxyTokens.Take(envelope, out ReadOnlySpan<byte> request);
         if (envelope.ResumedDeadline != 0 || tokens.TakeRelease(request, hasToken: token is not null)
@@ -108,14 +109,12 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
             return null;
         }
 
-        Operation? rewritten = ProxyTokens.FindBlocking(history, request, token, envelope.Database, entry.Index);
-        bool isLate = token is null && rewritten is { Reply: not null } && rewritten.Answered.Committed < entry.Index;
-        Operation operation = (isLate ? null : rewritten)
-            ?? history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < entry.Index)
-            ?? rewritten
-            ?? ProxyTokens.FindFilteredRelease(history, request, entry.Index)
+        Operation operation = (token is null
+            ? FindByContent(history, records, key, request, entry.Index) : records.FindByToken(token, key, request))
             ?? throw new SimulationException("entry without request", $"{entry.Id}: {key.ReplaceLineEndings(" ")}");
-        operation = token is null ? operation : tokens.Bind(token, operation);
+        if (token is not null)
+            tokens.OnUsed(token, operation);
+
         if (Writes(operation) && !operation.SharesEntries && operation.Session is { } session
             && session.Database != envelope.Database)
         {
@@ -123,6 +122,17 @@ internal sealed class LogReplay(RunHistory history, OracleEngine engine, KeyChan
         }
 
         return operation;
+    }
+
+    /// <summary>Once a rewritten request is answered, a client may send the same bytes itself.</summary>
+    private static Operation? FindByContent(
+        RunHistory history, ProxyRecords records, string key, ReadOnlySpan<byte> request, long index)
+    {
+        Operation? rewritten = records.FindRewritten(request, index);
+        if (rewritten is not null && (rewritten.Reply is null || rewritten.Answered.Committed >= index))
+            return rewritten;
+
+        return history.ByEntryKey.GetValueOrDefault(key)?.FindLast(one => one.Sent.Committed < index) ?? rewritten;
     }
 
     /// <summary>

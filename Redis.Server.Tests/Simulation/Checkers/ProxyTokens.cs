@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Redis.Server.Engine.Commands;
@@ -10,8 +9,8 @@ using Redis.Server.Protocol;
 namespace Redis.Server.Tests.Simulation;
 
 /// <summary>
-/// The tokens that proxies have given to requests, as the log shows them. An entry with such a token is known by the
-/// request inside it, and is that request's execution unless the oracle already has the token's reply.
+/// The tokens that proxies have given to requests, as the log shows them. An entry with such a token is its
+/// request's execution, unless the oracle already has the token's reply.
 /// </summary>
 internal sealed class ProxyTokens
 {
@@ -67,57 +66,6 @@ internal sealed class ProxyTokens
         return repeats;
     }
 
-    /// <summary>In a client's RAFT.RELEASE, a proxy blanks the tokens that it has resent.</summary>
-    public static Operation? FindFilteredRelease(RunHistory history, ReadOnlySpan<byte> request, long index)
-    {
-        List<byte[]> words = WordsOf(request);
-        return history.Operations.LastOrDefault(one => one is { Name: "raft.release", Client.Proxy: not null }
-            && one.Sent.Committed < index && one.Inner.Args.Length == words.Count
-            && words.Zip(one.Inner.Args).All(pair => pair.First is [] || pair.First.SequenceEqual(pair.Second)));
-    }
-
-    /// <summary>
-    /// Finds a blocking command that a proxy has rewritten, with a shorter timeout or an id in place of $. It may then
-    /// look like another client's, so the proxies' links tell who has sent it.
-    /// </summary>
-    public static Operation? FindBlocking(
-        RunHistory history, ReadOnlySpan<byte> request, byte[]? token, int database, long index)
-    {
-        if (!history.Features.HasFlag(Features.Proxy) || !SimulatedProxy.MayBeRewritten(request))
-            return null;
-
-        List<byte[]> words = WordsOf(request);
-        string text = Encoding.Latin1.GetString(token ?? request);
-        Operation[] calls =
-        [
-            .. from client in history.Clients
-               from at in client.Proxy?.TimesOfBlocking(client.Connection, text) ?? []
-               from call in client.Operations
-               where call.Sent.Time <= at && at <= call.EndedAt && call.Sent.Committed < index && call.Token is null
-                   && (call.Session?.Database ?? database) == database && call.Inner.Args.Length == words.Count
-                   && call.Inner.Args.Zip(words).All(pair => MayBecome(call, pair.First, pair.Second))
-                   && at <= history.CommitTimes[(int)index - 1] && MayHaveOwnEntry(call)
-               orderby BeganAt(call, at) descending, call.Reply is not null && call.Answered.Committed < index
-               select call,
-        ];
-        return calls.FirstOrDefault();
-
-        // A command that a transaction has queued has none.
-        bool MayHaveOwnEntry(Operation call) =>
-            history.ByEntryKey.GetValueOrDefault(EntryKeys.OfFrame(call.Frame))?.Contains(call) == true;
-
-        // A proxy sends one blocking command at a time, and at first as it is.
-        static TimeSpan BeganAt(Operation call, TimeSpan until) => call.Client.Proxy!
-            .TimesOfBlocking(call.Client.Connection, Encoding.Latin1.GetString(call.Frame).Split('\n', 2)[1])
-            .LastOrDefault(at => at <= until);
-
-        static bool MayBecome(Operation call, byte[] sent, byte[] logged) => sent.SequenceEqual(logged)
-            || (call.WasMoved && (sent is [(byte)'$'] || (Number(logged) > 0 && Number(logged) < Number(sent))));
-
-        static double Number(byte[] word) =>
-            double.TryParse(word, CultureInfo.InvariantCulture, out double number) ? number : double.NaN;
-    }
-
     /// <summary>Whether a proxy has made the request itself: a release or a fence.</summary>
     public bool TakeRelease(ReadOnlySpan<byte> request, bool hasToken)
     {
@@ -132,17 +80,12 @@ internal sealed class ProxyTokens
         return true;
     }
 
-    public bool IsBound(byte[] token) => _requests.ContainsKey(Encoding.Latin1.GetString(token));
+    /// <summary>Whether an entry has run a request with this token.</summary>
+    public bool IsUsed(byte[] token) => _requests.ContainsKey(Encoding.Latin1.GetString(token));
 
-    /// <summary>A late copy belongs to the same request, even if its client has sent the same bytes again.</summary>
-    public Operation Bind(byte[] token, Operation candidate)
-    {
-        string name = Encoding.Latin1.GetString(token);
-        _requests.TryAdd(name, candidate);
-        return _requests[name];
-    }
+    public void OnUsed(byte[] token, Operation request) => _requests.TryAdd(Encoding.Latin1.GetString(token), request);
 
-    private static List<byte[]> WordsOf(ReadOnlySpan<byte> request) =>
+    public static List<byte[]> WordsOf(ReadOnlySpan<byte> request) =>
         request[0] == EntryPayload.Command ? RequestParser.ArgsOf(request).ToList() : [];
 
     private static bool IsNamed(Command command, byte[] name) => Ascii.EqualsIgnoreCase(name, command.Name);
