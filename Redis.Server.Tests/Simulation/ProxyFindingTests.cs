@@ -19,7 +19,7 @@ public sealed class ProxyFindingTests
 
         cluster[2].Crash();
 
-        Assert.That(client.Read(), Is.EqualTo("1").Or.StartWith("-TRYAGAIN"));
+        Assert.That(client.Read(), Does.StartWith("-TRYAGAIN the node did not answer, and a later write"));
         Assert.That(client.Read(), Is.EqualTo("l"));
         Assert.That(client.Call($"{call} f 1 a"), Is.EqualTo("2"));
     }

@@ -81,6 +81,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>The warnings and errors in its log.</summary>
     public List<string> Warnings { get; } = [];
 
+    /// <summary>The same lines, with their times.</summary>
+    public List<(string Line, TimeSpan At)> TimedWarnings { get; } = [];
+
     /// <summary>Its id in the cluster, which is <see cref="Id"/> only for the nodes that have formed it.</summary>
     public int MemberId => Server.Host.Self.NodeId;
 
@@ -434,7 +437,10 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             string line = formatter(state, exception);
             cluster.Trace($"n{node.Id} {line}");
             if (logLevel >= LogLevel.Warning)
+            {
                 node.Warnings.Add(line);
+                node.TimedWarnings.Add((line, cluster.Now));
+            }
 
             if (logLevel >= LogLevel.Error && exception is not (null or IOException or StorageException)
                 && !IsInjected(exception))

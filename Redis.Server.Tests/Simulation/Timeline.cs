@@ -59,6 +59,12 @@ internal enum Condition
 
     /// <summary>It holds back its clients' writes, before its removal or by backpressure.</summary>
     WritesPaused = 1 << 23,
+
+    /// <summary>It installs a snapshot that the leader has sent.</summary>
+    Installing = 1 << 24,
+
+    /// <summary>It refuses writes, because its group follows a Redis or restores a backup.</summary>
+    ReadOnly = 1 << 25,
 }
 
 /// <summary>When a node was in which condition.</summary>

@@ -11,34 +11,34 @@ internal sealed class ComputedResultTests
     private const int Memory = 64 << 20;
     private const int Earlier = GroupVersion.ChargedResults - 1;
 
-    [TestCase("BITOP ONE new text")]
-    [TestCase("BITOP XOR new text")]
-    [TestCase("BITOP NOT new text")]
-    [TestCase("BITOP DIFF new text text")]
-    [TestCase("BITOP DIFF1 new text text")]
-    [TestCase("BITOP ANDOR new text text")]
-    [TestCase("SETBIT new 2400000 1")]
-    [TestCase("BITFIELD new SET u8 #300000 1")]
-    [TestCase("SETRANGE text 600000 x")]
-    [TestCase("COPY text new")]
-    [TestCase("SUNIONSTORE new set")]
-    [TestCase("SINTERSTORE new set")]
-    [TestCase("SDIFFSTORE new set")]
-    [TestCase("ZUNIONSTORE new 1 set")]
-    [TestCase("ZINTERSTORE new 1 set")]
-    [TestCase("ZDIFFSTORE new 1 set")]
-    [TestCase("ZRANGESTORE new places 0 -1")]
-    [TestCase("GEOSEARCHSTORE new places FROMLONLAT 1 1 BYRADIUS 9 km")]
-    [TestCase("GEORADIUS places 1 1 9 km STORE new")]
-    [TestCase("SORT set BY nosort STORE new")]
-    public void ACommand_IsRefusedOnlyIfItsResultDoesNotFit(string line)
+    [TestCase("BITOP ONE new text", true)]
+    [TestCase("BITOP XOR new text", true)]
+    [TestCase("BITOP NOT new text", true)]
+    [TestCase("BITOP DIFF new text text", true)]
+    [TestCase("BITOP DIFF1 new text text", true)]
+    [TestCase("BITOP ANDOR new text text", true)]
+    [TestCase("SETBIT new 2400000 1", true)]
+    [TestCase("BITFIELD new SET u8 #300000 1", false)]
+    [TestCase("SETRANGE text 600000 x", true)]
+    [TestCase("COPY text new", true)]
+    [TestCase("SUNIONSTORE new set", true)]
+    [TestCase("SINTERSTORE new set", false)]
+    [TestCase("SDIFFSTORE new set", false)]
+    [TestCase("ZUNIONSTORE new 1 set", true)]
+    [TestCase("ZINTERSTORE new 1 set", false)]
+    [TestCase("ZDIFFSTORE new 1 set", false)]
+    [TestCase("ZRANGESTORE new places 0 -1", true)]
+    [TestCase("GEOSEARCHSTORE new places FROMLONLAT 1 1 BYRADIUS 9 km", false)]
+    [TestCase("GEORADIUS places 1 1 9 km STORE new", false)]
+    [TestCase("SORT set BY nosort STORE new", false)]
+    public void ACommand_IsRefusedOnlyIfItsResultDoesNotFit(string line, bool isKnownBeforehand)
     {
         using LoneEngine node = Create(GroupVersion.Newest);
         node.Run("SETRANGE text 300000 x");
         node.Loop(300, "'SADD', 'set', i .. text:sub(1, 1000)");
         node.Loop(300, "'GEOADD', 'places', 1, 1, i .. text:sub(1, 1000)");
 
-        Assert.That(RunWithSpace(node, 200_000, line.Split(' ')), Does.Contain("OOM"));
+        Assert.That(RunWithSpace(node, 200_000, isAborted: isKnownBeforehand, line.Split(' ')), Does.Contain("OOM"));
         Assert.That(RunWithSpace(node, 400_000, line.Split(' ')), Does.Not.Contain("OOM"));
         Assert.That(node.Budget.UsedBytes, Is.LessThan(LimitOf(node)));
     }
@@ -120,8 +120,11 @@ internal sealed class ComputedResultTests
         ? node.Budget.Rules.OverdraftLimit(Memory)
         : node.Budget.HardLimit;
 
+    private static string RunWithSpace(LoneEngine node, int space, params string[] words) =>
+        RunWithSpace(node, space, isAborted: false, words);
+
     /// <summary>Runs a command in a transaction that first fills all but this many bytes below the limit.</summary>
-    private static string RunWithSpace(LoneEngine node, int space, params string[] words)
+    private static string RunWithSpace(LoneEngine node, int space, bool isAborted, string[] words)
     {
         node.Run("DEL filler");
         node.Run("SETRANGE filler 10000 x");
@@ -129,7 +132,7 @@ internal sealed class ComputedResultTests
         long length = 10000 + LimitOf(node) - node.Budget.UsedBytes - MemoryRules.BytesPerWrite - space;
         string reply = node.Run([new("MULTI"), new("DEL", "filler"), new("SETRANGE", "filler", $"{length}", "x"),
             new(words), new("EXEC")]);
-        Assert.That(reply, Does.StartWith($"*3\r\n:1\r\n:{length + 1}").Or.StartWith("-EXECABORT"));
+        Assert.That(reply, Does.StartWith(isAborted ? "-EXECABORT" : $"*3\r\n:1\r\n:{length + 1}"));
         return reply;
     }
 }

@@ -25,6 +25,7 @@ internal static class Exemptions
     private const int MostFailedLinks = 12;
     private const int LongestJournalValue = 2048 - RecordHeader.Size;
     private const Condition Outage = Condition.Unhealthy | Condition.SlowLeader;
+    private const Condition Forgetting = Condition.Loading | Condition.Installing;
 
     private static readonly TimeSpan Timeout = GeneratedRun.ResponseTimeout;
     private static readonly TimeSpan SlowLeaderLimit = 5 * Timeout;
@@ -356,9 +357,10 @@ internal static class Exemptions
     public static bool OutputLimitBehindProxy(ClientHistory client, RunHistory history) =>
         Use(client.Name[0] == Workload.Subscriber && history.Features.HasFlag(Features.FullQueues)
             && FailedLinks(client, client.EndedAt).Length >= MostFailedLinks
-            && history.Nodes.SelectMany(node => node.Warnings).Count(line =>
-                line.Contains("output-buffer-limit", StringComparison.Ordinal)
-                && line.Contains($" {client.Proxy!.Machine.Host}:", StringComparison.Ordinal)) >= MostFailedLinks);
+            && LastServedAt(client, client.EndedAt) is var served
+            && history.Nodes.SelectMany(node => node.TimedWarnings).Count(one => one.At >= served
+                && one.At <= client.EndedAt && one.Line.Contains("output-buffer-limit", StringComparison.Ordinal)
+                && one.Line.Contains($" {client.Proxy!.Machine.Host}:", StringComparison.Ordinal)) >= MostFailedLinks);
 
     /// <summary>A proxy's client takes all groups for one server, so a command for only one is refused.</summary>
     public static bool OneGroupBehindProxy(Operation call, RunHistory history) =>
@@ -412,15 +414,20 @@ internal static class Exemptions
     public static bool OvertakenReadAtMove(Operation read, RunHistory history) => Use(MetFailure(read, history)
         && read.Got("TRYAGAIN the node did not answer, and a later write") && HasLaterWrite(read)
         && ((read.Queued ?? [read]).Any(one => ReadsMoreThanItsKeys.Contains(one.Name))
-            || history.Features.HasFlag(Features.LargeValues) || MayReadLongString(read, history)
+            || ReadsLargeValue(read, history) || MayReadLongString(read, history)
             || MayHaveForgotten(read.Sent, read, history)));
 
-    /// <summary>The old node has refused the write, whose error was lost, and has then run a later one.</summary>
+    /// <summary>
+    /// The old node has refused the write, or given it up at its timeout or at a snapshot. The error was lost, and a
+    /// later write has run.
+    /// </summary>
     public static bool RefusalLostAtMove(Operation write, RunHistory history) => Use(MetFailure(write, history)
         && write.Got("TRYAGAIN the node did not answer, and the request has had no effect") && HasLaterWrite(write)
         && (write.Outcomes.Count > 0 || write.Client.Name[0] == Workload.Restricted
-            || write.Met(Condition.NoMemory | Condition.Busy | Condition.Overloaded) || LackedDiskSpace(write, history)
-            || (history.Features & (Features.ReplicaOf | Features.LittleMemory)) != 0));
+            || write.Met(Condition.NoMemory | Condition.Busy | Condition.Overloaded | Condition.ReadOnly)
+            || LackedDiskSpace(write, history) || MajorityLacksMemory(write, history)
+            || WastefulRequest(write, history) || write.MetSnapshot
+            || write.Client.WasMoved(write.Sent.Time + Timeout, write.EndedAt)));
 
     /// <summary>If its node has refused to tell where the stream ends, a resent XREAD could skip entries.</summary>
     public static bool UnknownEndOfStream(Operation read, RunHistory history) =>
@@ -435,11 +442,14 @@ internal static class Exemptions
     public static bool ChangesForgottenAtMove(Operation exec, RunHistory history) => Use(exec.Watches is [var first, ..]
         && exec.Client.WasMoved(first.Sent.Time, exec.EndedAt) && MayHaveForgotten(first.Sent, exec, history));
 
-    /// <summary>The new node lacks messages, so the subscriber must learn that it has missed some.</summary>
+    /// <summary>
+    /// The subscriber's last node has restarted or installed a snapshot since the last message that the subscriber has
+    /// got was published. It may lack later ones, and the subscriber must learn that.
+    /// </summary>
     public static bool MessagesForgottenAtMove(ClientHistory client, RunHistory history) =>
         Use(client.Name[0] == Workload.Subscriber && client.WasMoved(TimeSpan.Zero, client.EndedAt)
-            && (client.Operations[0].Sent.HasSnapshotUntil(client.End!.Value)
-                || HasMovedToRestartedNode(client, TimeSpan.Zero, client.EndedAt, history)));
+            && history.Nodes.Any(node => node.Host == client.Proxy!.LastTargetOf(client.Connection)
+                && node.Past.Was(Forgetting, LastPublishedAt(client, history), client.EndedAt)));
 
     public static bool OldPasswordAtMove(ClientHistory client, RunHistory history) =>
         Use(history.Login != Swarm.Login && client.WasMoved(TimeSpan.Zero, client.EndedAt)
@@ -477,10 +487,25 @@ internal static class Exemptions
     /// <summary>When the links have ended that the proxy has had since the client's last call with a result.</summary>
     private static TimeSpan[] FailedLinks(ClientHistory client, TimeSpan until)
     {
-        TimeSpan served = client.Operations.FindLast(one => one.Reply is { Kind: not ('-' or '+') }
-            && one.EndedAt <= until)?.Sent.Time ?? TimeSpan.Zero;
+        TimeSpan served = LastServedAt(client, until);
         return [.. client.Proxy!.MovesOf(client.Connection).Where(end => end > served && end <= until)];
     }
+
+    /// <summary>When the client has sent its last call with a result.</summary>
+    private static TimeSpan LastServedAt(ClientHistory client, TimeSpan until) => client.Operations
+        .FindLast(one => one.Reply is { Kind: not ('-' or '+') } && one.EndedAt <= until)?.Sent.Time ?? TimeSpan.Zero;
+
+    /// <summary>When the subscriber's last message was sent by its publisher; without one, when it began.</summary>
+    private static TimeSpan LastPublishedAt(ClientHistory subscriber, RunHistory history)
+    {
+        Operation? publish = subscriber.Messages is not [.., var last] ? null : history.Operations
+            .FirstOrDefault(one => one.Name is "publish" or "spublish" && Ascii.Equals(one.Inner.Args[2], last));
+        return (publish ?? subscriber.Operations[0]).Sent.Time;
+    }
+
+    private static bool ReadsLargeValue(Operation read, RunHistory history) =>
+        history.Features.HasFlag(Features.LargeValues)
+        && (read.Queued ?? [read]).SelectMany(one => one.Inner.Args).Any(Workload.IsLargeKey);
 
     /// <summary>A leader refuses new data long before its disk is full, to keep space for the next snapshot.</summary>
     private static bool LackedDiskSpace(Operation write, RunHistory history)
@@ -517,15 +542,15 @@ internal static class Exemptions
     /// gained a right, which does not extend to the past.
     /// </summary>
     private static bool MayHaveForgotten(Moment since, Operation call, RunHistory history) =>
-        since.HasSnapshotUntil(call.Answered) || call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
-        || HasMovedToRestartedNode(call.Client, since.Time, call.EndedAt, history)
+        call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
+        || HasMovedToEmptiedNode(call.Client, since.Time, call.EndedAt, history)
         || call.Client.Node.Past.Was(Condition.NewSlots, since.Time, call.EndedAt)
         || MetChangeOfUser(call.Watches.FirstOrDefault(call), "acl|setuser", history, call.EndedAt)
         || history.Operations.Any(one => one.Name is "flushall" or "flushdb" or "swapdb"
             && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
 
-    private static bool HasMovedToRestartedNode(ClientHistory client, TimeSpan from, TimeSpan to, RunHistory history) =>
-        history.Nodes.Any(node => node.Past.Was(Condition.Loading, from, to)
+    private static bool HasMovedToEmptiedNode(ClientHistory client, TimeSpan from, TimeSpan to, RunHistory history) =>
+        history.Nodes.Any(node => node.Past.Was(Forgetting, from, to)
             && client.Proxy!.DialsOf(client.Connection, node).Any(at => at >= from && at <= to));
 
     private static bool HasExpired(Operation request) => request.Met(Outage)

@@ -45,8 +45,9 @@ internal static class SubscriptionOrderChecker
         bool isReceived = client.OtherMessages.Contains(Encoding.Latin1.GetString(publish.Inner.Args[2]));
         bool isOutOfOrder = isReceived ? !isDue : isDue && hasHadTime;
 
-        // A paused write can only fall behind, so it needs a change that has arrived while it waited.
-        bool mayBeOvertaken = after?.ArrivedAt < publish.Answered.Time;
+        // A paused write can only fall behind, so a change that has arrived while it waited must explain the outcome.
+        bool mayBeOvertaken = changes.Any(change => change.Subscribes == isReceived
+            && change.ArrivedAt > publish.ArrivedAt && change.ArrivedAt < publish.Answered.Time);
         if (isOutOfOrder && !(mayBeOvertaken && Exemptions.PausedWrite(publish)))
         {
             throw new SimulationException("order of arrival",

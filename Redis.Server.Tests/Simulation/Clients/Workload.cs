@@ -164,6 +164,9 @@ internal sealed class Workload
     private static Request[] Lines(params string[] lines) =>
         Array.ConvertAll(lines, line => new Request(line.Split(' ')));
 
+    /// <summary>Whether <see cref="Features.LargeValues"/> stores a large value under this key.</summary>
+    public static bool IsLargeKey(byte[] key) => key is [(byte)'L', var type] && "slhezc"u8.Contains(type);
+
     public static Request[] Sample(CommandFamily family, int pool) =>
         [.. Gen.ArrayOf(family.Requests, PoolSize).Sample(1, new Rnd((ulong)pool + 1), 100)[0]
             .Where(IsCheap)];

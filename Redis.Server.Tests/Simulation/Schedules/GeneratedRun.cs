@@ -55,6 +55,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly Dictionary<ClientHistory, TimeSpan> _inContactAt = [];
     private readonly Dictionary<int, (Node? Server, long Snapshots, long Index)> _sampled = [];
     private readonly Dictionary<SimulatedNode, SlotRange[]> _imports = [];
+    private readonly Dictionary<SimulatedNode, long> _receivedSnapshots = [];
     private readonly HashSet<SnapshotId> _seenSnapshots = [];
 
     // The current or last period of faults and elections.
@@ -286,6 +287,10 @@ internal sealed class GeneratedRun : IDisposable
         node.Past.Note(
             node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);
         node.Past.Note(Condition.Loading, !node.IsLoaded);
+        node.Past.Note(Condition.Installing,
+            node.IsInstallingSnapshot || node.ReceivedSnapshots != _receivedSnapshots.GetValueOrDefault(node));
+        _receivedSnapshots[node] = node.ReceivedSnapshots;
+        node.Past.Note(Condition.ReadOnly, node.Server.Context.State.WriteGuard is { IsReadOnly: true });
         node.Past.Note(Condition.Stopping, node.IsStopping);
         node.Past.Note(Condition.Overloaded, node.Server.Host.Consensus.Backpressure.IsOverdue);
         node.Past.Note(Condition.Held, node.Held is not null);
