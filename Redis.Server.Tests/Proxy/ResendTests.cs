@@ -53,6 +53,15 @@ internal sealed class ResendTests : ProxySimulation
     }
 
     [Test]
+    public void ATransactionThatCannotRun_IsNotInDoubt([Values("RAFT.ONCE t", "CONFIG RESETSTAT")] string unfenced)
+    {
+        SimulatedClient client = Connect("MULTI", unfenced);
+        Assert.That(client.Call("NOSUCH"), Does.StartWith("-ERR unknown command"));
+        SendAndCrash(client, "EXEC");
+        Assert.That(client.Read(), Is.EqualTo("-EXECABORT Transaction discarded because of previous errors."));
+    }
+
+    [Test]
     public void AScriptThatWasMissing_DoesNotRunWhenItsFrozenNodeResumes()
     {
         const string source = "return redis.call('INCR', 'n')";

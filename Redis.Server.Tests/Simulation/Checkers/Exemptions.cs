@@ -387,11 +387,6 @@ internal static class Exemptions
         Use(client.LastAnswered is { Queued: { } queued, Reply.Elements: var elements } exec
             && queued.Zip(elements).Any(one => one.First.Name == "client" && LocalReplyLostAtMove(exec, one.Second)));
 
-    /// <summary>A command that one node refuses to queue may have been queued, and run, at the node before.</summary>
-    public static bool FailedTransactionAtMove(Operation exec, RunHistory history) =>
-        Use(exec is { Name: "exec", Queued: null } && exec.Got("TIMEOUT outcome unknown")
-            && MetFailure(exec, history));
-
     /// <summary>A node has refused the resent write, which says nothing about the earlier copy.</summary>
     public static bool RefusalOfResentWrite(Operation write, RunHistory history) =>
         Use(MetFailure(write, history) && write.Got("TIMEOUT outcome unknown")

@@ -13,7 +13,7 @@ internal static class ProxyChecker
     public static void CheckError(Operation call, RunHistory history)
     {
         if (!(Exemptions.ProxyGaveUp(call.Client, call.EndedAt) || Exemptions.NoTokenAtMove(call, history)
-            || Exemptions.OvertakenReadAtMove(call, history) || Exemptions.FailedTransactionAtMove(call, history)
+            || Exemptions.OvertakenReadAtMove(call, history)
             || Exemptions.RefusalOfResentWrite(call, history) || Exemptions.FullDisksBehindProxy(call, history)
             || Exemptions.LastWordOfProxy(call) || Exemptions.QuestionToSilentMember(call, history)
             || Exemptions.UnknownEndOfStream(call, history) || Exemptions.RefusalLostAtMove(call, history)))

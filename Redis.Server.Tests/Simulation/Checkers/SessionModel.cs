@@ -102,7 +102,7 @@ internal sealed class SessionModel(RunHistory history)
     {
         if (_isBroken)
         {
-            Expect(exec, reply, Exemptions.FailedTransactionAtMove(exec, history) ? "-TIMEOUT" : "-EXECABORT");
+            Expect(exec, reply, Exemptions.RefusalOfResentWrite(exec, history) ? "-TIMEOUT" : "-EXECABORT");
             return;
         }
 
