@@ -51,7 +51,11 @@ internal sealed class ServerScheduleGenerator
     {
         var shape = ScheduleShape.Of(seed);
         bool hasProxies = seed >= FirstProxySeed && seed % ProxySeedStep == 0;
-        return Generate(hasProxies ? shape with { Features = shape.Features | Features.Proxy } : shape);
+        if (!hasProxies)
+            return Generate(shape);
+
+        Features groups = seed % (3 * ProxySeedStep) == 0 ? Features.Groups : Features.None;
+        return Generate(shape with { Features = shape.Features | Features.Proxy | groups });
     }
 
     public static ServerSchedule Generate(int seed, Features features) =>
