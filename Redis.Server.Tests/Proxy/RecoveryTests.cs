@@ -145,6 +145,32 @@ internal sealed class RecoveryTests : ProxySimulation
         Assert.That(client.Pipeline("WATCH n", "MULTI", "INCR n", "EXEC")[^1], Is.EqualTo("[3]"));
     }
 
+    /// <summary>The node fails once so many of the calls are answered; with 6, it does not fail.</summary>
+    [Test]
+    public void AClientsTokenAfterWatch_IsRefused_AsAtANode([Range(0, 6)] int answered)
+    {
+        string[] calls = ["WATCH n", "MULTI", "RAFT.ONCE t", "INCR n", "EXEC", "GET n"];
+        string[] atNode = Cluster.Leader.Connect().Pipeline(calls);
+        SimulatedClient client = Connect();
+        string[] replies = [.. calls[..answered].Select(call => client.Call(call))];
+        if (answered < calls.Length)
+            SendAndCrash(client, calls[answered..]);
+
+        Assert.That(replies.Concat(Read(client, calls.Length - answered)), Is.EqualTo(atNode));
+        Assert.That(atNode[2], Does.Contain("cannot depend on WATCH"));
+    }
+
+    [Test]
+    public void AClientsToken_Works_OnceTheWatchHasEnded(
+        [Values("UNWATCH", "MULTI,DISCARD", "MULTI,EXEC", "RESET")] string end)
+    {
+        string[] calls = ["MULTI", "RAFT.ONCE t", "INCR n", "EXEC"];
+        SimulatedClient client = Connect(["WATCH n", .. end.Split(','), .. calls[..^1]]);
+        SendAndCrash(client, "EXEC");
+        Assert.That(client.Read(), Is.EqualTo("[OK, 1]"));
+        Assert.That(client.Pipeline(calls)[^1], Is.EqualTo("[OK, 1]"));
+    }
+
     [Test]
     public void AChangeOfAWatchedKey_AbortsTheTransaction_AtTheNextNode([Values] bool isInOtherDatabase)
     {

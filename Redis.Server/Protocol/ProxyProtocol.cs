@@ -60,6 +60,10 @@ internal static class ProxyProtocol
     public const string NoAuth = "NOAUTH";
     public const string WrongPassword = "WRONGPASS";
 
+    /// <summary>A node cannot tell a client's token from the proxy's, so behind a proxy, the proxy says this.</summary>
+    public const string TokenAfterWatch =
+        "ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like";
+
     /// <summary>Precedes a close that is meant for the client, as after CLIENT KILL. No reply looks like it.</summary>
     public static ReadOnlySpan<byte> KillNotice => ">1\r\n+killed\r\n"u8;
 

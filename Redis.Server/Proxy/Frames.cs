@@ -40,6 +40,7 @@ internal static class Frames
     public static readonly byte[] OtherGroup =
         Error("ERR the request is for another shard group, and the node does not relay it: see raft.follower-proxy");
 
+    public static readonly byte[] TokenAfterWatch = Error(ProxyProtocol.TokenAfterWatch);
     public static readonly byte[] NoCluster = Error("ERR This instance has cluster support disabled");
     public static readonly byte[] NoSentinel = Error("ERR unknown command 'SENTINEL', with args beginning with: ");
     public static readonly byte[] TooManyClients = Error("ERR max number of clients reached");

@@ -83,8 +83,7 @@ internal sealed class HistoryChecker
     private static bool IsResult(Operation operation) =>
         operation.Reply is { } reply && !Replies.IsRefusal(reply.Raw) && !Replies.IsUnknown(reply.Raw)
         && !reply.Raw.AsSpan().StartsWith("-OOM"u8) // also of a script, before its first write
-        && !reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !operation.MayBeCutShort
-        && !(reply.IsNull && operation.Watches.Count > 0); // WATCH has aborted it, which leaves its token unused
+        && !reply.Raw.AsSpan().StartsWith("-READONLY"u8) && !operation.MayBeCutShort;
 
     /// <summary>Whether the request's node had not yet reached a group version.</summary>
     private bool Precedes(Operation operation, int version) =>

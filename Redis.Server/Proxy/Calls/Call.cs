@@ -31,7 +31,7 @@ internal enum CallFlags : byte
 {
     None = 0,
 
-    /// <summary>It is a queued command that a node has refused, so its transaction must fail at any node.</summary>
+    /// <summary>It is a queued command that was refused, so its transaction must fail at any node.</summary>
     Rejected = 1,
     Blocks = 2,
     Pops = 4,

@@ -9,6 +9,8 @@ internal sealed class CallClassifier(CallQueue calls)
     // The most arguments that a client may send before its login, less those of a token.
     private const int MaxArgumentsBeforeLogin = 8;
 
+    private bool _followsWatch;
+
     /// <summary>Describes a request in its call, which is the last one.</summary>
     public void Classify(ref Call call, CommandRow row, CommandArgs args, bool hasOwnToken, bool needsLogin)
     {
@@ -19,7 +21,7 @@ internal sealed class CallClassifier(CallQueue calls)
         switch (call.Verb)
         {
             case Verb.Multi:
-                calls.BeginTransaction();
+                calls.BeginTransaction(_followsWatch);
                 break;
             case Verb.Exec:
                 call.Transaction!.Last = calls.End - 1;
@@ -28,6 +30,9 @@ internal sealed class CallClassifier(CallQueue calls)
                 break;
             case Verb.Discard or Verb.Reset:
                 call.Transaction?.Last = calls.End - 1;
+                break;
+            case Verb.Once when call.Transaction is { DependsOnWatches: true } watched && args.Count == 2:
+                RefuseToken(ref call, watched);
                 break;
             case var _ when call.Transaction is { } transaction:
                 transaction.Queue(call);
@@ -42,6 +47,19 @@ internal sealed class CallClassifier(CallQueue calls)
                     call.Kind = CallKind.Unrepeatable;
                 break;
         }
+
+        _followsWatch = call.Verb == Verb.Watch || (_followsWatch && !Watches.AreEndedBy(call));
+    }
+
+    /// <summary>
+    /// A node checks the watches before it looks for a stored reply, and the first run may itself have broken them. A
+    /// second copy would then answer null, as if nothing had run.
+    /// </summary>
+    private static void RefuseToken(ref Call call, Transaction transaction)
+    {
+        call.Flags = CallFlags.None;
+        call.Settle(Frames.TokenAfterWatch);
+        transaction.Reject(ref call);
     }
 
     /// <summary>A command that the node will refuse changes no state.</summary>

@@ -118,10 +118,10 @@ internal sealed class CallQueue
     }
 
     /// <summary>Makes the last call the MULTI of a new transaction.</summary>
-    public void BeginTransaction()
+    public void BeginTransaction(bool dependsOnWatches)
     {
         Transaction transaction = _spareTransactions.TryPop(out Transaction? spare) ? spare : new Transaction();
-        transaction.Begin(End - 1);
+        transaction.Begin(End - 1, dependsOnWatches);
         this[End - 1].Transaction = transaction;
     }
 

@@ -294,8 +294,8 @@ internal sealed class CallSender(
 
     private static byte[]? SubstituteFor(in Call call) => call switch
     {
-        { State: CallState.Settled } => call.Verb == Verb.Exec ? Frames.Exec : Frames.Health,
         _ when call.Has(CallFlags.Rejected) => Frames.Invalid,
+        { State: CallState.Settled } => call.Verb == Verb.Exec ? Frames.Exec : Frames.Health,
         { Verb: Verb.ClientReply } => Frames.ReplyOn, // the proxy needs every reply, and drops the unwanted ones
         _ => null,
     };

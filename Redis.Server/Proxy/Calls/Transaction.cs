@@ -22,9 +22,13 @@ internal sealed class Transaction
     /// <summary>Whether one of its commands was refused, so that it must fail at any node.</summary>
     public bool IsRejected { get; private set; }
 
-    public void Begin(long multi)
+    /// <summary>Whether a WATCH precedes it, so that a change of a key can abort it.</summary>
+    public bool DependsOnWatches { get; private set; }
+
+    public void Begin(long multi, bool dependsOnWatches)
     {
         First = multi;
+        DependsOnWatches = dependsOnWatches;
         Last = null;
         Kind = CallKind.Harmless;
         Flags = CallFlags.None;

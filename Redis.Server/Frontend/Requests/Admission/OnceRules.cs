@@ -9,7 +9,7 @@ internal static class OnceRules
     private static readonly byte[] OneTokenPerTransactionError =
         "-ERR a transaction has one token: RAFT.ONCE token, without a command\r\n"u8.ToArray();
     private static readonly byte[] WatchError =
-        "-ERR a transaction with a token cannot depend on WATCH: use EXEC with IFEQ or the like\r\n"u8.ToArray();
+        System.Text.Encoding.ASCII.GetBytes($"-{ProxyProtocol.TokenAfterWatch}\r\n");
 
     /// <summary>Whether a request has a token, or is the EXEC of a transaction with one.</summary>
     public static bool HasToken(ClientConnection client, in UnwrappedRequest request) =>
@@ -25,7 +25,8 @@ internal static class OnceRules
 
         TransactionQueue queue = client.Transaction;
         // A token without a command needs an open transaction that has no token yet and does not depend on WATCH.
-        // Only a proxy may use WATCH, because it fences the token before it sends the transaction again.
+        // Only a proxy may use WATCH, because it fences the token before it sends the transaction again. It does
+        // not fence a client's own token, and so refuses that itself.
         if (request.IsOnlyToken)
         {
             if (!queue.IsOpen)
