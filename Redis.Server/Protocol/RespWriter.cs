@@ -29,7 +29,7 @@ internal sealed class RespWriter : IDisposable
 
     private byte[] _buffer = [];
     private int _bytesInBuffer;
-    private readonly ReplyBlocks? _blocks;
+    private ReplyBlocks? _blocks;
 
     /// <summary>The receiver's protocol version, 2 or 3 (HELLO).</summary>
     public int Version { get; set; } = 2;
@@ -144,6 +144,24 @@ internal sealed class RespWriter : IDisposable
         }
 
         _bytesInBuffer = 0;
+    }
+
+    /// <summary>
+    /// Copies the output into blocks, and uses blocks from now on. <see cref="MayGrowTo"/> may call it during a write.
+    /// </summary>
+    public void ContinueInBlocks()
+    {
+        ReplyBlocks blocks = new();
+        for (int start = 0; start < _bytesInBuffer; start += ReplyBlocks.BlockSize)
+        {
+            int length = Math.Min(ReplyBlocks.BlockSize, _bytesInBuffer - start);
+            byte[] block = BufferPool.Rent(length);
+            _buffer.AsSpan(start, length).CopyTo(block);
+            blocks.Add(block, length);
+        }
+
+        ReleaseBuffers();
+        _blocks = blocks;
     }
 
     /// <summary>Discards the output. A buffer that has grown large is returned to the pool.</summary>
@@ -391,6 +409,8 @@ internal sealed class RespWriter : IDisposable
     {
         if (IsMuted)
             return;
+        if (reply.Length > MaxShortLength && _blocks is null && !TryReserve(reply.Length))
+            return;
         while (reply.Length > MaxShortLength && _blocks is not null)
         {
             // Fill the current block, or the next one if it is full.
@@ -404,8 +424,6 @@ internal sealed class RespWriter : IDisposable
                 return;
         }
 
-        if (reply.Length > MaxShortLength && !TryReserve(reply.Length))
-            return;
         reply.CopyTo(Reserve(reply.Length));
         _bytesInBuffer += reply.Length;
     }
@@ -528,7 +546,7 @@ internal sealed class RespWriter : IDisposable
     {
         if (MayGrowTo?.Invoke((long)Length + size) == false)
             Drop();
-        else
+        else if (_blocks is null)
             Reserve(size);
         return !IsDropped;
     }

@@ -35,6 +35,9 @@ internal sealed class OnceExecutor(CommandContext context)
     // again.
     private const int MaxStoredReplyBytes = 512 * 1024 * 1024;
 
+    // The most that a connection's output can hold.
+    private const int MaxSentReplyBytes = 1024 * 1024 * 1024;
+
     // A writer may reserve this much more than it writes.
     private const int SpareBytes = 64;
 
@@ -47,6 +50,7 @@ internal sealed class OnceExecutor(CommandContext context)
     // The elements of the captured reply that the client gets in another form, in their order.
     private readonly List<(Range Stored, byte[] Sent)> _localParts = [];
 
+    private RespWriter? _capturedReply;
     private RespWriter? _clientReply; // set from Begin to End, while CapturedReply takes its place
     private long _bufferLimit; // the same on all nodes; unlimited while the group has no memory budget
     private long _changedKeysAtBegin;
@@ -74,9 +78,6 @@ internal sealed class OnceExecutor(CommandContext context)
     private bool IsTooLongToStore =>
         CapturedReply.IsDropped || _hasOutgrownLimit || CapturedReply.Length > _bufferLimit;
 
-    private ReadOnlySpan<byte> ReplyForClient =>
-        _localParts.Count == 0 ? CapturedReply.Written : WithLocalParts(CapturedReply.Written);
-
     private bool RunsAtHardLimit => context.Version >= GroupVersion.TokensAtHardLimit;
 
     // Earlier versions have checked the space before they ran the request.
@@ -84,7 +85,7 @@ internal sealed class OnceExecutor(CommandContext context)
 
     // Captures the reply that will be stored. A short request such as SRANDMEMBER can produce a reply of gigabytes. The
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
-    private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayGrowCapturedReply };
+    private RespWriter CapturedReply => _capturedReply ??= new RespWriter { MayGrowTo = MayGrowCapturedReply };
 
     private long RetainedUntil => context.Now + context.Options.OnceRetention;
 
@@ -234,7 +235,7 @@ internal sealed class OnceExecutor(CommandContext context)
             // An empty reply records that the request has run, but that its reply was too long to store.
             Store(request, [], _hadSpaceAtBegin);
             if (RunsAtHardLimit && !CapturedReply.IsDropped)
-                Send(ReplyForClient, request.Version, reply);
+                SendCaptured(request.Version, reply);
             else
                 reply.Error(TooLongError);
         }
@@ -248,11 +249,16 @@ internal sealed class OnceExecutor(CommandContext context)
         else
         {
             StoreNowOrOnClaim(request);
-            Send(ReplyForClient, request.Version, reply);
+            SendCaptured(request.Version, reply);
         }
 
         CapturedReply.Clear();
         _localParts.Clear();
+        if (CapturedReply.UsesBlocks)
+        {
+            CapturedReply.Dispose();
+            _capturedReply = null;
+        }
     }
 
     /// <summary>Runs a blocked client's command again, and stores the reply if the command has a token.</summary>
@@ -329,21 +335,28 @@ internal sealed class OnceExecutor(CommandContext context)
             ReplyTranslation.Write(answer, reply);
     }
 
-    private ReadOnlySpan<byte> WithLocalParts(ReadOnlySpan<byte> captured)
+    private void SendCaptured(int respVersion, RespWriter reply)
     {
-        // A fault in a later command replaces the whole transaction's reply with an error.
-        if (!captured.StartsWith("*"u8))
-            return captured;
-
-        ByteBuilder reply = new();
-        Index copied = 0;
-        foreach ((Range stored, byte[] sent) in _localParts)
+        if (_localParts.Count == 0 && !CapturedReply.UsesBlocks)
         {
-            reply.PutRaw(captured[copied..stored.Start]).PutRaw(sent);
-            copied = stored.End;
+            Send(CapturedReply.Written, respVersion, reply);
+            return;
         }
 
-        return reply.PutRaw(captured[copied..]).ToArray();
+        // A fault in a later command replaces the whole transaction's reply with an error.
+        if (!CapturedReply.Head.StartsWith("*"u8))
+            _localParts.Clear();
+
+        if (respVersion == reply.Version)
+        {
+            reply.ErrorCount += CapturedReply.Head.StartsWith("-"u8) ? 1 : 0;
+            CapturedReply.MoveTo(new ReplyHandover(reply, _localParts));
+            return;
+        }
+
+        using RespWriter whole = new();
+        CapturedReply.MoveTo(new ReplyHandover(whole, _localParts));
+        Send(whole.Written, respVersion, reply);
     }
 
     private bool MayGrowCapturedReply(long length)
@@ -351,7 +364,7 @@ internal sealed class OnceExecutor(CommandContext context)
         if (!context.Budget.TryAnnounceBuffer(length - SpareBytes, _bufferLimit))
         {
             _hasOutgrownLimit = true;
-            return RunsAtHardLimit && CanDeliver(length);
+            return RunsAtHardLimit && TryKeepForClient(length);
         }
 
         // This bound holds even without a memory budget. It may differ between nodes, but they store the same, because
@@ -359,10 +372,31 @@ internal sealed class OnceExecutor(CommandContext context)
         return !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory;
     }
 
-    /// <summary>Whether the client is connected here, and both it and this node's heap can take such a reply.</summary>
-    private bool CanDeliver(long length) => _clientReply is { IsMuted: false } reply && length <= MaxStoredReplyBytes
-        && reply.MayGrowTo?.Invoke(length) != false
-        && reply.HasMemoryFor?.Invoke(MemoryRules.BufferCopies * length) != false;
+    /// <summary>
+    /// Lets a reply that cannot be stored grow for its client, under the limits of a reply without a token. It may be
+    /// the only copy of what its request has removed.
+    /// </summary>
+    /// <remarks>
+    /// Blocks must not be used earlier. They change the lengths at which a reply is checked, and all nodes must find
+    /// the same replies too long.
+    /// </remarks>
+    private bool TryKeepForClient(long length)
+    {
+        if (_clientReply is not { IsMuted: false } reply || length > MaxSentReplyBytes)
+            return false;
+
+        long needed = ReplyBlocks.BlockSize + (CapturedReply.UsesBlocks ? 0L : CapturedReply.Length);
+        if (reply.MayGrowTo?.Invoke(length) == false || reply.HasMemoryFor?.Invoke(needed) == false)
+            return false;
+
+        if (!CapturedReply.UsesBlocks)
+        {
+            CapturedReply.ContinueInBlocks();
+            CapturedReply.CanBeDropped = true;
+        }
+
+        return true;
+    }
 
     private void StoreNowOrOnClaim(in OnceRequest request)
     {
