@@ -85,6 +85,59 @@ internal sealed class SubscriberTests : ProxySimulation
         Assert.That(Read(client, 3), Is.EqualTo(["1", "[unsubscribe, a, 0]", "0"]));
     }
 
+    [TestCase("GET k,INCR n", "old,1")]
+    [TestCase("SET n 1 GET", "nil")]
+    [TestCase("MULTI,GET k,INCR n,EXEC", "OK,QUEUED,QUEUED,[old, 1]")]
+    [TestCase("MULTI,GET k,EXEC,INCR n,GET k,INCR n", "OK,QUEUED,[old],1,old,2")]
+    public void Messages_KeepTheirPlaceAmongTheReplies(string calls, string replies)
+    {
+        SimulatedClient client = Connect("HELLO 3", "SET k old", "SUBSCRIBE a");
+        Proxy.LoseReplies(Node);
+        Cluster.Leader.Call("PUBLISH a before");
+        SendUnanswered(client, calls.Split(','));
+        Cluster.Leader.Connect().Pipeline("SET k new", "PUBLISH a after");
+        Node.Crash();
+
+        string[] frames = Read(client, calls.Split(',').Length + 2);
+        Assert.That(string.Join(',', frames), Is.EqualTo($"[message, a, before],{replies},[message, a, after]"));
+    }
+
+    [Test]
+    public void AMessageBetweenTwoWrites_ArrivesBetweenTheirReplies_AlsoAfterASecondMove([Range(0, 3)] int received)
+    {
+        SimulatedClient client = Connect("HELLO 3", "SUBSCRIBE a", "WATCH other");
+        SendUnanswered(client, "INCR n");
+        Cluster.Leader.Call("PUBLISH a 1");
+        SendUnanswered(client, "GET n", "INCR n");
+        Cluster.Leader.Call("PUBLISH a 2");
+        Node.Crash();
+        string[] first = Read(client, received);
+        Proxy.ResetLinks(Node);
+
+        Assert.That(first.Concat(Read(client, 5 - received)),
+            Is.EqualTo(["1", "[message, a, 1]", "1", "2", "[message, a, 2]"]));
+    }
+
+    [Test]
+    public void AMessage_DoesNotOvertakeTheReplyToAWriteWithItsOwnToken()
+    {
+        SimulatedClient client = Connect("HELLO 3", "SET k old", "SUBSCRIBE a");
+        SendUnanswered(client, "RAFT.ONCE t GETSET k mine");
+        Cluster.Leader.Call("PUBLISH a after");
+        Node.Crash();
+        Assert.That(Read(client, 2), Is.EqualTo(["old", "[message, a, after]"]));
+    }
+
+    [Test]
+    public void Messages_DoNotWaitForABlockedCall([Values("BLPOP jobs 0", "RAFT.ONCE t BLPOP jobs 0")] string pop)
+    {
+        SimulatedClient client = Connect("HELLO 3", "SUBSCRIBE a");
+        SendUnanswered(client, pop);
+        Cluster.Leader.Call("PUBLISH a 1");
+        Node.Crash();
+        Assert.That(client.Read(), Is.EqualTo("[message, a, 1]"));
+    }
+
     [Test]
     public void ASubscriber_IsClosed_IfTheNewNodeLacksMessages()
     {

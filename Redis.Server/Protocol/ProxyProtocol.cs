@@ -20,6 +20,10 @@ namespace Redis.Server.Protocol;
 /// RAFT.RESUME                           delivers the messages that these subscriptions have missed
 /// RAFT.LASTID key                       the id that XREAD takes $ for; it needs the permission for XREAD
 /// </code>
+/// <para>
+/// Between the first and the last RAFT.RESUME, "RAFT.ASOF token" may deliver the missed messages that precede the
+/// token's entry. Release 0.14.0 does not.
+/// </para>
 /// </remarks>
 internal static class ProxyProtocol
 {

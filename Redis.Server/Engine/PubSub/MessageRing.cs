@@ -129,10 +129,13 @@ internal sealed class MessageRing
     /// <summary>Whether the ring has all messages from a position on, which this node must have reached.</summary>
     public bool Covers(MessagePosition position, long appliedIndex)
     {
-        MessagePosition oldest = _records.BlockCount > 0 ? FirstOf(block: 0).From : _next;
         bool isUpToDate = _index == appliedIndex; // false right after a snapshot
-        return IsRecording && isUpToDate && !position.Precedes(oldest) && !PositionAt(appliedIndex).Precedes(position);
+        return isUpToDate && ReachesBackTo(position) && !PositionAt(appliedIndex).Precedes(position);
     }
+
+    /// <summary>Whether the ring has all messages from a position to the last entry that it has seen.</summary>
+    public bool ReachesBackTo(MessagePosition position) =>
+        IsRecording && !position.Precedes(_records.BlockCount > 0 ? FirstOf(block: 0).From : _next);
 
     /// <summary>The messages from a position or a time on, whichever is earlier, and some before them.</summary>
     public Cursor Since(MessagePosition position, long time)

@@ -49,10 +49,35 @@ internal sealed class Resumption(long beganAt)
         if (_position != Never && !ring.Covers(_position, appliedIndex))
             return ReplayResult.Lost;
 
+        return Write(ring, end: Never, subscriptions, output, maxBytes);
+    }
+
+    /// <summary>
+    /// Writes the missed messages before a position that this node has passed, and leaves the others for later. After
+    /// false, the caller discards the output, and all are left.
+    /// </summary>
+    public bool TryReplayUntil(
+        MessagePosition end, MessageRing ring, Subscriptions subscriptions, RespWriter output, long maxBytes)
+    {
+        if (_unconfirmed.Count > 0 || !_position.Precedes(end) || !ring.ReachesBackTo(_position))
+            return false;
+        if (Write(ring, end, subscriptions, output, maxBytes) != ReplayResult.Complete || output.IsDropped)
+            return false;
+
+        _position = end;
+        return true;
+    }
+
+    private ReplayResult Write(
+        MessageRing ring, MessagePosition end, Subscriptions subscriptions, RespWriter output, long maxBytes)
+    {
         byte[][] patterns = subscriptions.NamesOf(SubscriptionKind.Pattern);
         long earliestCall = _unconfirmed.Values.DefaultIfEmpty(long.MaxValue).Min();
         foreach (RecentMessage message in ring.Since(_position, earliestCall))
         {
+            if (!message.Position.Precedes(end))
+                break;
+
             if (message.Position.Index <= _hiddenThrough)
             {
                 // This holds for any channel, so that the result reveals no channel's name.

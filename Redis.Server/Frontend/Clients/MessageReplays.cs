@@ -27,12 +27,42 @@ internal sealed class MessageReplays(ServerApplyLoop applyLoop, ServerOptions op
 
     public LocalResult Run(ClientConnection client, RespWriter reply)
     {
-        if (TryReplay(client, reply, maxBytes: _waiting.Count == 0 && HasSpace() ? long.MaxValue : MaxShortBytes))
+        if (TryReplay(client, reply, MeasureAllowance()))
             return LocalResult.Replied;
 
         _waiting.Enqueue((client, Platform.TickCount));
         PollSoon();
         return LocalResult.Deferred;
+    }
+
+    /// <summary>
+    /// Writes the missed messages before a position, so that they precede the replies that follow. It cannot wait, so
+    /// messages that do not fit stay for <see cref="Run"/>.
+    /// </summary>
+    public void RunUntil(MessagePosition end, ClientConnection client, RespWriter reply)
+    {
+        LocalClient subscriber = LocalClient.Of(client);
+        Subscriptions subscriptions = subscriber.Subscriptions;
+        bool mayReceive = !reply.IsMuted && !client.Info.Logins.Refuses(LoginUse.Push);
+        if (!mayReceive || subscriptions.Resumption is not { } resumption)
+            return;
+
+        if (!resumption.TryReplayUntil(end, subscriber.Channels.Ring, subscriptions, reply, MeasureAllowance()))
+        {
+            reply.Clear();
+            return;
+        }
+
+        CountIfLong(client, reply);
+        applyLoop.Responder.Positions.Write(end, reply);
+    }
+
+    private long MeasureAllowance() => _waiting.Count == 0 && HasSpace() ? long.MaxValue : MaxShortBytes;
+
+    private void CountIfLong(ClientConnection client, RespWriter replay)
+    {
+        if (replay.Length > MaxShortBytes)
+            _unsent.Add(new LongReplay(client, client.Output.BytesAppended + replay.Length, Platform.TickCount));
     }
 
     private bool HasSpace()
@@ -107,9 +137,7 @@ internal sealed class MessageReplays(ServerApplyLoop applyLoop, ServerOptions op
             return result != ReplayResult.TooLong;
         }
 
-        if (reply.Length > MaxShortBytes)
-            _unsent.Add(new LongReplay(client, client.Output.BytesAppended + reply.Length, Platform.TickCount));
-
+        CountIfLong(client, reply);
         subscriptions.Resumption = null;
         applyLoop.Responder.Positions.Begin(client.Requests, reply);
         reply.IsMuted = wasMuted;

@@ -8,7 +8,8 @@ namespace Redis.Server.Proxy;
 /// </summary>
 /// <remarks>
 /// On a new link it first sends the <see cref="Fences"/>. After their replies it restores the watches and the
-/// subscriptions, and then begins at the oldest call.
+/// subscriptions, and then begins at the oldest call. The node withholds a subscriber's missed messages until the
+/// calls that have run are resent, because a message must not overtake a reply that shows the state before it.
 /// </remarks>
 internal sealed class CallSender(
     ProxyCore core, CallQueue calls, ConnectionSettings settings, Watches watches,
@@ -75,7 +76,9 @@ internal sealed class CallSender(
                 break;
         }
 
-        EndResumption(node);
+        if (calls.Sent > Link.ResumesAfter)
+            EndResumption(node);
+
         if (IsTunnel)
         {
             node.Send(calls.Input.From(calls.Parsed));
@@ -95,6 +98,7 @@ internal sealed class CallSender(
             return false;
 
         Link.LastRun = Fences.Conclude(calls, core.Tokens);
+        Link.ResumesAfter = EndsWithWriteInDoubt() ? calls.ResentEnd - 1 : Link.LastRun;
         Link.Stage = LinkStage.Subscribing;
         Link.AwaitsReply = Link.IsWatching = !watches.IsEmpty;
         if (Link.IsWatching)
@@ -109,6 +113,10 @@ internal sealed class CallSender(
 
         return true;
     }
+
+    /// <summary>A write with the client's own token is not fenced. Messages cannot wait for one that blocks.</summary>
+    private bool EndsWithWriteInDoubt() => calls.ResentEnd > calls.First
+        && calls[calls.ResentEnd - 1] is { State: CallState.Lost } write && !write.Has(CallFlags.Blocks);
 
     private void EndResumption(ILink node)
     {
@@ -303,12 +311,14 @@ internal sealed class CallSender(
     /// <summary>Sends the requests that the proxy adds before a call.</summary>
     private void SendPreceding(in Call call, long number, ILink node)
     {
-        if (Link.Stage == LinkStage.Subscribing)
+        if (Link.Stage == LinkStage.Subscribing && number > Link.ResumesAfter)
             ResumeOrEnd(call, number, node);
 
-        // A stored reply is the same in any mode.
+        // A stored reply is the same in any mode, but the mode also releases the messages that precede its token.
         if (call.State != CallState.Ran)
             ReadAsOf(call.AsOf, node);
+        else if (Link.IsResuming)
+            ReadAsOf(call.Token, node);
 
         if (call is { Verb: Verb.ReadStream, State: CallState.Sent } && call.Has(CallFlags.Blocks))
         {
@@ -334,7 +344,8 @@ internal sealed class CallSender(
     /// <summary>A subscription that has waited for the move gets the messages since it was made.</summary>
     private void ResumeOrEnd(in Call call, long number, ILink node)
     {
-        if (call is not { Row.Name: "subscribe" or "psubscribe" or "ssubscribe", IsQueued: false })
+        bool subscribes = call is { Row.Name: "subscribe" or "psubscribe" or "ssubscribe", IsQueued: false };
+        if (!subscribes || Link.ResumesAfter >= 0)
         {
             EndResumption(node);
             return;

@@ -7,7 +7,7 @@ internal enum LinkStage : byte
     Lost,
     Fencing,
 
-    /// <summary>Only subscriptions were sent, so further ones can still get the messages of the pause.</summary>
+    /// <summary>The node withholds the messages of the pause, so further subscriptions can get them too.</summary>
     Subscribing,
     Open,
 }
@@ -35,6 +35,9 @@ internal sealed class LinkState(long first, LinkStage stage)
 
     /// <summary>The number of the last call that has run on a lost link.</summary>
     public long LastRun { get; set; } = -1;
+
+    /// <summary>The number of the last call whose reply may be older than the messages of the pause.</summary>
+    public long ResumesAfter { get; set; } = -1;
 
     /// <summary>The token whose state the link reads; 0 for the present.</summary>
     public long AsOf { get; set; }

@@ -184,6 +184,10 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
 
     private void OnPosition(ReadOnlySpan<byte> position)
     {
+        // A refused call that reads an earlier state is sent again, and later messages must not overtake it.
+        if (calls.Delivered <= Link.ResumesAfter && calls.HeldRefusal is not null)
+            return;
+
         ReleaseMessages();
         if (position.Length > _position.Length)
             _position = new byte[2 * position.Length];

@@ -45,7 +45,8 @@ internal sealed class ProxyCommands(
 
         // BUSY must not refuse it, because the requests after it would then run in the wrong mode.
         new LocalCommand<ProxyCommands>(ProxyProtocol.AsOfCommand, -1,
-            HiddenFlags | CommandFlags.Fast | CommandFlags.AllowBusy, AclCategories.Connection, _ => ConfirmAsOf)
+            HiddenFlags | CommandFlags.Fast | CommandFlags.AllowBusy, AclCategories.Connection,
+            self => self.ConfirmAsOf)
         {
             Traits = CommandTraits.NeedsNoPermission,
             AllowsPipelining = true,
@@ -91,12 +92,23 @@ internal sealed class ProxyCommands(
         };
     }
 
-    private static void ConfirmAsOf(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void ConfirmAsOf(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (IsWellFormedAsOf(args))
-            reply.Ok();
-        else
+        if (!IsWellFormedAsOf(args))
+        {
             reply.Error(Errors.Syntax);
+            return;
+        }
+
+        // The replies that follow show the state at the token, so the messages up to there belong before them.
+        if (args.Count == 2 && client.IsResuming)
+        {
+            byte[] user = AclText.Bytes(LocalClient.Of(client).UserName);
+            if (context.Databases.Journal.FindToken(args[1], user) is { } point)
+                replays.RunUntil(new MessagePosition(point.Index + 1, Count: 0), client, reply);
+        }
+
+        reply.Ok();
     }
 
     private byte[] Greet(ClientConnection client)

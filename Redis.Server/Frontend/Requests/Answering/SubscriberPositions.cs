@@ -24,8 +24,11 @@ internal sealed class SubscriberPositions(ServerApplyLoop loop, MessageRing ring
     {
         _subscribers.Add(queue);
         _isAnnouncementWanted = queue.GetsPositions = true;
-        reply.Raw(Encode(Current, stackalloc byte[ProxyProtocol.PositionPrefix.Length + ProxyPosition.MaxLength]));
+        Write(Current, reply);
     }
+
+    public void Write(MessagePosition position, RespWriter reply) =>
+        reply.Raw(Encode(position, stackalloc byte[ProxyProtocol.PositionPrefix.Length + ProxyPosition.MaxLength]));
 
     /// <summary>Sends no further position, because the client may miss messages from here on.</summary>
     public void End(RequestQueue queue)
