@@ -24,6 +24,32 @@ internal sealed class RecoveryTests : ProxySimulation
         Assert.That(client.Read(), Is.EqualTo("PONG"));
     }
 
+    [TestCase("TIME")]
+    [TestCase("MULTI,GET k,TIME,EXEC")]
+    public void Time_Fails_OnlyIfALaterWriteHasRun(string read)
+    {
+        string[] calls = read.Split(',');
+        SimulatedClient client = Connect();
+        SendAndCrash(client, [.. calls, "INCR n", .. calls]);
+
+        Assert.That(Read(client, calls.Length)[^1], Does.StartWith(Overtaken));
+        Assert.That(client.Read(), Is.EqualTo("1"));
+        Assert.That(Read(client, calls.Length), Has.None.Contain("-"));
+    }
+
+    [Test]
+    public void TheTimeOfAResentScript_IsNotLaterThanTheWriteThatFollowedIt()
+    {
+        const string milliseconds = "local t = redis.call('TIME') return t[1] * 1000 + math.floor(t[2] / 1000)";
+        SimulatedClient client = Connect();
+        SendUnanswered(client, $"EVAL_RO \"{milliseconds}\" 0", "XADD s * f v");
+        Cluster.Leader.Call("EVAL \"redis.call('SET', 'k', 1) return redis.call('TIME')\" 0");
+        Node.Crash();
+
+        string time = client.Read();
+        Assert.That(client.Read(), Is.EqualTo($"{time}-0"));
+    }
+
     [Test]
     public void AReadUnderALock_DoesNotSeeTheNextOwner_AlsoAfterASecondFailure([Values] bool failsTwice)
     {

@@ -38,7 +38,7 @@ internal static class Exemptions
     ];
 
     private static readonly HashSet<string> ReadsMoreThanItsKeys =
-        ["keys", "scan", "dbsize", "randomkey", "object", "memory", "fcall", "fcall_ro", "script", "function"];
+        ["keys", "scan", "dbsize", "randomkey", "object", "memory", "fcall", "fcall_ro", "script", "function", "time"];
 
     // Errors and delays.
 
@@ -404,7 +404,7 @@ internal static class Exemptions
 
     /// <summary>
     /// A later write of its connection has run, and the new node does not know the state before that: the read covers
-    /// all keys or code, a value was large, or the journal has been emptied.
+    /// all keys, code or the clock, a value was large, or the journal has been emptied.
     /// </summary>
     public static bool OvertakenReadAtMove(Operation read, RunHistory history) => Use(MetFailure(read, history)
         && read.Got("TRYAGAIN the node did not answer, and a later write") && HasLaterWrite(read)

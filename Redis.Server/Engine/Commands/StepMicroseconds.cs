@@ -47,6 +47,10 @@ internal sealed class StepMicroseconds(CommandContext context)
     {
         long now = context.Step.LeaderClockNow;
         long valueOfLastEntry = context.State.ScriptClock.LatestAt(now);
+
+        // A read of an earlier state must not get the time of an entry that came after it.
+        if (context.Databases.Past is not null)
+            return Math.Clamp(valueOfLastEntry, now * 1000, (now * 1000) + 999);
         if (valueOfLastEntry >= now * 1000)
             return valueOfLastEntry;
 

@@ -39,6 +39,7 @@ internal enum CallFlags : byte
 
     /// <summary>It is an EXEC whose transaction changes the connection's settings or subscriptions.</summary>
     ChangesConnection = 16,
+    ReadsClock = 32,
 }
 
 /// <summary>A client's request, from its arrival until no node can need it again. It is a slot of CallQueue.</summary>

@@ -17,7 +17,8 @@ internal sealed class CallClassifier(CallQueue calls)
         call.Row = row;
         call.Kind = row.Kind;
         call.Verb = VerbOf(row, args, hasOwnToken, isInTransaction: call.Transaction is not null);
-        call.Flags = (hasOwnToken ? CallFlags.OwnToken : 0) | (row.Has(CallTraits.Pops) ? CallFlags.Pops : 0);
+        call.Flags = (hasOwnToken ? CallFlags.OwnToken : 0) | (row.Has(CallTraits.Pops) ? CallFlags.Pops : 0)
+            | (row.Has(CallTraits.ReadsClock) ? CallFlags.ReadsClock : 0);
         switch (call.Verb)
         {
             case Verb.Multi:

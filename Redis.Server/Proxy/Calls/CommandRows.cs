@@ -65,6 +65,9 @@ internal enum CallTraits : byte
 
     /// <summary>A node that cannot confirm the login refuses it, and still runs the later requests.</summary>
     NeedsConfirmedLogin = 8,
+
+    /// <summary>It returns the present time, even if its connection reads an earlier state.</summary>
+    ReadsClock = 16,
 }
 
 internal sealed record CommandRow(string Name, CallKind Kind, Verb Verb, CallTraits Traits)
@@ -114,12 +117,13 @@ internal static class CommandRows
         .. Rows(CallKind.Write, "eval evalsha fcall", CallTraits.Script),
 
         .. Local(Verb.Other, """
-            ping echo time info role lolwut lastsave command asking raft.health config|get
+            ping echo info role lolwut lastsave command asking raft.health config|get
             client|id client|getname client|info client|list client|caching client|capa client|getredir
             client|trackinginfo acl|whoami acl|cat acl|users acl|dryrun acl|genpass memory|stats
             memory|doctor slowlog|len latency|latest latency|history function|stats module|list
             """),
         .. Rows(CallKind.Harmless, "pubsub acl|getuser acl|list slowlog|get", CallTraits.NeedsConfirmedLogin),
+        new("time", CallKind.Harmless, Verb.Other, CallTraits.ReadsClock),
         new("monitor", CallKind.Harmless, Verb.Monitor, CallTraits.NeedsConfirmedLogin),
         .. Rows(CallKind.Harmless, "wait waitaof", CallTraits.Blocks),
         .. Local(Verb.Setting, "client|setname client|setinfo client|no-evict client|no-touch readonly readwrite"),
