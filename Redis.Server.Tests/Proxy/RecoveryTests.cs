@@ -225,6 +225,39 @@ internal sealed class RecoveryTests : ProxySimulation
         Assert.That(Read(client, 4), Is.EqualTo(["[invalidate, nil]", "old", "1", "[invalidate, nil]"]));
     }
 
+    [Test]
+    public void AClientWithOptionalTracking_Moves_AndKeepsItsMode([Values("OPTIN", "OPTOUT")] string mode)
+    {
+        SimulatedClient client = Connect("HELLO 3", $"CLIENT TRACKING on {mode}");
+        Node.Stop();
+        Assert.That(client.Read(), Is.EqualTo("[invalidate, nil]"));
+
+        string caching = mode == "OPTIN" ? "CLIENT CACHING yes" : "CLIENT CACHING no";
+        Assert.That(client.Pipeline(caching, "GET a", "GET b"), Is.EqualTo(["OK", "nil", "nil"]));
+        Cluster.Leader.Call("MSET a 1 b 1");
+        Assert.That(client.Read(), Is.EqualTo(mode == "OPTIN" ? "[invalidate, [a]]" : "[invalidate, [b]]"));
+        Assert.That(client.Call("PING"), Is.EqualTo("PONG"));
+    }
+
+    /// <summary>These are the calls of rueidis. The node fails once so many of them are answered.</summary>
+    [Test]
+    public void AValueThatWasOptedIn_IsInvalidated([Range(0, 4)] int answered, [Values] bool isRestSent)
+    {
+        string[] calls = ["CLIENT CACHING yes", "MULTI", "PTTL k", "GET k", "EXEC"];
+        SimulatedClient client = Connect(["HELLO 3", "SET k old", "CLIENT TRACKING on OPTIN", .. calls[..answered]]);
+        if (isRestSent)
+            SendUnanswered(client, calls[answered..]);
+
+        Node.Crash();
+        Assert.That(client.Read(), Is.EqualTo("[invalidate, nil]"));
+        if (!isRestSent)
+            client.Send(calls[answered..]);
+
+        Assert.That(Read(client, calls.Length - answered)[^1], Is.EqualTo("[-1, old]"));
+        Cluster.Leader.Call("SET k new");
+        Assert.That(client.Read(), Is.EqualTo(answered == 0 ? "[invalidate, [k]]" : "[invalidate, nil]"));
+    }
+
     /// <summary>A large value that has changed is in no journal, so only the old node can answer these reads.</summary>
     [Test]
     public void ACleanStop_FailsNoCall([Values] bool ofLeader, [Values(0, 1, 3)] int delay)

@@ -272,11 +272,11 @@ internal sealed class ResendTests : ProxySimulation
     public void AClientThatCaches_GetsAFlush_OrIsClosed()
     {
         SimulatedClient plain = Connect("HELLO 3", "CLIENT TRACKING on", "GET k");
-        SimulatedClient optIn = Connect("HELLO 3", "CLIENT TRACKING on OPTIN");
+        SimulatedClient resp2 = Connect("CLIENT TRACKING on OPTIN");
         SimulatedClient redirecting = Connect($"CLIENT TRACKING on REDIRECT {Connect().Call("CLIENT ID")}");
         Node.Crash();
         Assert.That(plain.Read(), Is.EqualTo("[invalidate, nil]"));
-        Array.ForEach([optIn, redirecting], AssertClosed);
+        Array.ForEach([resp2, redirecting], AssertClosed);
         Assert.That(plain.Call("GET k"), Is.EqualTo("nil"));
         Cluster.Leader.Call("SET k v");
         Assert.That(plain.Read(), Is.EqualTo("[invalidate, [k]]"));

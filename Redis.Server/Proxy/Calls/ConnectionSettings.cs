@@ -164,15 +164,12 @@ internal sealed class ConnectionSettings
         Set(hello.Count > 2 ? "hello-with-name" : "hello", hello, changesReplies: true);
     }
 
-    /// <summary>
-    /// A redirection names a connection of the old node, OPTIN and OPTOUT depend on an earlier CLIENT CACHING, and a
-    /// second call adds to the first.
-    /// </summary>
+    /// <summary>A redirection names a connection of the old node, and a second call adds to the first.</summary>
     private void OnTracking(CommandArgs args)
     {
         bool isFlushable = Protocol == 3 && CacheMode == CacheMode.None;
         for (int i = 3; i < args.Count; i++)
-            isFlushable &= !args.Is(i, "redirect"u8) && !args.Is(i, "optin"u8) && !args.Is(i, "optout"u8);
+            isFlushable &= !args.Is(i, "redirect"u8);
 
         Remove(static one => one.Key == TrackingKey);
         CacheMode = args.Is(2, "off"u8) ? CacheMode.None
