@@ -8,7 +8,8 @@ namespace Redis.Server.Protocol;
 /// The proxy begins each link with "RAFT.PROXY 2". The reply is "ID LOGIN VERSION GROUPS ORIGINS HEALTH": an id of the
 /// node's process, "locked" if the link needs a login and otherwise "open", the group version, the cluster ids of the
 /// node's own group and then of the other groups, those of the clusters that it was recovered from, and the text of
-/// RAFT.HEALTH. Ids are separated by commas. The other requests need a login, but no permission:
+/// RAFT.HEALTH. Ids are separated by commas. A ready node adds "paused" during a CLIENT PAUSE, which release 0.14.0
+/// neither sends nor reads. The other requests need a login, but no permission:
 /// </para>
 /// <code>
 /// RAFT.FENCE token group (argc arg…)…   1 if the token's request has run; 0 if it has not, and now never will
@@ -39,6 +40,7 @@ internal static class ProxyProtocol
     public const string LastIdCommand = "raft.lastid";
     public const string Locked = "locked";
     public const string Open = "open";
+    public const string Paused = "paused";
 
     /// <summary>Stands for an empty list of cluster ids.</summary>
     public const string None = "-";

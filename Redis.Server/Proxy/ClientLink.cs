@@ -18,6 +18,9 @@ internal sealed class ClientLink(NodeLink node)
     /// <summary>When the client's settings were restored.</summary>
     public long LinkedAt { get; set; }
 
+    /// <summary>When the node was last known to hold requests back for CLIENT PAUSE.</summary>
+    public long SeenPausedAt { get; set; }
+
     /// <summary>Once this is set, nothing more is sent, and the node has until then to answer what it has.</summary>
     public long? DrainsUntil { get; set; }
 

@@ -90,6 +90,8 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             Leave(_link!);
         else if (IsLinked)
             CheckLink(_link!);
+        else if (_link is { Probe: not null })
+            CheckRestoration(_link);
         else if (_link is { Node.AwaitsStatus: true })
             CheckDial(_link);
 
@@ -442,10 +444,29 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
             client.Abort();
             Close();
         }
-        else if (quiet > MaxSilence && IsDelayed && link.Probe!.IsReady
-            && !_conversation.Awaits(static call => call.Kind == CallKind.Unrepeatable))
+        else if (IsDelayed && !_conversation.Awaits(static call => call.Kind == CallKind.Unrepeatable))
         {
-            // Something on the way may have dropped only this connection.
+            ReplaceIfSilent(link);
+        }
+    }
+
+    /// <summary>CLIENT PAUSE holds back logins and settings too. A wait for a ready node is no outage.</summary>
+    private void CheckRestoration(ClientLink link)
+    {
+        if (link.Probe!.IsReady && core.Now - _progressAt > StableTime)
+            _failures.ExcuseWait();
+
+        ReplaceIfSilent(link);
+    }
+
+    /// <summary>Something on the way may have dropped only this connection.</summary>
+    private void ReplaceIfSilent(ClientLink link)
+    {
+        if (link.Probe!.Status.IsPaused)
+            link.SeenPausedAt = core.Now;
+
+        if (link.Probe.IsReady && core.Now - Math.Max(_progressAt, link.SeenPausedAt) > MaxSilence)
+        {
             EndTrouble();
             Unlink();
         }

@@ -127,7 +127,9 @@ internal sealed class ProxyCommands(
             readiness = readiness with { NotReadyReason = ProxyProtocol.Redirecting };
 
         string login = client.Info.Logins.Refuses(LoginUse.Request) ? ProxyProtocol.Locked : ProxyProtocol.Open;
-        return Encoding.ASCII.GetBytes($"+{_processId} {login} {facts} {HealthCommand.Describe(readiness)}\r\n");
+        bool isPaused = readiness.NotReadyReason is null && clients.Pause.Requested.KindNow != PauseKind.None;
+        string health = HealthCommand.Describe(readiness) + (isPaused ? $" {ProxyProtocol.Paused}" : "");
+        return Encoding.ASCII.GetBytes($"+{_processId} {login} {facts} {health}\r\n");
     }
 
     private LocalResult Resume(ClientConnection client, CommandArgs args, RespWriter reply)
