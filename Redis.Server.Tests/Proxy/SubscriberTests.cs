@@ -62,6 +62,26 @@ internal sealed class SubscriberTests : ProxySimulation
     }
 
     [Test]
+    public void ASubscriptionThatWasMadeDuringAMove_SurvivesTheNext([Values(2, 3)] int protocol, [Values] bool isFirst)
+    {
+        string text = new('x', 600_000);
+        SimulatedClient client = Connect($"HELLO {protocol}", isFirst ? "PING" : "SUBSCRIBE other");
+        Connect("SUBSCRIBE third");
+        SendUnanswered(client, "SUBSCRIBE a");
+        Cluster.Leader.Call($"PUBLISH a {text}");
+        SimulatedNode old = Node;
+        old.Crash();
+
+        // The new node has confirmed the subscription, and is in the middle of the message.
+        Cluster.RunUntil(() => Node != old && Cluster.Network.BytesSent(Node.Id, Proxy.Machine.Id) > 400_000);
+        Proxy.ResetLinks(Node);
+
+        Assert.That(Read(client, 2), Is.EqualTo([$"[subscribe, a, {(isFirst ? 1 : 2)}]", $"[message, a, {text}]"]));
+        Cluster.Leader.Call("PUBLISH a next");
+        Assert.That(client.Read(), Is.EqualTo("[message, a, next]"));
+    }
+
+    [Test]
     public void ASubscriber_Moves_WhileTheClusterRefusesNewOnesForMemory()
     {
         SimulatedClient client = Connect("SUBSCRIBE a", "PSUBSCRIBE b*");

@@ -70,6 +70,11 @@ internal sealed class LinkState(long first, LinkStage stage)
     /// <summary>How many confirmations have arrived for the oldest unanswered call, or for a resubscription.</summary>
     public int Confirmations { get; set; }
 
+    /// <summary>The frames that wait for a subscriber's position; null if none do.</summary>
+    public List<byte[]>? Postponed { get; set; }
+
+    public long PostponedBytes { get; set; }
+
     /// <summary>The refusal of one of the proxy's own requests, after which the link must be replaced.</summary>
     public byte[]? Setback { get; set; }
 

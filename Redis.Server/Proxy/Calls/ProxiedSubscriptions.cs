@@ -42,6 +42,9 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
     private bool AwaitsConfirmation => calls.Answered < calls.Sent && calls.NextAdded is null
         && calls[calls.Answered] is { Verb: Verb.Subscription, IsQueued: false };
 
+    private bool AwaitsResumption =>
+        Link.Added.Count > 0 && Link.Added.Any(static added => added.Purpose == Purpose.Resumption);
+
     public void Clear()
     {
         Array.Clear(_names);
@@ -82,6 +85,24 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
             node.SendWords(names.Prepend(Commands[kind]));
             calls.Expect(Purpose.Resubscription, names.Count);
         }
+    }
+
+    /// <summary>
+    /// Keeps a frame for later, and returns whether it has. A subscription that is made while its link resumes has no
+    /// position until that ends. If the client had its confirmation before, another move would have to close it.
+    /// </summary>
+    public bool TryPostpone(ReadOnlySpan<byte> frame, int protocol)
+    {
+        if (Link.Postponed is null && !IsEarlyConfirmation(frame, protocol))
+            return false;
+
+        bool endsResumption = frame.StartsWith(ProxyProtocol.PositionPrefix) || Frames.IsError(frame);
+        if (endsResumption || Link.PostponedBytes + frame.Length > MaxHeldBytes)
+            return false;
+
+        (Link.Postponed ??= []).Add(frame.ToArray());
+        Link.PostponedBytes += frame.Length;
+        return true;
     }
 
     /// <summary>Takes a position or a message; false for any other frame.</summary>
@@ -145,7 +166,7 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
             return true;
 
         // While it resumes, a node sends no position, and the last one is too early for a new subscription.
-        if (Link.Added.Any(static added => added.Purpose == Purpose.Resumption))
+        if (AwaitsResumption)
             _positionLength = 0;
 
         if (_wanted == 0 || Link.Confirmations == 0)
@@ -158,6 +179,11 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
         _passedOn = ++Link.Confirmations;
         return Link.Confirmations < _wanted;
     }
+
+    /// <summary>The last RAFT.RESUME must have been sent, or it might wait for this very reply.</summary>
+    private bool IsEarlyConfirmation(ReadOnlySpan<byte> frame, int protocol) =>
+        AwaitsConfirmation && AwaitsResumption && !Link.IsResuming
+        && KindOfPush(frame, protocol).EndsWith("subscribe"u8);
 
     /// <summary>The first word of a push; empty for a reply.</summary>
     private ReadOnlySpan<byte> KindOfPush(ReadOnlySpan<byte> frame, int protocol)
