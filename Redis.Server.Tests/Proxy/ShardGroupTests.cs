@@ -42,6 +42,19 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
+    public void ASubscriber_KeepsShardChannelsOfSeveralSlots()
+    {
+        using SimulatedClient client = _proxy.Connect();
+        using SimulatedClient publisher = _proxy.Connect();
+        client.Pipeline("SSUBSCRIBE b", "SSUBSCRIBE f");
+
+        _proxy.CurrentNode!.Crash();
+        publisher.Pipeline("SPUBLISH b 1", "SPUBLISH f 2");
+
+        Assert.That((client.Read(), client.Read()), Is.EqualTo(("[smessage, b, 1]", "[smessage, f, 2]")));
+    }
+
+    [Test]
     public void ASlotThatLeavesDuringAFailure_CostsTheOtherKeysNoReadAndNoWatch()
     {
         using SimulatedClient client = _proxy.Connect();

@@ -81,9 +81,13 @@ internal sealed class ProxiedSubscriptions(CallQueue calls, ILink client)
             if (names is not { Count: > 0 })
                 continue;
 
-            node.SendArrayHeader(1 + names.Count);
-            node.SendWords(names.Prepend(Commands[kind]));
-            calls.Expect(Purpose.Resubscription, names.Count);
+            // With several groups, the channels of one SSUBSCRIBE must be in one slot.
+            foreach (string[] part in names.Chunk(Commands[kind] == "SSUBSCRIBE" ? 1 : names.Count))
+            {
+                node.SendArrayHeader(1 + part.Length);
+                node.SendWords(part.Prepend(Commands[kind]));
+                calls.Expect(Purpose.Resubscription, part.Length);
+            }
         }
     }
 
