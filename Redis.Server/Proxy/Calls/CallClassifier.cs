@@ -16,7 +16,7 @@ internal sealed class CallClassifier(CallQueue calls)
     {
         call.Row = row;
         call.Kind = row.Kind;
-        call.Verb = VerbOf(row, args, hasOwnToken, isInTransaction: call.Transaction is not null);
+        call.Verb = VerbOf(row, args, hasOwnToken, isInMulti: call.Transaction is not null);
         call.Flags = (hasOwnToken ? CallFlags.OwnToken : 0) | (row.Has(CallTraits.Pops) ? CallFlags.Pops : 0)
             | (row.Has(CallTraits.ReadsClock) ? CallFlags.ReadsClock : 0);
         switch (call.Verb)
@@ -64,12 +64,12 @@ internal sealed class CallClassifier(CallQueue calls)
     }
 
     /// <summary>A command that the node will refuse changes no state.</summary>
-    private static Verb VerbOf(CommandRow row, CommandArgs args, bool hasOwnToken, bool isInTransaction) => row.Verb switch
+    private static Verb VerbOf(CommandRow row, CommandArgs args, bool hasOwnToken, bool isInMulti) => row.Verb switch
     {
         Verb.Multi or Verb.Discard or Verb.Unwatch or Verb.Reset when args.Count > 1 => Verb.Other,
         Verb.Multi or Verb.Exec or Verb.Discard or Verb.Watch or Verb.Unwatch when hasOwnToken => Verb.Other,
-        Verb.Multi or Verb.Watch or Verb.Unwatch when isInTransaction => Verb.Other,
-        Verb.Exec or Verb.Discard when !isInTransaction => Verb.Other,
+        Verb.Multi or Verb.Watch or Verb.Unwatch when isInMulti => Verb.Other,
+        Verb.Exec or Verb.Discard when !isInMulti => Verb.Other,
         Verb.ClientReply when args.Count != 3 || ConnectionSettings.ReplyModeOf(args) is null => Verb.Other,
         _ => row.Verb,
     };
