@@ -421,8 +421,7 @@ internal static class Exemptions
         && (write.Outcomes.Count > 0 || write.Client.Name[0] == Workload.Restricted
             || write.Met(Condition.NoMemory | Condition.Busy | Condition.Overloaded | Condition.ReadOnly)
             || LackedDiskSpace(write, history) || MajorityLacksMemory(write, history)
-            || WastefulRequest(write, history) || write.MetSnapshot
-            || write.Client.WasMoved(write.Sent.Time + Timeout, write.EndedAt)));
+            || WastefulRequest(write, history) || write.MetSnapshot || WasMovedAtTimeout(write)));
 
     /// <summary>If its node has refused to tell where the stream ends, a resent XREAD could skip entries.</summary>
     public static bool UnknownEndOfStream(Operation read, RunHistory history) =>
@@ -484,6 +483,13 @@ internal static class Exemptions
     {
         TimeSpan served = LastServedAt(client, until);
         return [.. client.Proxy!.MovesOf(client.Connection).Where(end => end > served && end <= until)];
+    }
+
+    /// <summary>A node ends a proxy's link when its oldest call times out, and gives up the later ones too.</summary>
+    private static bool WasMovedAtTimeout(Operation call)
+    {
+        Operation oldest = call.Client.Operations.First(one => one.EndedAt >= call.Sent.Time);
+        return call.Client.WasMoved(oldest.Sent.Time + Timeout, call.EndedAt);
     }
 
     /// <summary>When the client has sent its last call with a result.</summary>
