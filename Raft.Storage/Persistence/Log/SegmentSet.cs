@@ -271,7 +271,8 @@ internal sealed class SegmentSet : IDisposable
 
     private bool IsWantedAsSpare(SegmentFile old)
     {
-        if (_spares.Count >= MaxSpares)
+        // The rename of a file that somebody has deleted would fail each time, and hold up all later removals.
+        if (_spares.Count >= MaxSpares || !_directory.Disk.Exists(old.File.Path))
             return false;
 
         // A file that was extended for one large entry would waste space. The small first segments would have to grow.
