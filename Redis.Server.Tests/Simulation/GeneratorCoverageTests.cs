@@ -39,6 +39,7 @@ public sealed class GeneratorCoverageTests
             + "hide-user-data-from-log"),
         ("It needs a file outside the simulated disk", "aclfile"),
         ("Generated groups get their slots from the reshard tool", "raft.external-sharding raft.slot-config"),
+        ("It concerns only renamed commands, which no generated script calls", "script-original-names"),
         ("It concerns only the files of redis-cli --rdb", "rdb-field-times"),
         ("It refuses writes that a majority could commit (ReplicaMinimumTests)",
             "min-replicas-to-write min-replicas-max-lag"),

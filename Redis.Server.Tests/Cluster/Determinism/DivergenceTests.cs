@@ -251,6 +251,7 @@ public sealed class DivergenceTests
         Assert.That(cluster[2].Call($"RAFT.DEBUG EXEC {command}"), Does.Not.StartWith("-"));
 
         Assert.That(cluster[1].Call("RAFT.COMPARE"), Does.EndWith("differing, [2]]"));
+        cluster.RunFor(10_000); // the node reloads its state, which the cluster's disposal then compares
     }
 
     [Test]

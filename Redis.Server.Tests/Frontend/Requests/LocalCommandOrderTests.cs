@@ -97,6 +97,7 @@ internal sealed class LocalCommandOrderTests() : FreshSimulation("--enable-debug
     {
         StartWithUserForNodes();
         Cluster[1].Call("ACL SETUSER app on >pw ~* +@all");
+        Cluster.RunFor(1000); // until the members have announced their files
         using SimulatedClient client = Cluster[2].Connect();
         client.Pipeline(["PING", .. setup.Split(';', StringSplitOptions.RemoveEmptyEntries)]);
         Cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(100));

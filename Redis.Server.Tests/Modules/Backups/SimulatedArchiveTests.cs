@@ -384,6 +384,7 @@ internal sealed class SimulatedArchiveTests
     private void Lead(int id)
     {
         _cluster.Converge();
+        _cluster.RunFor(10); // until the leader has the reply of a node that has just restarted
         Assert.That(_cluster.Leader.Call($"RAFT.TRANSFER_LEADER {id}"), Is.EqualTo("OK"));
         _cluster.RunUntil(() => _cluster[id].IsLeader);
     }
