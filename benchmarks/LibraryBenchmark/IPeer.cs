@@ -19,6 +19,7 @@ internal interface IPeer
         ["raft-allocating"] = () => new RaftPeer(usesLeases: false, allocates: true),
         [Baseline.Name] = () => new RaftPeer(usesLeases: false, allocates: true),
         ["raft-store"] = () => new StorePeer(),
+        [$"store-{Baseline.Suffix}"] = () => new StorePeer(),
         ["raft-bank"] = () => new BankPeer(),
         ["raft-dictionary"] = () => new DictionaryPeer(),
         [$"dictionary-{Baseline.Suffix}"] = () => new DictionaryPeer(),

@@ -58,4 +58,27 @@ internal sealed class ItemTreeTests
 
         static IEnumerable<long> VersionsOf(IEnumerable<StoreItem> items) => items.Select(item => item.Version);
     }
+
+    /// <summary>The keys share beginnings of all lengths, and have characters that fit no head.</summary>
+    [Test]
+    public void Keys_AreInOrdinalOrder_WithinTheirTables([Range(1, 3)] int seed)
+    {
+        Random random = new(seed);
+        string[] parts = ["a", "b", "\0", "\u00fe", "\u00ff", "\u0100", "\u4e2d", "\uffff", "a long common part"];
+        ItemTree<ByKey> tree = ItemTree<ByKey>.Empty;
+        HashSet<ByKey> model = [];
+        for (int step = 0; step < 12_000; step++)
+        {
+            ByKey key = new(parts[random.Next(seed)], string.Concat(random.GetItems(parts, random.Next(5))));
+            bool adds = random.Next(12_000) > step;
+            tree = adds
+                ? tree.Set(new StoreItem(key.Table, key.Key, []), model, out StoreItem? former)
+                : tree.Remove(key, model, out former);
+            if (former is not null != (adds ? !model.Add(key) : model.Remove(key)))
+                Assert.Fail($"step {step} has replaced {former}");
+        }
+
+        Assert.That(tree.All().Select(ByKey.Of).SequenceEqual(model
+            .OrderBy(key => key.Table, StringComparer.Ordinal).ThenBy(key => key.Key, StringComparer.Ordinal)));
+    }
 }

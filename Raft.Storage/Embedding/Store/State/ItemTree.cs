@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Raft.Storage.Store;
 
 /// <summary>A persistent B+ tree of items. An instance is a node, and stands for the tree below it.</summary>
@@ -7,6 +9,7 @@ namespace Raft.Storage.Store;
 /// Any thread may read a frozen tree.
 /// <para>
 /// An inner node holds the first item of each child, and no other separators, so that a removed item is not kept alive.
+/// Each node also has the heads of its items, so that a search rarely loads an item or its key from memory.
 /// </para>
 /// </remarks>
 internal sealed class ItemTree<TOrder>
@@ -21,6 +24,8 @@ internal sealed class ItemTree<TOrder>
     private readonly ItemTree<TOrder>[]? _children; // null in a leaf
     private StoreItem[] _items; // shorter than Capacity only in a leaf that is the root
     private int _count;
+    private int _sharedLength; // which all items share, at least
+    private Heads _heads; // from that offset on
 
     private ItemTree(object? owner, StoreItem[] items, ItemTree<TOrder>[]? children)
     {
@@ -101,12 +106,15 @@ internal sealed class ItemTree<TOrder>
     /// <summary>The index of the item at a position, or else the complement of the index where it would be.</summary>
     private int Search(TOrder position)
     {
+        bool usesHeads = _count > 1 && _sharedLength >= 0 && position.SharedLength(_items[0]) >= _sharedLength;
+        uint head = usesHeads ? position.Head(_sharedLength) : 0;
         int low = 0;
         int high = _count - 1;
         while (low <= high)
         {
             int middle = (low + high) >>> 1;
-            int order = position.CompareTo(_items[middle]);
+            bool headsDiffer = usesHeads && head != _heads[middle];
+            int order = headsDiffer ? head.CompareTo(_heads[middle]) : position.CompareTo(_items[middle]);
             if (order == 0)
                 return middle;
 
@@ -148,8 +156,13 @@ internal sealed class ItemTree<TOrder>
         return node;
     }
 
-    private ItemTree<TOrder> OwnedBy(object owner) => _owner == owner
-        ? this : new(owner, _items.AsSpan().ToArray(), _children?.AsSpan().ToArray()) { _count = _count };
+    private ItemTree<TOrder> OwnedBy(object owner) => _owner == owner ? this
+        : new(owner, _items.AsSpan().ToArray(), _children?.AsSpan().ToArray())
+        {
+            _count = _count,
+            _sharedLength = _sharedLength,
+            _heads = _heads,
+        };
 
     private ItemTree<TOrder> OwnChild(int index)
     {
@@ -194,6 +207,7 @@ internal sealed class ItemTree<TOrder>
             new(_owner, new StoreItem[Capacity], _children is null ? null : new ItemTree<TOrder>[Capacity]);
         sibling.Append(this, from: kept);
         Truncate(kept);
+        UpdateHeads(); // half of the items may share more
         if (index < kept)
             InsertAt(index, item, child);
         else
@@ -244,8 +258,27 @@ internal sealed class ItemTree<TOrder>
     // A needless store would make the garbage collector scan this node again.
     private void UpdateFirstOf(int index)
     {
-        if (!ReferenceEquals(_items[index], _children![index]._items[0]))
-            _items[index] = _children[index]._items[0];
+        if (ReferenceEquals(_items[index], _children![index]._items[0]))
+            return;
+
+        _items[index] = _children[index]._items[0];
+        UpdateHead(index);
+    }
+
+    private void UpdateHead(int index)
+    {
+        TOrder position = TOrder.Of(_items[index]);
+        if (_count == 1 || position.SharedLength(_items[index == 0 ? 1 : 0]) < _sharedLength)
+            UpdateHeads();
+        else if (_sharedLength >= 0)
+            _heads[index] = position.Head(_sharedLength);
+    }
+
+    private void UpdateHeads()
+    {
+        _sharedLength = _count == 0 ? -1 : TOrder.Of(_items[0]).SharedLength(_items[_count - 1]);
+        for (int index = 0; index < _count && _sharedLength >= 0; index++)
+            _heads[index] = TOrder.Of(_items[index]).Head(_sharedLength);
     }
 
     private void InsertAt(int index, StoreItem item, ItemTree<TOrder>? child)
@@ -257,13 +290,16 @@ internal sealed class ItemTree<TOrder>
         _items[index] = item;
         _children?.AsSpan(index.._count).CopyTo(_children.AsSpan(index + 1));
         _children?[index] = child!;
+        _heads[index.._count].CopyTo(_heads[(index + 1)..]);
         _count++;
+        UpdateHead(index);
     }
 
     private void RemoveAt(int index)
     {
         _items.AsSpan((index + 1).._count).CopyTo(_items.AsSpan(index));
         _children?.AsSpan((index + 1).._count).CopyTo(_children.AsSpan(index));
+        _heads[(index + 1).._count].CopyTo(_heads[index..]);
         Truncate(_count - 1);
     }
 
@@ -272,6 +308,7 @@ internal sealed class ItemTree<TOrder>
         source._items.AsSpan(from..source._count).CopyTo(_items.AsSpan(_count));
         source._children?.AsSpan(from..source._count).CopyTo(_children.AsSpan(_count));
         _count += source._count - from;
+        UpdateHeads();
     }
 
     private void Truncate(int count)
@@ -279,5 +316,11 @@ internal sealed class ItemTree<TOrder>
         _items.AsSpan(count.._count).Clear();
         _children?.AsSpan(count.._count).Clear();
         _count = count;
+    }
+
+    [InlineArray(Capacity)]
+    private struct Heads
+    {
+        private uint _first;
     }
 }

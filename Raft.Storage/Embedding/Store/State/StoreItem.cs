@@ -45,6 +45,12 @@ internal interface IItemOrder<TSelf>
     static abstract TSelf Of(StoreItem item);
 
     int CompareTo(StoreItem item);
+
+    /// <summary>How long a beginning this position shares with an item's; -1 if their heads say nothing.</summary>
+    int SharedLength(StoreItem item);
+
+    /// <summary>Abbreviates what follows a shared beginning. If two heads differ, they give the order.</summary>
+    uint Head(int offset);
 }
 
 /// <summary>Orders items by table and key, ordinally.</summary>
@@ -54,6 +60,23 @@ internal readonly record struct ByKey(string Table, string Key) : IItemOrder<ByK
 
     public int CompareTo(StoreItem item) =>
         string.CompareOrdinal(Table, item.Table) is not 0 and int order ? order : string.CompareOrdinal(Key, item.Key);
+
+    public int SharedLength(StoreItem item) => Table == item.Table ? Key.AsSpan().CommonPrefixLength(item.Key) : -1;
+
+    /// <summary>Four characters, in a byte each. The head ends with the first one that does not fit.</summary>
+    public uint Head(int offset)
+    {
+        uint head = 0;
+        for (int shift = 24; shift >= 0 && offset < Key.Length; shift -= 8)
+        {
+            char letter = Key[offset++];
+            head |= Math.Min(letter, (uint)byte.MaxValue) << shift;
+            if (letter >= byte.MaxValue)
+                break;
+        }
+
+        return head;
+    }
 }
 
 /// <summary>Orders changes as they happened.</summary>
@@ -62,6 +85,10 @@ internal readonly record struct ByVersion(long Version) : IItemOrder<ByVersion>
     public static ByVersion Of(StoreItem item) => new(item.Version);
 
     public int CompareTo(StoreItem item) => Version.CompareTo(item.Version);
+
+    public int SharedLength(StoreItem item) => Version >> 32 == item.Version >> 32 ? 0 : -1;
+
+    public uint Head(int offset) => (uint)Version;
 }
 
 /// <summary>Orders items as they expire.</summary>
@@ -71,4 +98,8 @@ internal readonly record struct ByExpiry(long ExpiresAt, ByKey Key) : IItemOrder
 
     public int CompareTo(StoreItem item) =>
         ExpiresAt != item.ExpiresAt ? ExpiresAt.CompareTo(item.ExpiresAt) : Key.CompareTo(item);
+
+    public int SharedLength(StoreItem item) => ExpiresAt >> 32 == item.ExpiresAt >> 32 ? 0 : -1;
+
+    public uint Head(int offset) => (uint)ExpiresAt;
 }
