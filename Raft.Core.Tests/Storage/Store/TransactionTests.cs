@@ -169,6 +169,26 @@ internal sealed partial class TransactionTests
     }
 
     [Test]
+    public void AnAsyncVoidMethod_FailsItsFunction_AndNothingIsWritten()
+    {
+        SynchronizationContext? context = SynchronizationContext.Current;
+        Action<RaftTransaction> half = async tx =>
+        {
+            tx.Set(Numbers, "half", 1);
+            await new TaskCompletionSource().Task;
+        };
+
+        Assert.That(() => Node.Write(half), Throws.InvalidOperationException.With.Message.Contains("async void"));
+        Assert.That(() => Node.Write(tx =>
+        {
+            tx.Set(Numbers, "before", 1);
+            half(tx);
+        }), Throws.InvalidOperationException.With.Message.Contains("async void"));
+        Assert.That(Node.Query(tx => tx.Scan(Numbers).Count()), Is.Zero);
+        Assert.That(SynchronizationContext.Current, Is.SameAs(context));
+    }
+
+    [Test]
     public void AValueThatThisBuildCannotRead_FailsOnlyTheCallsThatReadIt()
     {
         RaftTable<Order> orders = new("orders");

@@ -138,6 +138,8 @@ public sealed class RaftTransaction
     /// <summary>Runs the function, and ends the transaction.</summary>
     internal T Run<T>(Func<RaftTransaction, T> function)
     {
+        SynchronizationContext? former = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(AsyncVoidGuard.Instance);
         Running.Value = this;
         try
         {
@@ -147,6 +149,7 @@ public sealed class RaftTransaction
         {
             _hasEnded = true;
             Running.Value = null;
+            SynchronizationContext.SetSynchronizationContext(former);
         }
     }
 
@@ -202,5 +205,18 @@ public sealed class RaftTransaction
         // A race could lose a read, which would then not be validated.
         if (_record is not null && _thread != Environment.CurrentManagedThreadId)
             throw new InvalidOperationException("A transaction can be used only on the thread of its function.");
+    }
+
+    /// <summary>
+    /// Refuses an <c>async void</c> method before its first statement. Otherwise the writes before its first await
+    /// would be committed, and its next use of the transaction would throw on the thread pool and end the process.
+    /// </summary>
+    private sealed class AsyncVoidGuard : SynchronizationContext
+    {
+        public static readonly AsyncVoidGuard Instance = new();
+
+        public override void OperationStarted() => throw new InvalidOperationException(
+            "A function cannot be or call an async void method, such as an async lambda that is passed as an Action. "
+            + "Await before or after the transaction.");
     }
 }
