@@ -16,5 +16,5 @@ internal static class NodeBinding
 
     public static InvalidOperationException Unbound(object stateMachine) => new(
         $"This {stateMachine.GetType().Name} has no node. Pass it to RaftNode.StartAsync, or register it with "
-        + $"{(stateMachine is RaftStore ? "AddRaftStore" : "AddRaftNode")}, before calling it.");
+        + $"{(stateMachine is RaftStore ? "AddRaftStore" : "AddRaftNode")} and start the host, before calling it.");
 }
