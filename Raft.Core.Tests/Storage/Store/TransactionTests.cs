@@ -278,7 +278,8 @@ internal sealed partial class TransactionTests
         large[40] = 2;
         Assert.That(HashOf(new { Items = small }), Is.Not.EqualTo(HashOf(new { Items = large })));
         Assert.That(HashOf(new { B = 1, Note = (string?)null, A = "a", IsUrgent = false }),
-            Is.EqualTo(HashOf(new { A = "a", B = 1 })).And.EqualTo("87285A005E2CF8F25ABE0CA8CFDA6C81"), "stored hashes must stay valid");
+            Is.EqualTo(HashOf(new { A = "a", B = 1 })).And.EqualTo("87285A005E2CF8F25ABE0CA8CFDA6C81"),
+            "stored hashes must stay valid");
 
         string HashOf(object request) => Convert.ToHexString(codecs.HashOf(request));
     }

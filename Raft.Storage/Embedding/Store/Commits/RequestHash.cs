@@ -69,6 +69,10 @@ internal sealed class RequestHash(Type type, StateTypes types, ImageFormat forma
             if (ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(member.Value)))
                 continue;
 
+            // The layout of a concurrent dictionary depends on its capacity, and on the machine's processors.
+            if (_ignoresOrder && member.NameEquals(ImageFormat.Layout.EncodedUtf8Bytes))
+                continue;
+
             to.Write(JsonMarshal.GetRawUtf8PropertyName(member));
             to.WriteByte((byte)'"');
             Write(member.Value, to, isElement: false);
