@@ -170,6 +170,29 @@ internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user n
         Cluster[1].StallApply(false);
     }
 
+    [Test]
+    public void AMemberWhoseLoginIsRefused_FailsAWrite_AsInAnyOutage()
+    {
+        SimulatedNode member = RestartWithWrongLogin(whileDown: "PING");
+
+        Assert.That(Write(member).Read(TimeSpan.FromSeconds(25)), Does.Contain("CLUSTERDOWN"));
+    }
+
+    [Test]
+    public void AMemberWhoseLoginIsRefused_StillLearnsOfAPause()
+    {
+        SimulatedNode member = RestartWithWrongLogin(whileDown: "CLIENT PAUSE 60000 WRITE");
+        SimulatedClient writer = Write(member);
+        Cluster.RunFor(12_000);
+
+        member.Configure("raft.cluster-password", "pw");
+        Cluster.RunFor(8000);
+
+        Assert.That(writer.Available, Is.Zero);
+        Assert.That(Cluster[2].Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+        Assert.That(writer.Read(), Is.EqualTo("1"));
+    }
+
     /// <summary>The new leader's apply loop is stalled, so a follower that asked it would have to wait.</summary>
     [Test]
     public void APlannedChangeOfLeader_HoldsNoWriteBack()
@@ -252,6 +275,20 @@ internal sealed class GroupPauseTests() : FreshSimulation("--raft.cluster-user n
         Assert.That(replies[1], Does.StartWith("-ERR").And.Contain("ACL SETUSER"));
         Assert.That(replies[2..], Is.EqualTo(["[timeout, 0]", "OK"]));
         Assert.That(Cluster[1].Call("CONFIG SET requirepass new"), Is.EqualTo("OK"));
+    }
+
+    /// <summary>The others still reach that member, so it knows its leader.</summary>
+    private SimulatedNode RestartWithWrongLogin(string whileDown)
+    {
+        Cluster.Converge();
+        SimulatedNode member = Cluster[3];
+        member.Crash();
+        Cluster.RunFor(200);
+        Cluster[1].Call(whileDown);
+        member.Options = "--raft.cluster-password wrong";
+        member.Start();
+        Cluster.RunUntil(() => member.KnowsLeader);
+        return member;
     }
 
     private SimulatedClient Write(SimulatedNode node) => Send(node, "INCR k");

@@ -10,7 +10,10 @@ namespace Redis.Server.Frontend.Clients;
 /// after a start, a freeze or a partition, but not after an ordinary election. The node then holds new writes back
 /// until <see cref="GroupPause"/> has asked the group. Thread-safe.
 /// </summary>
-/// <remarks>Without a leader it holds nothing back, because the rules of an outage apply.</remarks>
+/// <remarks>
+/// Without a leader it holds nothing back, because the rules of an outage apply. The same holds once the node has heard
+/// a leader for a while without reaching it. It cannot ask then, but that leader has had time to repeat a pause.
+/// </remarks>
 internal sealed class PauseDoubt(IGroupView group, RaftSection options)
 {
     private readonly Lock _lock = new();
@@ -19,6 +22,10 @@ internal sealed class PauseDoubt(IGroupView group, RaftSection options)
     private long _tickedAt = Platform.TickCount;
     private long _reachedLeaderAt;
     private long _termOfLastLeader;
+
+    // Whether the node has known a leader without a link to it for raft.connection-timeout, and when that wait began.
+    private volatile bool _onlyHearsLeader;
+    private long _awaitsLinkSince = Platform.TickCount;
 
     // The number of the inquiry whose end counts, and whether that inquiry has begun.
     private long _inquiry;
@@ -35,7 +42,8 @@ internal sealed class PauseDoubt(IGroupView group, RaftSection options)
     }
 
     /// <summary>Whether new writes must wait. After a freeze, requests may arrive before the first tick.</summary>
-    public bool HoldsWrites => (_cause != Cause.None || HasFrozen) && group.State.Leader != 0;
+    /// <remarks>That tick records the cause before it ends <see cref="HasFrozen"/>, so that is read first.</remarks>
+    public bool HoldsWrites => (HasFrozen || (_cause != Cause.None && !_onlyHearsLeader)) && group.State.Leader != 0;
 
     // The others close their links to a member that is silent for this long.
     private bool HasFrozen =>
@@ -54,7 +62,10 @@ internal sealed class PauseDoubt(IGroupView group, RaftSection options)
         lock (_lock)
         {
             if (HasFrozen)
+            {
                 Raise(Cause.Absence);
+                _awaitsLinkSince = Platform.TickCount;
+            }
 
             Volatile.Write(ref _tickedAt, Platform.TickCount);
             return Update(group.State);
@@ -109,6 +120,10 @@ internal sealed class PauseDoubt(IGroupView group, RaftSection options)
         else if (IsCutOff())
             Raise(Cause.Absence);
 
+        if (reachesLeader || state.Leader == 0)
+            _awaitsLinkSince = Platform.TickCount;
+
+        _onlyHearsLeader = Platform.TickCount - _awaitsLinkSince > options.ConnectionTimeout.TotalMilliseconds;
         if (leads && _cause == Cause.Absence && CountConnected() == 0)
             _cause = Cause.None; // there is nobody to ask
 
