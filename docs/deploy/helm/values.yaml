@@ -1,6 +1,8 @@
 # Number of pods. To grow, raise it. To shrink, call RAFT.NODE REMOVE for the last node first.
 replicas: 3
-# The first pods, which bootstrap the cluster when all of them run; later pods join. Keep it when you change replicas.
+# The first pods, which bootstrap the cluster when all of them run; later pods join. A change restarts the pods.
+# Keep it when you change replicas, unless it is 1. Then raise it as soon as the new pods have joined, because otherwise
+# the first pod can form a second cluster if it loses its volume.
 bootstrapReplicas: 3
 
 image:
