@@ -119,6 +119,10 @@ internal sealed class ServerNameTests : IDisposable
     [TestCase("shared x.example", "shared x.example y.example", ExpectedResult = false)]
     [TestCase("other x.example y.example", "shared x.example", ExpectedResult = false)]
     [TestCase("O=Shop y.example", "O=Shop", ExpectedResult = false)]
+    [TestCase("O=Shop", "O=Shop", "O=Shop y.example", ExpectedResult = true)]
+    [TestCase("O=Shop localhost 127.0.0.1 y.example", "O=Shop localhost 127.0.0.1", ExpectedResult = false)]
+    [TestCase("localhost y.example", "localhost", ExpectedResult = false)]
+    [TestCase("O=Shop localhost x.example y.example", "O=Shop localhost x.example", ExpectedResult = true)]
     public bool TheProxy_AcceptsASharedCertificate_WhicheverSideIsRenewedFirst(string server, params string[] own)
     {
         SharedCertificates shared = new();

@@ -80,10 +80,10 @@ internal sealed record ServerNames(IReadOnlyList<string> Expected, IReadOnlyList
         IPAddress.TryParse(host, out IPAddress? address) && NameCache.Shared.HasResolvedTo(seed, address)
             ? this with { Seeds = [.. Seeds, seed] } : this;
 
-    private static string[] AlternativeNamesOf(X509Certificate2 certificate) =>
+    public static string[] AlternativeNamesOf(X509Certificate2 certificate) =>
         [.. certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(NamesIn)];
 
-    private static IEnumerable<string> CommonNamesOf(X509Certificate2 certificate) =>
+    public static IEnumerable<string> CommonNamesOf(X509Certificate2 certificate) =>
         from part in certificate.SubjectName.EnumerateRelativeDistinguishedNames()
         where !part.HasMultipleElements && part.GetSingleElementType().Value == CommonNameOid
         select part.GetSingleElementValue() ?? "";

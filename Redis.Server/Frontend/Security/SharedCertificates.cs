@@ -1,3 +1,4 @@
+using System.Net;
 using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Frontend.Security;
@@ -9,7 +10,6 @@ namespace Redis.Server.Frontend.Security;
 internal sealed class SharedCertificates
 {
     private const int MaxCount = 8;
-    private const string CommonNameOid = "2.5.4.3";
 
     private volatile X509Certificate2[] _own = [];
 
@@ -20,13 +20,20 @@ internal sealed class SharedCertificates
     /// Whether a server's certificate has the subject and all the names of an own one. Its holder could then stand in
     /// for the holders of that one anyway.
     /// </summary>
-    public bool Includes(X509Certificate2 server) => Array.Exists(_own,
-        own => own.Subject == server.Subject && HasName(own) && !NamesOf(own).Except(NamesOf(server)).Any());
+    public bool Includes(X509Certificate2 server) => Array.Exists(_own, own => IdentifiesHolder(own)
+        ? own.Subject == server.Subject && !NamesOf(own).Except(NamesOf(server)).Any()
+        : ServerNames.IdentityOf(own) == ServerNames.IdentityOf(server));
 
-    /// <summary>A subject that has only an organization fits the certificates of other services too.</summary>
-    private static bool HasName(X509Certificate2 certificate) => NamesOf(certificate).Length > 0
-        || certificate.SubjectName.EnumerateRelativeDistinguishedNames()
-            .Any(static part => !part.HasMultipleElements && part.GetSingleElementType().Value == CommonNameOid);
+    /// <summary>The certificates of other services have the same organization too, and often loopback names.</summary>
+    private static bool IdentifiesHolder(X509Certificate2 certificate)
+    {
+        int loopbackNames = ServerNames.AlternativeNamesOf(certificate).Count(IsLoopback);
+        return NamesOf(certificate).Length > loopbackNames
+            || ServerNames.CommonNamesOf(certificate).Any(static name => !IsLoopback(name));
+    }
+
+    private static bool IsLoopback(string name) => IPAddress.TryParse(name, out IPAddress? address)
+        ? IPAddress.IsLoopback(address) : name.Equals("localhost", StringComparison.OrdinalIgnoreCase);
 
     private static string[] NamesOf(X509Certificate2 certificate) => ServerNames.IdentityOf(certificate)
         [certificate.Subject.Length..].Split('\n', StringSplitOptions.RemoveEmptyEntries);
