@@ -28,8 +28,8 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
 
     private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(20);
 
-    // How long a holder goes on while others wait, and how long it keeps a turn that nobody uses.
-    private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
+    // How long a holder goes on at least while others wait, and how long it keeps a turn that nobody uses.
+    private static readonly TimeSpan MinTimeSlice = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan IdleLimit = TimeSpan.FromMilliseconds(50);
 
     // How long the others wait for a holder with quick functions, and so what its loss costs.
@@ -48,7 +48,8 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
     private long _claimsSent;
     private long _claimsAnswered;
     private bool _wantsTurn; // by the latest claim
-    private bool _hasRunSinceClaim;
+    private TimeSpan _claimDuration; // until the latest answer
+    private TimeSpan? _firstRunAt; // since the latest claim
     private bool _hasConflictSinceClaim;
     private TimeSpan _busyAt;
     private TimeSpan _refusedUntil; // a claim was refused at once, as with full disks
@@ -64,6 +65,10 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
 
     /// <summary>How often a sole holder renews its claim.</summary>
     private TimeSpan Period => _allowance / 4;
+
+    /// <summary>Passing the turn takes about as long as a claim, which must not be most of the time.</summary>
+    private TimeSpan TimeSlice => TimeSpan.FromTicks(
+        Math.Max(MinTimeSlice.Ticks, Math.Min(_claimDuration.Ticks, Period.Ticks)));
 
     private bool IsClaiming => _claimsAnswered < _claimsSent;
 
@@ -196,7 +201,7 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
             else if (canRun && keepsTurn)
                 waiter = _waiting.Dequeue();
 
-            _hasRunSinceClaim |= waiter is not null;
+            _firstRunAt ??= waiter is null ? null : now;
             _functionDeadline = waiter is null ? null : now + AllowanceFor(waiter);
             return _isWorking = claim is not null || waiter is not null;
         }
@@ -210,22 +215,21 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
             return hasCalls && !_order.Contains(session.Id) ? true : null;
 
         // After conflicts, the callers of this turn will probably be back by the next.
-        TimeSpan held = now - _order.HeldSince;
         if (_order.Count > 1)
-            return !canRun || (_hasRunSinceClaim && held > TimeSlice) ? hasCalls || _hasConflictSinceClaim : null;
+            return !canRun || now - _firstRunAt > TimeSlice ? hasCalls || _hasConflictSinceClaim : null;
 
         if (now - _busyAt > IdleLimit)
             return false;
 
         bool isAwaited = hasCalls && _waiting.Peek().AwaitedClaim > _claimsSent;
-        return isAwaited || _contested.HasNewKeys || held > Period ? true : null;
+        return isAwaited || _contested.HasNewKeys || now - _order.HeldSince > Period ? true : null;
     }
 
     private byte[] CreateClaim(bool wantsTurn, TimeSpan now)
     {
         _claimsSent++;
         _wantsTurn = wantsTurn;
-        _hasRunSinceClaim = false;
+        _firstRunAt = null;
         _hasConflictSinceClaim = false;
         if (!wantsTurn)
             _contested.Clear();
@@ -348,7 +352,8 @@ internal sealed class TurnQueue(RaftNode<long> node, StoreEngine engine, CommitS
         {
             // After a quick refusal, the calls go on without turns, and get the reason themselves.
             bool isRefused = answer.Exception is { InnerException: not RaftOutcomeUnknownException };
-            if (isRefused && Now - sentAt < _allowance)
+            _claimDuration = Now - sentAt;
+            if (isRefused && _claimDuration < _allowance)
                 _refusedUntil = Now + Period;
 
             _claimsAnswered++;
