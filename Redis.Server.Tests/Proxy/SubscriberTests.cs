@@ -82,6 +82,33 @@ internal sealed class SubscriberTests : ProxySimulation
     }
 
     [Test]
+    public void ASubscriptionThatWasMadeDuringAMove_SurvivesABusyNode()
+    {
+        Restart("--busy-reply-threshold 1");
+        SimulatedClient client = Connect();
+        SimulatedNode leader = Cluster.Leader;
+        SimulatedClient caller = leader.Connect();
+        Proxy.Cut(Node);
+        client.Send("SUBSCRIBE a");
+        Cluster.RunFor(10);
+        long index = leader.LastIndex;
+        Proxy.ResetLinks(Node);
+        Proxy.Heal();
+
+        // The node applies the subscription's entry and the script together, so BUSY answers the last RAFT.RESUME.
+        Cluster.RunUntil(() => leader.LastIndex > index);
+        Cluster.Network.Cut(leader.Id, Node.Id);
+        caller.Send("EVAL \"redis.call('INCR', 'n') for i = 1, 50 do redis.call('INFO', 'keyspace') end\" 0");
+        Cluster.RunFor(10);
+        Cluster.Network.Heal();
+
+        Assert.That((caller.Read(), client.Read()), Is.EqualTo(("nil", "[subscribe, a, 1]")));
+        Assert.That(Node.BusyAt, Is.Not.Null);
+        caller.Call("PUBLISH a 1");
+        Assert.That(client.Read(), Is.EqualTo("[message, a, 1]"));
+    }
+
+    [Test]
     public void ASubscriber_Moves_WhileTheClusterRefusesNewOnesForMemory()
     {
         SimulatedClient client = Connect("SUBSCRIBE a", "PSUBSCRIBE b*");
