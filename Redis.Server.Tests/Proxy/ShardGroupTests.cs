@@ -73,6 +73,59 @@ internal sealed class ShardGroupTests
         Assert.That(client.Pipeline("MULTI", "INCR f", "EXEC")[^1], Is.EqualTo("[3]"));
     }
 
+    [TestCase("f", false)]
+    [TestCase("d", false)]
+    [TestCase("d", true)]
+    public void TheMoveOfAnotherSlot_AbortsNoTransactionThatFollowsAWrite(string tag, bool isDirect)
+    {
+        List<string> aborted = [];
+        int transactions = 0;
+        SimulatedClient[] clients =
+            [.. Enumerable.Range(0, 10).Select(_ => isDirect ? _shards[0].Nodes[1].Connect() : _proxy.Connect())];
+        foreach ((int number, SimulatedClient client) in clients.Index())
+        {
+            string key = $"{{{tag}}}{number}";
+            string[] calls = [$"WATCH {key}", $"INCR {key}:other", "MULTI", $"INCR {key}", "EXEC"];
+            int replies = 0;
+            client.Received = reply =>
+            {
+                if (++replies % calls.Length != 0)
+                    return;
+
+                transactions++;
+                if (reply.Elements.Length != 1)
+                    aborted.Add($"{key}: {reply}");
+
+                client.Send(calls);
+            };
+            client.Send(calls);
+            _shards.Cluster.RunFor(1);
+        }
+
+        Assert.That(_shards.Reshard([SlotOfB], to: 1), _shards.ToolFailure);
+        Assert.That(_shards.Reshard([SlotOfA], to: 0), _shards.ToolFailure);
+        _shards.Cluster.RunFor(50);
+
+        Assert.That(aborted, Is.Empty);
+        Assert.That(transactions, Is.GreaterThan(100));
+    }
+
+    [Test]
+    public void AScriptLoadThatHasNotRun_IsResent_WhileAnotherGroupIsSilent()
+    {
+        using SimulatedClient client = _proxy.Connect();
+        client.Call("PING");
+        _shards.Cut(0, 1);
+        _shards[0].Leader!.Connect().Send("SCRIPT LOAD \"return 0\""); // the other group lacks a change
+        _proxy.Cut(_proxy.CurrentNode!);
+        client.Send("SCRIPT LOAD \"return 1\"");
+        _shards.Cluster.RunFor(100);
+
+        _proxy.CurrentNode!.Crash();
+
+        Assert.That(client.Read(TimeSpan.FromSeconds(40)), Does.StartWith("-ERR done in this shard group"));
+    }
+
     [Test]
     public void ANewLeaderOfAnotherGroup_AbortsATransaction_OnlyIfAWatchedKeyHasChanged(
         [Values("stop", "crash", "transfer")] string change, [Values] bool isChanged, [Values] bool isScript)

@@ -88,6 +88,11 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (!isIdle && (isMoving || changesRoute))
             return false;
 
+        // After earlier requests, a change of any slot would refuse the EXEC as Rerouted, and its retry has no watches.
+        bool mayBeRerouted = !isIdle && (link is not null || client.Lifecycle.IsBehindProxy);
+        if (isExec && IsWatching && mayBeRerouted)
+            return false;
+
         // A redirect of WATCH replaces the client's watched keys, and a relayed EXEC may be refused and sent again.
         MustDrainAfter = isMoving || command.Has(CommandTraits.Watches) || (isExec && link is not null);
         Link = link;

@@ -75,7 +75,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (InspectedRequest.IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
             CacheScript(command, args);
 
-        return AdmitOrRefuse();
+        // A fence goes to the coordinator like a change, but leaves nothing for the other groups to confirm.
+        bool isAdmitted = AdmitOrRefuse();
+        HasChangedMetadata &= !FenceCommands.Includes(command);
+        return isAdmitted;
     }
 
     /// <summary>Decides on the commands of a transaction together.</summary>
