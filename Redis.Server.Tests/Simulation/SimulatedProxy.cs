@@ -28,6 +28,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly List<(SimulatedSocket Client, TimeSpan At, bool IsAfterError)> _moves = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
     private readonly List<(SimulatedSocket Client, string Target, TimeSpan At)> _dials = [];
+    private readonly List<(string Line, TimeSpan At)> _timedLog = [];
     private int _balanced;
 
     /// <summary>A proxy for the nodes with these ids, the preferred one first.</summary>
@@ -109,6 +110,13 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     /// <summary>The address to which it has begun this client's last link.</summary>
     public string? LastTargetOf(SimulatedClient client) => _dials.FindLast(dial => dial.Client == client.Socket).Target;
+
+    /// <summary>What it has logged from the beginning of this client's last link until a time.</summary>
+    public IEnumerable<string> LogOfLastLink(SimulatedClient client, TimeSpan until)
+    {
+        TimeSpan from = _dials.FindLast(dial => dial.Client == client.Socket).At;
+        return _timedLog.Where(one => one.At >= from && one.At <= until).Select(one => one.Line);
+    }
 
     /// <summary>Stops the process as SIGSTOP does, or lets it continue.</summary>
     public void Stall(bool isStalled = true) => _process.IsPaused = isStalled;
@@ -251,6 +259,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         Func<TState, Exception?, string> formatter)
     {
         Log.Add(formatter(state, exception));
+        _timedLog.Add((Log[^1], _cluster.Now));
         _cluster.Trace($"proxy{Machine.Id} {Log[^1]}");
     }
 

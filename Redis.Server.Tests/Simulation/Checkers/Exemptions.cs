@@ -445,9 +445,12 @@ internal static class Exemptions
             && history.Nodes.Any(node => node.Host == client.Proxy!.LastTargetOf(client.Connection)
                 && node.Past.Was(Forgetting, LastPublishedAt(client, history), client.EndedAt)));
 
+    /// <summary>Without a valid login, the proxy can neither serve a client nor fetch the reply to its pop.</summary>
     public static bool OldPasswordAtMove(ClientHistory client, RunHistory history) =>
         Use(history.Login != Swarm.Login && client.WasMoved(TimeSpan.Zero, client.EndedAt)
-            && client.Proxy!.Log.Exists(line => line.Contains("WRONGPASS", StringComparison.Ordinal)));
+            && client.Proxy!.LogOfLastLink(client.Connection, client.EndedAt).Any(line =>
+                line.StartsWith("Closing a client whose login", StringComparison.Ordinal)
+                && line.Contains("WRONGPASS", StringComparison.Ordinal)));
 
     /// <summary>The proxy releases tokens with the login of a client, which may have become invalid.</summary>
     public static bool NoLoginForRelease(Operation write) => Use(write.Client.Proxy!.Log.Exists(line =>

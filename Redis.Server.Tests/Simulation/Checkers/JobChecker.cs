@@ -83,7 +83,10 @@ internal sealed class JobChecker : IKeyspaceObserver
     {
         if (pop.Client.Proxy is not null)
         {
+            bool isLeftInDoubt = pop.WasMoved && pop.Got("TIMEOUT outcome unknown")
+                && pop.Answered.Time >= pop.Client.EndedAt;
             return Exemptions.JobOfDepartedWorker(pop)
+                || (isLeftInDoubt && Exemptions.OldPasswordAtMove(pop.Client, _history))
                 || (pop.Name == "eval" && Exemptions.ProxyGaveUp(pop.Client, pop.EndedAt));
         }
 
