@@ -111,6 +111,29 @@ internal sealed class ShardGroupTests
     }
 
     [Test]
+    public void TheMoveOfAnotherSlot_FailsNoWrite_ThatPrecedesOneForSeveralSlots()
+    {
+        using SimulatedClient client = _proxy.Connect();
+        List<string> replies = [];
+        client.Received = reply =>
+        {
+            replies.Add(SimulatedClient.Format(reply));
+            SendNext(replies.Count - 1);
+        };
+        for (int number = 0; number < 20; number++)
+            SendNext(number);
+
+        _shards.Cluster.RunFor(50);
+        Assert.That(_shards.Reshard([SlotOfB], to: 1), _shards.ToolFailure);
+        _shards.Cluster.RunFor(200);
+
+        Assert.That(replies.Select(reply => reply.Split(' ')[0]), Is.Not.Empty.And.EqualTo(
+            replies.Select((_, number) => number % 2 == 0 ? $"{(number / 2) + 1}" : "-CROSSSLOT")));
+
+        void SendNext(int number) => client.Send(number % 2 == 0 ? "INCR f" : "MSET f 0 a 0");
+    }
+
+    [Test]
     public void AScriptLoadThatHasNotRun_IsResent_WhileAnotherGroupIsSilent()
     {
         using SimulatedClient client = _proxy.Connect();
