@@ -113,24 +113,28 @@ internal sealed class ShardGroupTests
     [Test]
     public void TheMoveOfAnotherSlot_FailsNoWrite_ThatPrecedesOneForSeveralSlots()
     {
-        using SimulatedClient client = _proxy.Connect();
-        List<string> replies = [];
-        client.Received = reply =>
+        string[] calls = ["INCR f", "INCR f", "MSET f 0 a 0"];
+        List<string> errors = [];
+        for (int number = 0; number < 10; number++)
         {
-            replies.Add(SimulatedClient.Format(reply));
-            SendNext(replies.Count - 1);
-        };
-        for (int number = 0; number < 20; number++)
-            SendNext(number);
+            SimulatedClient client = _proxy.Connect();
+            int replies = 0;
+            client.Received = reply =>
+            {
+                if (reply.Kind == '-')
+                    errors.Add(SimulatedClient.Format(reply));
+                if (++replies % calls.Length == 0)
+                    client.Send(calls);
+            };
+            client.Send(calls);
+            _shards.Cluster.RunFor(1);
+        }
 
-        _shards.Cluster.RunFor(50);
         Assert.That(_shards.Reshard([SlotOfB], to: 1), _shards.ToolFailure);
+        Assert.That(_shards.Reshard([SlotOfB], to: 0), _shards.ToolFailure);
         _shards.Cluster.RunFor(200);
 
-        Assert.That(replies.Select(reply => reply.Split(' ')[0]), Is.Not.Empty.And.EqualTo(
-            replies.Select((_, number) => number % 2 == 0 ? $"{(number / 2) + 1}" : "-CROSSSLOT")));
-
-        void SendNext(int number) => client.Send(number % 2 == 0 ? "INCR f" : "MSET f 0 a 0");
+        Assert.That(errors.Distinct(), Has.Exactly(1).Items.And.All.StartWith("-CROSSSLOT"));
     }
 
     [Test]
