@@ -124,6 +124,9 @@ public sealed class GeneratedLogProperties
             Assert.That(fields.FindDifference(group.Engines[0], group.Load(group.Save())), Is.Null);
         }
 
+        RareStates.RecordEditedLine(group.Engines[0]);
+        Assert.That(fields.FindDifference(group.Engines[0], group.Load(group.Save())), Is.Null);
+
         Assert.That(fields.FindUnproven(), Is.Empty, "Set these in RareStates, or give a reason in UnsavedState.");
     }
 

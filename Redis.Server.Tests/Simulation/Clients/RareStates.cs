@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Acl;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.PubSub;
@@ -40,5 +41,15 @@ internal static class RareStates
         byte[] keys = new ByteBuilder().Put(0).PutFlag(true).PutWord("changes"u8).ToArray();
         yield return new ByteBuilder().Put(EntryPayload.Watched).Put((byte)0).Put(1L).Put(long.MaxValue).PutWord(keys)
             .PutRaw(TransactionPayload.Build([FrameOf("INCR n")])).ToArray();
+    }
+
+    /// <summary>Records a line and its edit directly, because an engine without members ignores such entries.</summary>
+    public static void RecordEditedLine(OracleEngine engine)
+    {
+        foreach (string state in (string[])["on", "off"])
+        {
+            Dictionary<string, UserLine> lines = new() { ["app"] = new(state, "nopass", "-@all", UserLine.Absent) };
+            ReplicatedUsers.Of(engine.Context).Lines.Record(new LineAnnouncement(1, "cluster", ReadAt: 1, lines));
+        }
     }
 }
