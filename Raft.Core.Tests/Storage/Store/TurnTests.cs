@@ -80,6 +80,29 @@ internal sealed class TurnTests
         EndCalls();
     }
 
+    /// <summary>Each conflict reveals only one of its keys, so it must claim them all at once.</summary>
+    [Test]
+    public void ASlowUpdateOfManyKeys_CommitsBesideTheirWriters()
+    {
+        const int keys = 500;
+        KeepCalling(1, 1, tx => tx.Increment(Numbers, $"{_cluster.Random.Next(keys)}"));
+        int runs = 0;
+
+        _cluster.Await(_cluster[2].BeginTransaction(tx =>
+        {
+            runs++;
+            for (int key = 0; key < keys; key++)
+                tx.Increment(Numbers, $"{key}");
+
+            Platform.Sleep(100);
+            return true;
+        }));
+
+        Assert.That(runs, Is.InRange(2, 6));
+        EndCalls();
+        Assert.That(_cluster[1].Query(tx => tx.Scan(Numbers).Sum(item => item.Value)), Is.EqualTo(_commits[1] + keys));
+    }
+
     [Test]
     public void AFunctionThatIsTooSlow_FailsWithTheKey_AndTheOthersGoOn()
     {
