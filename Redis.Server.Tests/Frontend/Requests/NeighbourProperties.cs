@@ -77,7 +77,7 @@ internal sealed class NeighbourProperties
 
     /// <summary>The first column of the manual's table of requests that hold up a connection.</summary>
     private static string Listed => field ??=
-        string.Join('\n', File.ReadLines(SourceTree.PathOf("docs", "more-clients.md"))
+        string.Join('\n', File.ReadLines(SourceTree.PathOf("docs", "clients.md"))
             .SkipWhile(line => line != "## Shared connections").Skip(1)
             .TakeWhile(line => !line.StartsWith('#'))
             .Where(line => line.StartsWith('|')).Select(row => row.Split('|')[1]));

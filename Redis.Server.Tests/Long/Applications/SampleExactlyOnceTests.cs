@@ -93,7 +93,7 @@ internal sealed class SampleExactlyOnceTests : ExactlyOnceTests
 
     private static async Task StartAsync(Row row, Callers callers, TestCluster cluster, int balancerPort)
     {
-        Page page = Page.ReadAll("more-clients.md");
+        Page page = Page.ReadAll("direct-connections.md");
         await callers.FillAsync(await cluster.LeaderAsync());
         if (row.Interpreter == DotNet)
         {

@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace Redis.Server.Tests.Documents.Walks.Production;
 
 /// <summary>
-/// A program around the Aspire sample of docs/more-clients.md. Five times a second, it runs the health checks,
+/// A program around the Aspire sample of docs/direct-connections.md. Five times a second, it runs the health checks,
 /// increments a counter, and prints both results on a line.
 /// </summary>
 internal static class AspireProgram
@@ -34,7 +34,7 @@ internal static class AspireProgram
 
             var builder = Host.CreateApplicationBuilder();
             builder.Logging.ClearProviders();
-            {{Page.ReadAll("more-clients.md").Block("TLS and passwords", "builder.AddRedisClient")}}
+            {{Page.ReadAll("direct-connections.md").Block("TLS and passwords", "builder.AddRedisClient")}}
             using IHost host = builder.Build();
             IDatabase database = host.Services.GetRequiredService<IConnectionMultiplexer>().GetDatabase();
             while (true)

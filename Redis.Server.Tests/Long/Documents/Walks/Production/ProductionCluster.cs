@@ -37,7 +37,7 @@ internal sealed partial class ProductionCluster : IDisposable
     public Ledger Ledger { get; }
 
     /// <summary>The manual's redis-py client that goes through the balancer and verifies its name.</summary>
-    public string Sample { get; } = Page.ReadAll("more-clients.md").Block("TLS and passwords", "import os");
+    public string Sample { get; } = Page.ReadAll("direct-connections.md").Block("TLS and passwords", "import os");
 
     /// <summary>The page's redis-py client, which goes through the proxy on the application's machine.</summary>
     public string ProxySample => Page.Block(ProxySection, "import os");

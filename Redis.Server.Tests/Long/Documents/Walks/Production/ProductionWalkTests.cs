@@ -121,7 +121,7 @@ internal sealed class ProductionWalkTests
 
         string program = $$"""
             const Redis = require('ioredis'), { createClient } = require('redis'), { readFileSync } = require('fs');
-            {{Page.ReadAll("more-clients.md").Block("TLS and passwords", "const tls")}}
+            {{Page.ReadAll("direct-connections.md").Block("TLS and passwords", "const tls")}}
             const sentinel = new Redis({ name: 'mymaster', sentinels: [{ host: 'node2.example', port: 6379 }],
                 tls, ...login, enableTLSForSentinelMode: true, sentinelTLS: tls,
                 sentinelUsername: 'app', sentinelPassword: login.password });
@@ -430,11 +430,11 @@ internal sealed class ProductionWalkTests
     private static Example Plain(Example step) => Regex.IsMatch(step.Command, "^redis-cli -h (old|new)")
         ? step with { Command = $"env -u REDISCLI_AUTH {step.Command}" } : step;
 
-    /// <summary>The Sentinel client of more-clients.md, with the settings for TLS twice, as it advises.</summary>
+    /// <summary>The Sentinel client of direct-connections.md, with the settings for TLS twice, as it advises.</summary>
     private string SentinelSample()
     {
         string secure = Regex.Match(Cluster.Sample, @"(?s)username=.*app\.key""").Value;
-        string sample = Page.ReadAll("more-clients.md").Block("Libraries", "# redis-py");
+        string sample = Page.ReadAll("direct-connections.md").Block("Libraries", "# redis-py");
         return "import os\n" + Regex.Replace(
             Regex.Replace(sample, @"node\d", "$0.example"), "socket_timeout=", $"{secure}, $0");
     }
