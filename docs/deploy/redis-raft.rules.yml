@@ -132,7 +132,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} and another node have different users or passwords for clients"
           action: "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users."
-          runbook: "docs/security.md#where-users-are-stored"
+          runbook: "docs/users-and-passwords.md#where-users-are-stored"
 
       - alert: RedisRaftCertificateExpires
         expr: tls_file_left_seconds < tls_file_notice_seconds
@@ -142,7 +142,7 @@ groups:
         annotations:
           summary: "{{ $labels.option }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           action: "Renew that file, and load authorities with CONFIG SET. Nodes and clients refuse an expired certificate."
-          runbook: "docs/security.md#renewing"
+          runbook: "docs/tls.md#renew-certificates"
 
       - alert: RedisRaftBackupOld
         expr: max by (job) (raft_backup_age_seconds) > 2 * max by (job) (raft_backup_interval_seconds)

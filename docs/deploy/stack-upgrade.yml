@@ -6,7 +6,7 @@
 #    resolve no names outside the Swarm, which affects backups to a cloud and REPLICAOF.
 # 3. Wait until "status" shows only addresses in .internal. Change the clients to redisraft.internal.
 # 4. Deploy stack.yml alone.
-# 5. If the nodes have a password, renew it (docs/security.md).
+# 5. If the nodes have a password, renew it (docs/users-and-passwords.md).
 version: "3.8"
 
 services:

@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>Creates the users of docs/security.md verbatim.</summary>
+/// <summary>Creates the users of docs/users-and-passwords.md verbatim.</summary>
 [Category("Long")]
 [Platform("Linux")]
 [UnsupportedOSPlatform("windows")]
@@ -16,7 +16,7 @@ internal sealed class SecurityWalkTests
         await machines.LeaveRunningAsync(1, new Example("redis-raft-server --dir /var/lib/redis-raft "
             + "--raft.bootstrap 10.0.0.1:6379 --raft.addr 10.0.0.1:6379 --protected-mode no", ""));
         await machines.ExpectAsync(1, "redis-cli SET a 1", "OK");
-        foreach (Example example in Page.ReadAll("security.md").Examples("Passwords and users"))
+        foreach (Example example in Page.ReadAll("users-and-passwords.md").Examples("Passwords and users"))
             await machines.FollowAsync(1, example);
 
         foreach (string request in (string[])["PING", "INFO", "ROLE", "MULTI", "EVAL return 0", "CLIENT SETNAME a",

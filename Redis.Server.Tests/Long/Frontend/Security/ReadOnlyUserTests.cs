@@ -26,7 +26,7 @@ internal sealed partial class ReadOnlyUserTests
 
     private static ClientProfile Admin => ClientProfile.Plain with { Login = [$"{Secret}-0"] };
 
-    /// <summary>The users of docs/security.md, and one that may inspect everything.</summary>
+    /// <summary>The users of docs/users-and-passwords.md, and one that may inspect everything.</summary>
     [Test]
     public async Task NoPassword_IsShown()
     {
@@ -36,7 +36,7 @@ internal sealed partial class ReadOnlyUserTests
         using TestClient admin = await cluster.Nodes[0].ConnectAsync();
         string[][] users =
         [
-            .. SetUser().Matches(File.ReadAllText(SourceTree.PathOf("docs", "security.md")))
+            .. SetUser().Matches(File.ReadAllText(SourceTree.PathOf("docs", "users-and-passwords.md")))
                 .Select(line => Request.Parse(line.Groups[1].Value)
                     .Args.Select(word => System.Text.Encoding.Latin1.GetString(word)).ToArray()),
             ["watcher", "on", "~*", "&*", "+@all", "-config|set", "-acl|setuser"],

@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
-/// docs/security.md, "Renewing": all passwords, certificates and the authority are rotated while clients write. Then
+/// As in the manual, all passwords, certificates and the authority are rotated while clients write. Then
 /// the nodes restart one at a time, one joins, and a backup is restored, all with the new options.
 /// </summary>
 [Category("Long")]

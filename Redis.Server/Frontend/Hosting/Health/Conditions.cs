@@ -195,7 +195,7 @@ internal static class Conditions
         Severity = Warning,
         Summary = terms => $"{terms.Node} and another node have different users or passwords for clients",
         Action = "redis-raft-server status HOST:PORT says which. Give all nodes the same requirepass and users.",
-        Runbook = "security.md#where-users-are-stored",
+        Runbook = "users-and-passwords.md#where-users-are-stored",
         Field = "raft_access_warning",
         Measure = node => [Reading.Count(node.Status.AccessWarning)],
         Gauge = new("raft.access.differs", "1 while another node has different users or passwords for clients"),
@@ -209,7 +209,7 @@ internal static class Conditions
         Summary = terms => $"{terms.Label("option")} of {terms.Node} expires in {terms.Duration}",
         Action = "Renew that file, and load authorities with CONFIG SET. "
             + "Nodes and clients refuse an expired certificate.",
-        Runbook = "security.md#renewing",
+        Runbook = "tls.md#renew-certificates",
         Field = "raft_certificate_warning",
         Measure = Measurements.CertificateExpiries,
         Gauge = new("tls.file.left.seconds", "Seconds until the certificate of an option's file expires"),

@@ -91,7 +91,7 @@ internal sealed class EarlierClusterWalkTests
     public async Task APlainCluster_TurnsOnTls()
     {
         const string section = "Turn on TLS in a running cluster";
-        Page page = Page.ReadAll("security.md", "more-security.md");
+        Page page = Page.ReadAll("tls.md");
         using ProductionCluster cluster = await PrepareAsync(ServerProcess.Program);
         await cluster.RunAsync("sed -i '/^tls-/d; /^port 0/d' redis-raft-production.conf; admin_tls=()");
         await cluster.SetUpNodesAsync(Nodes);
@@ -99,7 +99,7 @@ internal sealed class EarlierClusterWalkTests
         await cluster.FollowAsync(cluster.Page.Steps(BalancerSection, "ssh"));
         await cluster.Ledger.StartAsync(cluster.Sample.Replace("ssl=True", "ssl=False", StringComparison.Ordinal));
 
-        await cluster.RunAsync($"{page.Block("TLS", "openssl req")}\ncertify app DNS:app");
+        await cluster.RunAsync($"{page.Block("Create certificates", "openssl req")}\ncertify app DNS:app");
         foreach (int node in Nodes)
         {
             await cluster.RunAsync($"cp node{node}.crt node.crt; cp node{node}.key node.key; "

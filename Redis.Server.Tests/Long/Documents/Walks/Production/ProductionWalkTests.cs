@@ -254,11 +254,11 @@ internal sealed class ProductionWalkTests
     [Test]
     public async Task ThePassword_TheCertificates_AndTheAuthority_AreRenewed()
     {
-        const string section = "Renewing", authority = "Replace the CA";
-        Page page = Page.ReadAll("security.md", "more-security.md");
+        const string password = "Renew a password", section = "Renew certificates", authority = "Replace the CA";
+        Page page = Page.ReadAll("users-and-passwords.md", "tls.md");
         await StartBothApplicationsAsync();
         int before = Ledger.Position;
-        await Cluster.FollowAsync(page.Steps(section, "old="));
+        await Cluster.FollowAsync(page.Steps(password, "old="));
         await Cluster.FollowAsync(page.Steps(authority, "authority"));
         await Cluster.FollowAsync(page.Steps(section, "for n in"));
         await Cluster.FollowAsync(page.Steps(authority, "for node in node1 node2 node3; do redis-cli --cacert"));
@@ -274,7 +274,7 @@ internal sealed class ProductionWalkTests
         }
 
         await Cluster.ExpectAsync("redis-cli -h node1.example AUTH nodes $old", "WRONGPASS");
-        Assert.That(page.NotFollowed(authority), Is.Empty);
+        Assert.That(page.NotFollowed(password, authority), Is.Empty);
         await FinishAsync(page, section);
     }
 
@@ -325,7 +325,7 @@ internal sealed class ProductionWalkTests
         const string section = "Restore a past moment";
         Page page = Page.ReadAll("backups.md");
         await Ledger.StartAsync(Cluster.Sample);
-        IReadOnlyList<Example> renewal = Page.ReadAll("security.md").Steps("Renewing", "old=");
+        IReadOnlyList<Example> renewal = Page.ReadAll("users-and-passwords.md").Steps("Renew a password", "old=");
         await Cluster.FollowAsync(renewal);
         int before = Ledger.Position;
         await Cluster.RunAsync($"{ThroughBalancer} FLUSHALL; {ThroughBalancer} SET later 1");
