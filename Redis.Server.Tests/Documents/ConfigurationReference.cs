@@ -61,7 +61,7 @@ internal static class ConfigurationReference
         (OptionSection.Tls, "TLS", "Paths are relative to the data directory."),
         (OptionSection.Replication, "Replication",
             "Set these on all nodes. They are for [moving in from a running Redis](migration.md#from-a-running-redis) and for\n[plain replicas](migration.md#back-to-redis)."),
-        (OptionSection.Backups, "Backups", "Set these on all nodes. [Backups and recovery](backups.md#set-up-backups) explains them."),
+        (OptionSection.Backups, "Backups", "Set these on all nodes. [Backups](backups.md#set-up-backups) explains them."),
         (OptionSection.Diagnostics, "Diagnostics", ""),
     ];
 

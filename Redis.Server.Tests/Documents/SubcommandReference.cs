@@ -12,7 +12,7 @@ internal static partial class SubcommandReference
 
         <!-- Generated from --help: run the tests with REWRITE_DOCS=1. -->
         Each subcommand prints its section with `--help`. The procedures that use these subcommands are in
-        [Operations](operations.md), [Backups and recovery](backups.md), [Sharding](sharding.md) and
+        [Operations](operations.md), [Backups](backups.md), [Restore](restore.md), [Sharding](sharding.md) and
         [Troubleshooting](troubleshooting.md), which also lists the [exit codes](troubleshooting.md#exit-codes).
 
         """;

@@ -148,7 +148,7 @@ internal sealed class Recovery(
         if (rebuilt.HasOtherGroups)
         {
             Output.WriteLine("It is one of several groups, and serves no data until the others accept it. "
-                + "See docs/backups.md#recover-one-of-several-groups");
+                + "See docs/lost-majority.md#recover-one-of-several-groups");
         }
 
         return ExitCode.Success;

@@ -182,7 +182,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} refuses writes: a restore is unfinished"
           action: "status shows whether data still arrives. If not, run restore again, or keep the present data with RAFT.RESTORE ABORT."
-          runbook: "docs/backups.md#if-a-restore-fails"
+          runbook: "docs/restore.md#if-a-restore-fails"
 
       - alert: RedisRaftSnapshotOld
         expr: raft_snapshot_age_seconds * raft_snapshot_overdue > 604800

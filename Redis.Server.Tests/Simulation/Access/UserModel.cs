@@ -60,7 +60,7 @@ internal sealed class UserModel
     public IEnumerable<ModelUser?> History(string name, int first, int? last = null) =>
         _versions[first..((last ?? Newest) + 1)].Select(users => users.GetValueOrDefault(name));
 
-    /// <summary>The users after a restore, by the rules of more-backups.md.</summary>
+    /// <summary>The users after a restore, by the rules of restore.md.</summary>
     /// <param name="backup">The users at the time of the backup.</param>
     public ImmutableSortedDictionary<string, ModelUser> Restored(ImmutableSortedDictionary<string, ModelUser> backup)
     {

@@ -5,7 +5,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// Follows verbatim the steps of deployment.md, operations.md and backups.md for nodes without raft.bootstrap, which
+/// Follows verbatim the steps in the manual for nodes without raft.bootstrap, which
 /// the production set-up does not cover.
 /// </summary>
 [Category("Long")]
@@ -14,7 +14,8 @@ internal sealed class DeploymentWalkTests
 {
     private const string ByHand = "Form a cluster by hand";
     private const string Growing = "Add nodes";
-    private const string BackingUp = "Back up and restore by hand";
+    private const string BackingUp = "Back up by hand";
+    private const string Restoring = "Restore a backup";
 
     private Page _page = null!;
     private Machines _machines = null!;
@@ -30,7 +31,7 @@ internal sealed class DeploymentWalkTests
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
         _steps = 0;
-        _page = Page.ReadAll("deployment.md", "operations.md", "backups.md");
+        _page = Page.ReadAll("deployment.md", "operations.md", "backups.md", "restore.md");
         _machines = await Machines.StartAsync(5, machine => $"10.0.0.{machine}");
     }
 
@@ -43,7 +44,7 @@ internal sealed class DeploymentWalkTests
         await BuildByHandAsync();
         await GrowAsync();
         await BackUpAndRestoreAsync();
-        Assert.That(_page.NotFollowed(ByHand, Growing, BackingUp), Is.Empty, "every line was typed");
+        Assert.That(_page.NotFollowed(ByHand, Growing, BackingUp, Restoring), Is.Empty, "every line was typed");
     }
 
     private async Task BuildByHandAsync()
@@ -80,7 +81,7 @@ internal sealed class DeploymentWalkTests
             await StartAsync(machine);
         }
 
-        await _machines.FollowAsync(2, WithoutNames(_page.Find(BackingUp, "redis-raft-server restore")));
+        await _machines.FollowAsync(2, WithoutNames(_page.Find(Restoring, "redis-raft-server restore")));
         await EverybodyVotesAsync(2, 3);
         await KeepsDataAsync(2, "restored");
     }

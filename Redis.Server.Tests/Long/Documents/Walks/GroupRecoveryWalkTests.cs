@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>The recovery of one of two groups in docs/backups.md. Node 1 is one, and nodes 4 to 6 the other.</summary>
+/// <summary>The recovery of one of two groups in docs/lost-majority.md. Node 1 is one, and nodes 4 to 6 the other.</summary>
 [Category("Long")]
 [Platform("Linux")]
 [UnsupportedOSPlatform("windows")]
@@ -14,7 +14,7 @@ internal sealed class GroupRecoveryWalkTests
     [Test]
     public async Task ARecoveredGroup_ServesItsKeys_WithThePresentUsers()
     {
-        Page page = Page.ReadAll("backups.md");
+        Page page = Page.ReadAll("lost-majority.md");
         using Machines machines = await Machines.StartAsync(6, machine => $"10.0.0.{machine}");
         foreach (int node in (int[])[1, 4, 5, 6])
             await StartAsync(machines, node);

@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>The restores in docs/backups.md that the production set-up lacks: unformed nodes, and two groups.</summary>
+/// <summary>The restores in docs/restore.md that the production set-up lacks: unformed nodes, and two groups.</summary>
 [Category("Long")]
 [Platform("Linux")]
 [UnsupportedOSPlatform("windows")]
@@ -15,7 +15,7 @@ internal sealed class PointInTimeWalkTests
     public async Task AllMachinesAreLostTwice_AndEveryArchivedWriteIsBack([Values] bool isSharded)
     {
         const string section = "All machines are gone";
-        Page page = Page.ReadAll("backups.md");
+        Page page = Page.ReadAll("backups.md", "restore.md");
         Example oneGroup = page.Find(section, "redis-raft-server restore node1.example:6379 --from")
             .With("node1.example:6379", "node1.example:6379,node2.example:6379,node3.example:6379");
         Example twoGroups = page.Find(section, "redis-raft-server restore node1.example:6379 node4");

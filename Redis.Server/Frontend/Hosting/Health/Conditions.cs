@@ -271,7 +271,7 @@ internal static class Conditions
         Summary = terms => $"{terms.ClusterCapitalized} refuses writes: a restore is unfinished",
         Action = "status shows whether data still arrives. If not, run restore again, "
             + "or keep the present data with RAFT.RESTORE ABORT.",
-        Runbook = "backups.md#if-a-restore-fails",
+        Runbook = "restore.md#if-a-restore-fails",
         Field = "raft_restore_warning",
         IsOfGroup = true,
         Gauge = new("raft.restore.unfinished", "1 while a restore is in progress and writes are refused"),

@@ -323,7 +323,7 @@ internal sealed class ProductionWalkTests
     public async Task AFlushAll_IsUndone_AcrossARenewalOfThePassword()
     {
         const string section = "Restore a past moment";
-        Page page = Page.ReadAll("backups.md");
+        Page page = Page.ReadAll("restore.md");
         await Ledger.StartAsync(Cluster.Sample);
         IReadOnlyList<Example> renewal = Page.ReadAll("users-and-passwords.md").Steps("Renew a password", "old=");
         await Cluster.FollowAsync(renewal);
@@ -346,7 +346,7 @@ internal sealed class ProductionWalkTests
     public async Task ALostMajority_IsRecovered()
     {
         const string section = "Recover from a lost majority";
-        Page page = Page.ReadAll("backups.md");
+        Page page = Page.ReadAll("lost-majority.md");
         await StartBothApplicationsAsync();
         int survivor = await Cluster.LeaderAsync();
         int[] lost = [.. Nodes.Except([survivor])];
@@ -357,8 +357,7 @@ internal sealed class ProductionWalkTests
         await TypeAsync("systemctl stop");
         string first = await TypeAsync("runuser");
         Assert.That(first, Does.Contain("Type \"recover\" to go on:").And.Contain("Recovered: cluster "));
-        string undo = string.Join(" && ", Page.ReadAll("more-backups.md").Steps("Undo a recovery", "cd")
-            .Select(step => step.Command));
+        string undo = string.Join(" && ", page.Steps("Undo a recovery", "cd").Select(step => step.Command));
         string oldFiles = Regex.Match(first, "before-recovery-[0-9a-f-]+").Value;
         await Cluster.RunOnAsync(
             $"node{survivor}", undo.Replace("before-recovery-139d2eae", oldFiles, StringComparison.Ordinal));
@@ -374,7 +373,7 @@ internal sealed class ProductionWalkTests
     public async Task AllMachinesAreLost_AndTheArchivedWritesAreRestored()
     {
         const string section = "All machines are gone";
-        Page page = Page.ReadAll("backups.md");
+        Page page = Page.ReadAll("restore.md");
         await StartBothApplicationsAsync();
         int archived = Ledger.Position;
         await ArchivedAsync();
