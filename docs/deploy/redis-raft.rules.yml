@@ -22,7 +22,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders: its nodes belong to several clusters"
           action: "Compare raft_dbid in INFO raft of the nodes. Back up the wrong cluster, then JOIN its nodes anew."
-          runbook: "docs/rare-faults.md#there-are-two-clusters"
+          runbook: "docs/repairs.md#there-are-two-clusters"
 
       - alert: RedisRaftMemberSilent
         expr: max by (job, peer) (raft_peer_silence) > 10
@@ -92,7 +92,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} accepts more data than {{ $value }} of its members can hold"
           action: "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory."
-          runbook: "docs/rare-faults.md#a-member-is-too-small"
+          runbook: "docs/repairs.md#a-member-is-too-small"
 
       - alert: RedisRaftForeignClusters
         expr: raft_foreign_clusters > 0
@@ -102,7 +102,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found nodes of another cluster: clients may reach either cluster"
           action: "redis-raft-server status HOST:PORT names them. Find out which cluster has the data before you remove anything."
-          runbook: "docs/rare-faults.md#there-are-two-clusters"
+          runbook: "docs/repairs.md#there-are-two-clusters"
 
       - alert: RedisRaftStateDiffers
         expr: raft_state_differs > 0
@@ -112,7 +112,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found that the nodes' data differs"
           action: "redis-raft-server status HOST:PORT says whether it was repaired. Keep that node's diverged/, which may hold the only copy of acknowledged writes."
-          runbook: "docs/rare-faults.md#nodes-whose-data-differs"
+          runbook: "docs/repairs.md#nodes-whose-data-differs"
 
       - alert: RedisRaftNodeHeld
         expr: raft_held_index > 0
@@ -121,8 +121,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} serves no data: it is held at entry {{ $value | printf `%.0f` }} (command {{ $labels.command }}, user {{ $labels.user }})"
-          action: "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/troubleshooting.md."
-          runbook: "docs/rare-faults.md#a-node-is-held"
+          action: "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/repairs.md."
+          runbook: "docs/repairs.md#a-node-is-held"
 
       - alert: RedisRaftAccessDiffers
         expr: raft_access_differs > 0
@@ -212,7 +212,7 @@ groups:
         annotations:
           summary: "The time of {{ $labels.job }} is {{ $value }} s ahead of the clocks"
           action: "Absolute expiry times come early, and TTLs last twice as long. This ends by itself after twice that time."
-          runbook: "docs/rare-faults.md#cluster-time-is-ahead"
+          runbook: "docs/repairs.md#cluster-time-is-ahead"
 
       - alert: RedisRaftMaxMemoryLowered
         expr: max by (job) (raft_maxmemory_lowered) > 0
@@ -292,7 +292,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} records no changes, because the key of change-stream holds another value"
           action: "Rename or delete that key, or give change-stream another name."
-          runbook: "docs/rare-faults.md#changes-are-not-recorded"
+          runbook: "docs/repairs.md#changes-are-not-recorded"
 
       - alert: RedisRaftNodeLimps
         expr: max by (job, peer, cause) (raft_peer_limping) > 0
@@ -362,7 +362,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has had {{ $value }} internal errors: a command may have run in part"
           action: "Its log names the command. Check that command's keys, and report the bug. CONFIG RESETSTAT ends this warning."
-          runbook: "docs/rare-faults.md#an-internal-error"
+          runbook: "docs/repairs.md#an-internal-error"
 
       - alert: RedisRaftScriptRunsLong
         expr: max by (job) (raft_script_running_seconds) > 0
@@ -372,7 +372,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} serves no data: {{ $labels.script }} has written, and has run for {{ $value }} s"
           action: "Wait for its end, or undo it with RAFT.HELD SKIP and the index from RAFT.HELD SHOW."
-          runbook: "docs/rare-faults.md#a-script-does-not-end"
+          runbook: "docs/repairs.md#a-script-does-not-end"
 
       - alert: RedisRaftClientsPaused
         expr: max by (job, commands) (raft_pause_left_seconds) > 0

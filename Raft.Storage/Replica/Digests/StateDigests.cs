@@ -317,7 +317,7 @@ internal sealed class StateDigests
             "This node's state differs from the majority's at entry {Index}. It serves nothing until it has reloaded "
             + "it, and copies its files to {Folder}. If the majority is wrong, that folder may hold the only copy of "
             + "acknowledged writes: to find them, load its file state-in-memory into a separate node and compare the "
-            + "data (see 'Nodes whose data differs' in troubleshooting.md)", own.Index, _divergenceFiles.NextFolder);
+            + "data (see docs/repairs.md#nodes-whose-data-differs)", own.Index, _divergenceFiles.NextFolder);
         _backoff.OnDifference(Now);
         if (HasDifferedAgain)
         {

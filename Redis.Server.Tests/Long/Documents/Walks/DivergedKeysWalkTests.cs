@@ -2,7 +2,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>Follows docs/rare-faults.md to find the writes that only an outvoted node had.</summary>
+/// <summary>Follows docs/repairs.md to find the writes that only an outvoted node had.</summary>
 [Category("Long")]
 [Platform("Linux")]
 internal sealed class DivergedKeysWalkTests
@@ -31,7 +31,7 @@ internal sealed class DivergedKeysWalkTests
 
         await right.AskAsync("RAFT.COMPARE");
         await right.PrintedAsync("serves again");
-        string steps = Page.ReadAll("rare-faults.md").Block("Nodes whose data differs", "mkdir")
+        string steps = Page.ReadAll("repairs.md").Block("Nodes whose data differs", "mkdir")
             .Replace("7000", "$copy_port", StringComparison.Ordinal)
             .Replace("6379", $"{right.Port}", StringComparison.Ordinal)
             .Replace("/tmp/copy", "../copy", StringComparison.Ordinal)

@@ -44,7 +44,7 @@ internal static class Conditions
         Summary = terms => $"{terms.ClusterCapitalized} has {terms.Value} leaders: "
             + "its nodes belong to several clusters",
         Action = "Compare raft_dbid in INFO raft of the nodes. Back up the wrong cluster, then JOIN its nodes anew.",
-        Runbook = "rare-faults.md#there-are-two-clusters",
+        Runbook = "repairs.md#there-are-two-clusters",
         Threshold = Threshold.Above(1),
         Query = "count by (job) (raft_role == 3)",
         AlertAfter = "30s",
@@ -139,7 +139,7 @@ internal static class Conditions
         Severity = Warning,
         Summary = terms => $"{terms.ClusterCapitalized} accepts more data than {terms.Value} of its members can hold",
         Action = "redis-raft-server status HOST:PORT names them. Give them more memory, or lower maxmemory.",
-        Runbook = "rare-faults.md#a-member-is-too-small",
+        Runbook = "repairs.md#a-member-is-too-small",
         Field = "raft_memory_warning",
         IsOfGroup = true,
         Measure = node => [Reading.Count(node.Status.SmallMembers)],
@@ -154,7 +154,7 @@ internal static class Conditions
         Summary = terms => $"{terms.Node} has found nodes of another cluster: clients may reach either cluster",
         Action = "redis-raft-server status HOST:PORT names them. "
             + "Find out which cluster has the data before you remove anything.",
-        Runbook = "rare-faults.md#there-are-two-clusters",
+        Runbook = "repairs.md#there-are-two-clusters",
         Field = "raft_cluster_warning",
         Measure = node => [Reading.Count(node.Membership.ForeignClusterWarnings)],
         Gauge = new("raft.foreign.clusters",
@@ -168,7 +168,7 @@ internal static class Conditions
         Summary = terms => $"{terms.Node} has found that the nodes' data differs",
         Action = "redis-raft-server status HOST:PORT says whether it was repaired. "
             + "Keep that node's diverged/, which may hold the only copy of acknowledged writes.",
-        Runbook = "rare-faults.md#nodes-whose-data-differs",
+        Runbook = "repairs.md#nodes-whose-data-differs",
         Field = "raft_digest_warning",
         Measure = node => [Measurements.DataDifference(node)],
         Gauge = new("raft.state.differs",
@@ -181,8 +181,8 @@ internal static class Conditions
         Severity = Critical,
         Summary = terms => $"{terms.Node} serves no data: "
             + $"it is held at entry {terms.Index} (command {terms.Label("command")}, user {terms.Label("user")})",
-        Action = "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/troubleshooting.md.",
-        Runbook = "rare-faults.md#a-node-is-held",
+        Action = "Give it more memory, or use RAFT.HELD RETRY, RELOAD or SKIP as in docs/repairs.md.",
+        Runbook = "repairs.md#a-node-is-held",
         Field = "raft_held_warning",
         Measure = node => [Measurements.HeldEntry(node)],
         Gauge = new("raft.held.index", "The entry at which this node is held, or 0"),
@@ -314,7 +314,7 @@ internal static class Conditions
         Summary = terms => $"The time of {terms.Cluster} is {terms.Value} s ahead of the clocks",
         Action = "Absolute expiry times come early, and TTLs last twice as long. "
             + "This ends by itself after twice that time.",
-        Runbook = "rare-faults.md#cluster-time-is-ahead",
+        Runbook = "repairs.md#cluster-time-is-ahead",
         Field = "raft_time_warning",
         IsOfGroup = true,
         Measure = Measurements.ClusterTimeAhead,
@@ -425,7 +425,7 @@ internal static class Conditions
         Summary = terms => $"{terms.ClusterCapitalized} records no changes, "
             + "because the key of change-stream holds another value",
         Action = "Rename or delete that key, or give change-stream another name.",
-        Runbook = "rare-faults.md#changes-are-not-recorded",
+        Runbook = "repairs.md#changes-are-not-recorded",
         Field = "raft_change_stream_warning",
         IsOfGroup = true,
         Measure = node => [Measurements.ChangeStreamStall(node)],
@@ -519,7 +519,7 @@ internal static class Conditions
         Summary = terms => $"{terms.Node} has had {terms.Value} internal errors: a command may have run in part",
         Action = "Its log names the command. Check that command's keys, and report the bug. "
             + "CONFIG RESETSTAT ends this warning.",
-        Runbook = "rare-faults.md#an-internal-error",
+        Runbook = "repairs.md#an-internal-error",
         Field = "raft_internal_error_warning",
         Measure = node => [new Reading(node.Meter.Statistics.InternalErrors)],
         Gauge = new("raft.internal.errors", "Commands that a bug has made fail, since startup or CONFIG RESETSTAT"),
@@ -532,7 +532,7 @@ internal static class Conditions
         Summary = terms => $"{terms.ClusterCapitalized} serves no data: "
             + $"{terms.Label("script")} has written, and has run for {terms.Value} s",
         Action = "Wait for its end, or undo it with RAFT.HELD SKIP and the index from RAFT.HELD SHOW.",
-        Runbook = "rare-faults.md#a-script-does-not-end",
+        Runbook = "repairs.md#a-script-does-not-end",
         Field = "raft_script_warning",
         IsOfGroup = true,
         Measure = node => [Measurements.LongScript(node)],

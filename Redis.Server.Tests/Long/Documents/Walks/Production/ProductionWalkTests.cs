@@ -300,7 +300,7 @@ internal sealed class ProductionWalkTests
     public async Task AnEntryThatHoldsTheNodes_IsSkipped()
     {
         const string section = "A node is held";
-        Page page = Page.ReadAll("rare-faults.md");
+        Page page = Page.ReadAll("repairs.md");
         string Request(string beginning) =>
             $"redis-cli -h node1.example {page.Block(section, $"> {beginning}").Split('\n')[0][2..]}";
         await StartBothApplicationsAsync();
