@@ -57,7 +57,7 @@ internal static class ConfigurationReference
         (OptionSection.Clients, "Clients", ""),
         (OptionSection.Data, "Data", ""),
         (OptionSection.Security, "Security",
-            "The file may also have lines `user NAME RULE ...` and `rename-command NAME NEWNAME`: see [security](users-and-passwords.md)."),
+            "The file may also have lines `user NAME RULE ...` and `rename-command NAME NEWNAME`: see [Users and passwords](users-and-passwords.md)."),
         (OptionSection.Tls, "TLS", "Paths are relative to the data directory."),
         (OptionSection.Replication, "Replication",
             "Set these on all nodes. They are for [moving in from a running Redis](migration.md#from-a-running-redis) and for\n[plain replicas](migration.md#back-to-redis)."),

@@ -38,7 +38,8 @@ internal sealed partial class LinkTests
         string index = SourceTree.PathOf("docs", "README.md");
         IEnumerable<string> listed = LocalLink().Matches(File.ReadAllText(index))
             .Select(link => Path.GetFullPath(link.Groups[1].Value, SourceTree.PathOf("docs")));
-        Assert.That(Manual.Pages.Where(page => page != index), Is.SubsetOf(listed));
+        string forwarding = SourceTree.PathOf("docs", "rare-faults.md");
+        Assert.That(Manual.Pages.Except([index, forwarding]), Is.SubsetOf(listed));
     }
 
     /// <summary>Sources are named as `Folder/File.cs`; the name has to be that of a file.</summary>

@@ -5,7 +5,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Documents.Walks;
 
 /// <summary>
-/// Follows verbatim the steps in the manual for nodes without raft.bootstrap, which
+/// Follows verbatim the manual's steps to deploy, operate, back up and restore nodes without raft.bootstrap, which
 /// the production set-up does not cover.
 /// </summary>
 [Category("Long")]

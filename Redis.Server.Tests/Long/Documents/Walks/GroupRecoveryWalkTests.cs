@@ -3,7 +3,7 @@ using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents.Walks;
 
-/// <summary>The recovery of one of two groups in docs/lost-majority.md. Node 1 is one, and nodes 4 to 6 the other.</summary>
+/// <summary>The manual's recovery of one of two groups. Node 1 is one, and nodes 4 to 6 the other.</summary>
 [Category("Long")]
 [Platform("Linux")]
 [UnsupportedOSPlatform("windows")]

@@ -3,7 +3,7 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
-/// The password that nodes use to authenticate to each other is rotated as in docs/users-and-passwords.md, while the user line in
+/// The password that nodes use to authenticate to each other is rotated as in the manual, while the user line in
 /// the files keeps the old one. Nodes that are started, restored or joined afterwards must still connect.
 /// </summary>
 [Category("Long")]

@@ -3,8 +3,8 @@ using NUnit.Framework;
 namespace Redis.Server.Tests.Frontend.Security;
 
 /// <summary>
-/// As in the manual, all passwords, certificates and the authority are rotated while clients write. Then
-/// the nodes restart one at a time, one joins, and a backup is restored, all with the new options.
+/// As in the manual, all passwords, certificates and the authority are rotated while clients write. Then the nodes
+/// restart one at a time, one joins, and a backup is restored, all with the new options.
 /// </summary>
 [Category("Long")]
 [Category("Nightly")]

@@ -429,7 +429,7 @@ internal sealed class ProductionWalkTests
     private static Example Plain(Example step) => Regex.IsMatch(step.Command, "^redis-cli -h (old|new)")
         ? step with { Command = $"env -u REDISCLI_AUTH {step.Command}" } : step;
 
-    /// <summary>The Sentinel client of direct-connections.md, with the settings for TLS twice, as it advises.</summary>
+    /// <summary>The manual's Sentinel client, with the settings for TLS twice, as it advises.</summary>
     private string SentinelSample()
     {
         string secure = Regex.Match(Cluster.Sample, @"(?s)username=.*app\.key""").Value;
