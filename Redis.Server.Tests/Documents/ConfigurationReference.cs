@@ -76,6 +76,17 @@ internal static class ConfigurationReference
         "set-max-", "zset-max-", "hll-", "stream-", "lfu-", "maxmemory-samples", "slowlog-", "latency-",
     ];
 
+    /// <summary>Further options that the page only names, because they are spelled and work as they do there.</summary>
+    private static readonly string[] Familiar =
+    [
+        "raft.loglevel", "raft.trace", "raft.tls-enabled", "raft.external-sharding", "tcp-backlog", "tcp-keepalive",
+        "unixsocket", "unixsocketperm", "dbfilename", "loglevel", "logfile", "timeout", "maxmemory-clients",
+        "notify-keyspace-events", "aclfile", "acllog-max-len", "acl-pubsub-default", "enable-debug-command",
+        "tls-port", "tls-cert-file", "tls-key-file", "tls-key-file-pass", "tls-client-cert-file", "tls-client-key-file",
+        "tls-client-key-file-pass", "tls-ca-cert-file", "tls-ca-cert-dir", "tls-auth-clients", "tls-protocols",
+        "tls-ciphersuites", "masteruser", "masterauth", "tls-replication", "repl-timeout", "repl-backlog-size",
+    ];
+
     public static string Make()
     {
         IReadOnlyList<Option> options = new ServerOptions(ModuleList.All).Table.All;
@@ -119,8 +130,8 @@ internal static class ConfigurationReference
         return file.ToString();
     }
 
-    private static bool IsOnlyNamed(Option option) =>
-        OnlyNamed.Any(prefix => option.Name.StartsWith(prefix, StringComparison.Ordinal));
+    private static bool IsOnlyNamed(Option option) => Familiar.Contains(option.Name)
+        || OnlyNamed.Any(prefix => option.Name.StartsWith(prefix, StringComparison.Ordinal));
 
     private static IEnumerable<string> LinesOf(Option option) =>
         option.Name == "dir" ? ["dir /var/lib/redis-raft"] : option.FileLines;
