@@ -10,7 +10,7 @@ internal sealed class AlertFileTests
 {
     private const string Header = """
         # Alerts for Prometheus: add this file to rule_files in prometheus.yml. Scrape each cluster as one job; other jobs
-        # are ignored. docs/metrics.md describes the metrics.
+        # are ignored. A node's /metrics describes each metric.
         # Generated from Conditions.cs by the tests, with REWRITE_DOCS=1.
         groups:
           - name: redis-on-raft

@@ -7,9 +7,18 @@ using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Documents;
 
-/// <summary>docs/metrics.md describes every metric and every field of INFO raft, and no others.</summary>
+/// <summary>docs/metrics.md describes the main metrics and every field of INFO raft, and no others.</summary>
 internal sealed partial class MetricReferenceTests
 {
+    /// <summary>The endpoint itself describes all metrics, so the page has only those to begin with.</summary>
+    private static readonly string[] MainMetrics =
+    [
+        "raft.role", "raft.leader", "raft.leader.changes", "raft.commit.lag", "raft.apply.lag", "raft.peer.connected",
+        "raft.peer.lag", "raft.fsync.duration.seconds", "raft.log.bytes", "raft.disk.free.bytes",
+        "raft.snapshot.age.seconds", "raft.backup.age.seconds", "redis.clients.connected", "redis.commands",
+        "redis.keys", "redis.memory.bytes", "redis.memory.limit.bytes", "process.resident.memory.bytes",
+    ];
+
     private static string PagePath => SourceTree.PathOf("docs", "metrics.md");
 
     private static string PageText => File.ReadAllText(PagePath).ReplaceLineEndings("\n");
@@ -24,8 +33,10 @@ internal sealed partial class MetricReferenceTests
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
 
         // The listener also sees the nodes of concurrent tests, which have the same instruments.
-        IEnumerable<string> rows = published.Where(instrument => instrument.Meter.Name == "RedisOnRaft")
-            .Select(Row).Distinct().Order(StringComparer.Ordinal);
+        Instrument[] instruments = [.. published.Where(instrument => instrument.Meter.Name == "RedisOnRaft")];
+        Assert.That(instruments.Where(instrument => string.IsNullOrEmpty(instrument.Description)), Is.Empty);
+
+        IEnumerable<string> rows = MainMetrics.Select(name => Row(instruments.First(one => one.Name == name)));
         AssertTable("metrics", "| metric | type | meaning |\n|---|---|---|\n" + string.Concat(rows));
     }
 
