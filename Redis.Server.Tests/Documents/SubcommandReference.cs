@@ -11,11 +11,18 @@ internal static partial class SubcommandReference
         # Subcommand reference
 
         <!-- Generated from --help: run the tests with REWRITE_DOCS=1. -->
-        Each subcommand prints its section with `--help`. The procedures that use these subcommands are in
+        Each subcommand prints all its options with `--help`. The procedures that use the subcommands are in
         [Operations](operations.md), [Backups](backups.md), [Restore](restore.md), [Sharding](sharding.md) and
         [Troubleshooting](troubleshooting.md), which also lists the [exit codes](troubleshooting.md#exit-codes).
 
         """;
+
+    /// <summary>The subcommands whose options the page leaves to the help, because procedures show their use.</summary>
+    private static readonly string[] WithoutTable =
+    [
+        "local-cluster", "status", "recover", "log show", "log verify", "skip", "reshard", "rebalance", "backup",
+        "backup list", "backup log",
+    ];
 
     public static string Make()
     {
@@ -32,7 +39,8 @@ internal static partial class SubcommandReference
     private static void AppendChapter(StringBuilder page, Subcommand subcommand, string[] nested, Row[] connection)
     {
         string help = Help(subcommand, nested);
-        page.Append($"\n## {string.Join(' ', nested.Prepend(subcommand.Name))}\n\n")
+        string name = string.Join(' ', nested.Prepend(subcommand.Name));
+        page.Append($"\n## {name}\n\n")
             .Append($"`{string.Join(' ', Lines(help, "Usage"))}`\n\n")
             .Append($"{string.Join(' ', Lines(help, "Description"))}\n");
 
@@ -47,7 +55,7 @@ internal static partial class SubcommandReference
         }
 
         rows = [.. rows.Except(connection)];
-        if (rows.Length > 0)
+        if (rows.Length > 0 && !WithoutTable.Contains(name))
             AppendTable(page, rows);
 
         foreach (Row command in Rows(help, "Commands"))
