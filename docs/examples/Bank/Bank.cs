@@ -24,6 +24,7 @@ public sealed class Ledger(RaftStore store, IConfiguration configuration)
     private static readonly RaftTable<Account> Accounts = new("accounts");
     private static readonly RaftTable<Receipt> Unsent = new("unsent");
     private static readonly RaftTable<Guid> Leases = new("leases");
+    private static readonly RaftTable<string> Cursors = new("cursors");
 
     private readonly decimal _fee = configuration.GetValue("Fee", 1m);
     private readonly TimeSpan _leaseTime = configuration.GetValue("LeaseTime", TimeSpan.FromMinutes(1));
@@ -47,9 +48,18 @@ public sealed class Ledger(RaftStore store, IConfiguration configuration)
         return receipt;
     });
 
-    /// <summary>Leases the first receipt that no other worker has. Returns null if there is none.</summary>
+    /// <summary>Leases the next receipt that no other worker has. Returns null if there is none.</summary>
+    /// <remarks>A scan from the beginning would read past every leased receipt each time.</remarks>
     public Task<RaftItem<Receipt>?> LeaseAsync(Guid claim) => store.RunAsync(tx =>
-        tx.Scan(Unsent).FirstOrDefault(job => tx.TryAdd(Leases, job.Key, claim, expiresAfter: _leaseTime)));
+    {
+        string last = tx.GetValueOrDefault(Cursors, "unsent") ?? "";
+        RaftItem<Receipt>? leased = tx.Scan(Unsent, from: last).Concat(tx.Scan(Unsent, to: last))
+            .FirstOrDefault(job => tx.TryAdd(Leases, job.Key, claim, expiresAfter: _leaseTime));
+        if (leased is not null)
+            tx.Set(Cursors, "unsent", leased.Key);
+
+        return leased;
+    });
 
     /// <summary>Records that a receipt was sent, unless the lease has expired meanwhile.</summary>
     public Task FinishAsync(RaftItem<Receipt> job, Guid claim) => store.RunAsync(tx =>
