@@ -22,11 +22,23 @@ internal sealed class ClientPauseTests : ProxySimulation
     public void AMoveDuringALongPause_FailsNoCall()
     {
         Cluster.Leader.Call("ACL SETUSER app on >secret ~* +@all");
-        SimulatedClient[] clients = [Connect("AUTH app secret"), Connect("HELLO 3", "SELECT 1")];
+        SimulatedClient[] clients = [Connect("AUTH app secret"), Connect("HELLO 3", "SELECT 1", "CLIENT NO-TOUCH on")];
         Cluster.Leader.Call($"CLIENT PAUSE {PauseMilliseconds} ALL");
         Node.Crash();
 
         AssertServedAfterThePause(clients);
+    }
+
+    [Test]
+    public void AClientOfAnotherDatabase_EndsThePause_AlsoAfterAMove()
+    {
+        SimulatedClient client = Connect("SELECT 1", "SET k 1");
+        Cluster.Leader.Call("CLIENT PAUSE 3600000 ALL");
+        Node.Crash();
+        Cluster.RunFor(5000);
+
+        Assert.That(client.Call("CLIENT UNPAUSE"), Is.EqualTo("OK"));
+        Assert.That(client.Call("INCR k"), Is.EqualTo("2"));
     }
 
     private void AssertServedAfterThePause(SimulatedClient[] clients)

@@ -92,7 +92,8 @@ internal readonly struct WaitRules(PipelineContext node, ClientConnection client
     /// </summary>
     private static bool ServesOperator(Command command, CommandArgs args) => command.FullName switch
     {
-        "client|unpause" or "auth" or "hello" or "client|setinfo" or "client|setname" or "command|docs" => true,
+        "client|unpause" => true,
+        "auth" or "hello" or "select" or "client|setinfo" or "client|setname" or "command|docs" => true,
         "info" => args.Count == 2 && args.Is(1, "raft"u8),
         "raft.node" => args.Is(1, "report"u8),
         _ => false,
