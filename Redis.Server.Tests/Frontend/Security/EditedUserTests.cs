@@ -261,6 +261,81 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
     }
 
     [Test]
+    public void NodesThatLogInWithRequirePass_KeepServing_ThroughTwoRollingEdits(
+        [Values("123", "231", "321")] string order)
+    {
+        Start(3, "requirepass old", options: "");
+        Administer("ACL SETUSER default >set");
+        Cluster.RunFor(1000);
+        foreach (string password in (string[])["new", "newer"])
+        {
+            foreach (char id in order)
+            {
+                Restart(Cluster[id - '0'], $"requirepass {password}");
+                Assert.That(Cluster.Nodes.Select(one => Ask(one, "SET k v")).ToList(), Is.All.EqualTo("OK"));
+                Assert.That(Cluster.Nodes.Select(one => Ask(one, "INFO raft")), Has.None.Contains("lock this node"));
+            }
+
+            Cluster.RunFor(1000);
+            Assert.That(Accepted("default"), Is.EqualTo(password));
+        }
+    }
+
+    [Test]
+    public void ANodeWithAnOldRequirePass_StaysAMember_AndAdmitsNoClientWithIt()
+    {
+        Start(3, "requirepass old", options: "");
+        Administer("ACL SETUSER default >set");
+        Cluster.RunFor(1000);
+        RestartAll("requirepass new");
+        Cluster.RunFor(1000);
+
+        Restart(Cluster[2], "requirepass old");
+        Cluster[3].Crash();
+        Cluster.RunFor(5000);
+
+        Assert.That(Ask(Cluster[2], "SET k v"), Is.EqualTo("OK"));
+        Assert.That(Accepted("default"), Is.EqualTo("new"));
+    }
+
+    /// <summary>Each node then follows its own file, so a node with an old one must not get to the data.</summary>
+    [Test]
+    public void WithoutStoredPasswords_ANodeBorrowsNone()
+    {
+        Start(3, "requirepass new", options: "");
+        Administer("ACL SETUSER default -flushall");
+        Cluster[3].Compact();
+        File.WriteAllText(Cluster[3].ConfigFile!, "requirepass old");
+        Cluster[3].Crash();
+        Cluster[3].Start();
+        Cluster.RunFor(10_000);
+
+        Assert.That(Cluster[3].KnowsLeader, Is.False);
+    }
+
+    [TestCase("", "default >set", ExpectedResult = true)]
+    [TestCase("", "default >old", ExpectedResult = true)]
+    [TestCase("", "default -flushall", ExpectedResult = false)]
+    [TestCase("", "app on >set", ExpectedResult = false)]
+    [TestCase(Nodes, "default >set", ExpectedResult = false)]
+    public bool AChangeOfAUser_CausesASnapshot_OnlyIfItStoresTheNodesLogin(string options, string rules)
+    {
+        Start(3, "requirepass old", options);
+        string SnapshotIndex() => new RaftInfo(Ask(Cluster[2], "INFO raft")).Field("raft_snapshot_last_idx");
+        string before = SnapshotIndex();
+
+        Administer($"ACL SETUSER {rules}");
+        Cluster.RunFor(1000);
+        string after = SnapshotIndex();
+        Restart(Cluster[2], "requirepass old");
+        Administer("SET k v");
+        Cluster.RunFor(1000);
+
+        Assert.That(SnapshotIndex(), Is.EqualTo(after), "a restart is no change");
+        return after != before;
+    }
+
+    [Test]
     public void AHeldGroup_RecordsNoLines_AndItsRaiseRevertsNothing()
     {
         Start(1, LineOf("app", "old"), version: GroupVersion.EditedUsers - 1);

@@ -52,6 +52,10 @@ internal sealed class PeerAuthenticator(ServerOptions options, IReadBarrier read
         else if (!mayLogInHere || !logins.TryLogIn(client, userName, password))
             return false;
 
+        // The other members accept this node's edited password only once all have it. Until then it uses theirs.
+        if (!IsOwnPassword(password) && HasEditedRequirePass())
+            options.BorrowedPassword = ByteText.Decode(password);
+
         client.Info.LastCommand = command!.FullName;
         RecordLogin(client, command, args.Frame.ToArray());
         client.AnswerAtOnce("+OK\r\n"u8);

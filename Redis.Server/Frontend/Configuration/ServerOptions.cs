@@ -225,15 +225,28 @@ internal sealed class ServerOptions(OptionTable table)
             : [PeerCredentials ?? (Raft.ClusterUser, "")];
 
     /// <summary>
-    /// The credentials to try if a peer refuses <see cref="PeerCredentials"/>, or null. They let a rolling restart add
-    /// or change raft.cluster-password. A node that has yet to join has none, so that its wrong password is noticed.
+    /// The password with which another member has logged in here while the stored default user refused this node's
+    /// edited requirepass; otherwise null. It stays in memory.
+    /// </summary>
+    public string? BorrowedPassword
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
+    /// <summary>
+    /// The credentials to try if a peer refuses <see cref="PeerCredentials"/>, or null. They let a rolling restart
+    /// change raft.cluster-password or requirepass. A node that has yet to join has none, so that its wrong password is
+    /// noticed.
     /// </summary>
     public (string User, string Password)? FallbackCredentials
     {
         get
         {
-            if (!Table.IsMember || Raft is not { ClusterUser: "default", ClusterPassword.Length: > 0 })
+            if (!Table.IsMember || Raft.ClusterUser != "default")
                 return null;
+            if (Raft.ClusterPassword.Length == 0)
+                return BorrowedPassword is { } borrowed ? (Raft.ClusterUser, borrowed) : null;
             if (Security.RequirePass.Length == 0 || Security.RequirePass == Raft.ClusterPassword)
                 return null;
             return (Raft.ClusterUser, Security.RequirePass);
