@@ -65,7 +65,15 @@ internal sealed class SimulatedSource : IDisposable
     /// <summary>Whether a replica has acknowledged the last write.</summary>
     public bool IsAcknowledged => _acknowledgements.Any(one => one.Offset >= _writtenUntil);
 
-    private string Id => $"{_id:d40}";
+    public string Id => $"{_id:d40}";
+
+    public long Offset => _stream.Count;
+
+    /// <summary>While set, it sends no PING, like a Redis during FAILOVER.</summary>
+    public bool IsQuiet { get; set; }
+
+    /// <summary>Whether its files have the RDB version of Redis 6.2.</summary>
+    public bool IsRedis6 { get; init; }
 
     public void Execute(string[] words)
     {
@@ -124,7 +132,7 @@ internal sealed class SimulatedSource : IDisposable
 
     private void Ping()
     {
-        if (_links.Count > 0)
+        if (_links.Count > 0 && !IsQuiet)
             Commit("PING");
 
         _cluster.Scheduler.After(PingInterval, _process, Ping);
@@ -154,7 +162,9 @@ internal sealed class SimulatedSource : IDisposable
 
         output.Byte((byte)RdbOpcode.Eof);
         output.Checksum();
-        return output.Written.ToArray();
+        byte[] file = output.Written.ToArray();
+        const int HeaderLength = 9, ChecksumLength = 8; // a checksum of zeros is not checked
+        return IsRedis6 ? [.. "REDIS0009"u8, .. file[HeaderLength..^ChecksumLength], .. new byte[ChecksumLength]] : file;
     }
 
     private async Task ServeAsync(Link link)

@@ -97,6 +97,9 @@ internal sealed class PeerLink : IPeerLink, IDisposable
     /// </summary>
     internal bool HasOutbound => _outbound is not null;
 
+    /// <summary>What <see cref="Address"/> has resolved to; null without an outbound connection.</summary>
+    internal System.Net.EndPoint? Remote => _transport?.Remote;
+
     /// <inheritdoc cref="ReconnectLoop.LastFailure"/>
     internal string LastFailure => _reconnect.LastFailure;
 

@@ -152,6 +152,7 @@ internal static class UnsavedState
         [
             "AppliedProposals _sessions", "GroupOptionState Overrides _configurations", "OnceWaiter Version",
             "ReplicatedState FeedsReplicas Majority Slots", "State Members Memory OfMajority OfSmallest",
+            "ReplicatedState IsUnwrittenSincePromotion", "ExactCopy *", "PromotionState *", "StreamPosition *",
             "ArchiveCheckpoint *", "LogPoint *", "EntryId *", "BackupOrigins *", "BackupTimes *", "RestoreState *",
             "Backlog *", "ReplicaFeed *", "ReplicationSource *", "Coordination *", "MetadataPosition *", "Imports *",
             "MovingKeys *", "PublishedMessages *", "ShardState *", "SharedItems *", "MemberPasswords *",

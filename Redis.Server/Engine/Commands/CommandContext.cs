@@ -99,6 +99,9 @@ internal sealed class CommandContext
     /// </summary>
     public void Run(Command command, in CommandArgs args)
     {
+        if (State.IsUnwrittenSincePromotion && command.ChangesKeys && Step.IsApplying)
+            State.IsUnwrittenSincePromotion = false;
+
         long changes = Databases.ChangedKeys;
         if (Step.Effects is { } effects && Step.IsApplying)
             effects.Run(command, args);

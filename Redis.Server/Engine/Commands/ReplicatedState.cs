@@ -30,6 +30,9 @@ internal sealed class ReplicatedState(CommandContext context)
     /// </summary>
     public bool IsReplica { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
+    /// <summary>Set when replication from an upstream Redis ends, and cleared by the next write command.</summary>
+    public bool IsUnwrittenSincePromotion { get; set; }
+
     /// <summary>Whether all nodes record the effects of entries for Redis replicas.</summary>
     public bool FeedsReplicas { get; set; }
 

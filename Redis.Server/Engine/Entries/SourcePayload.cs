@@ -33,6 +33,12 @@ internal enum SourceStep : byte
     /// The source itself replicates from this cluster. The cluster breaks the loop by becoming a master again.
     /// </summary>
     LoopDetected = 8,
+
+    /// <summary>
+    /// The source hands over to the cluster (PSYNC FAILOVER). The data is its replication id. The step is ignored unless
+    /// the cluster stands at the step's offset under that id.
+    /// </summary>
+    Promoted = 9,
 }
 
 /// <summary>

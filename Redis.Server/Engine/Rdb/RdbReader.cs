@@ -52,6 +52,9 @@ internal sealed class RdbReader
     /// <summary>The auxiliary fields and function libraries met so far, in order.</summary>
     public RdbExtras Extras { get; } = [];
 
+    /// <summary>The RDB version in the file's header, once that is read.</summary>
+    public int FileVersion => _version;
+
     /// <summary>Called after each key is read.</summary>
     public Action? KeyRead { get; init; }
 

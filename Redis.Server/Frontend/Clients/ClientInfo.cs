@@ -70,6 +70,9 @@ internal sealed class ClientInfo
     /// <summary>Whether the client has learned the nodes' roles from CLUSTER NODES, SLOTS or SHARDS.</summary>
     public bool KnowsTopology { get; set; }
 
+    /// <summary>Null unless the client is a Redis Sentinel. Set on the network thread.</summary>
+    public SentinelClient? Sentinel { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Whether the client is StackExchange.Redis, by its library name or by its handshake.</summary>
     public bool IsStackExchange =>
         _hasStackExchangeHandshake || LibraryName.StartsWith("SE.Redis", StringComparison.Ordinal);

@@ -49,12 +49,15 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     public bool IsStandalone => options.Raft.IsStandalone && hooks.Topology is null;
 
+    /// <summary>Whether the followers report themselves as masters, so that no node lists them as replicas.</summary>
+    public bool HidesFollowers => IsStandalone && options.Raft.FollowerRole != FollowerRole.Replica;
+
     /// <summary>
     /// Whether this node accepts writes even as a follower, by forwarding them. This stays true during an election,
     /// because requests wait for the new leader. It is false while the node loads its data or is cut off, so that
     /// clients with several addresses choose another node.
     /// </summary>
-    private bool ServesWrites => CanForward && (group.State.Leader != 0 || KnewLeaderRecently);
+    public bool ServesWrites => CanForward && (group.State.Leader != 0 || KnewLeaderRecently);
 
     /// <summary>Whether forwarding is enabled and this node is up. Unlike ServesWrites, it needs no leader.</summary>
     private bool CanForward => options.Raft.Forwards && nodeStatus.State == NodeState.Up;

@@ -82,7 +82,7 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         bool isFollower = sections.Contains("replication")
             ? role.RecordWhetherFollower(client, RoleQuery.Routing)
             : role.AppearsAsFollower(client, RoleQuery.Topology);
-        WriteText(infoText.Write(sections, isFollower, info.ModulePort, client.Lifecycle.IsBehindProxy), reply);
+        WriteText(infoText.Write(sections, isFollower, info, client.Lifecycle.IsBehindProxy), reply);
     }
 
     private void InfoForScript(CommandArgs args, RespWriter reply) =>

@@ -60,7 +60,7 @@ internal sealed class LocalFamilies(ModuleContext node, LoginServices logins, Cl
         MemoryInfo memory = new(node.Options, Databases, Scripts, node.Group, node.Capacity, node.Clients, node.Meter,
             Observers.Channels.Ring);
         ReplicationInfo replication =
-            new(node.Options, node.Engine, node.Group, node.ApplyLoop, node.Status, node.Hooks, services.Role);
+            new(node.Engine, node.Group, node.ApplyLoop, node.Status, node.Hooks, services.Role);
         StatisticsInfo statistics = new(Databases, Scripts, Observers.Channels, Observers.Invalidations, node.Users,
             node.Clients, node.Meter, node.Hooks, services.AboveLimit);
         RaftInfoSection raft = new(node.Options, Databases, node.Group, node.Control, node.ApplyLoop, node.Status,

@@ -2,7 +2,6 @@ using System.Text;
 using Raft.Core;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
-using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;
 using Redis.Server.Frontend.Statistics;
 
@@ -16,26 +15,35 @@ namespace Redis.Server.Frontend.Info;
 /// offsets are byte positions in their replication stream instead, so that members and external replicas can be
 /// compared. "Upstream" is an external Redis that this cluster replicates from.
 /// </remarks>
-internal sealed class ReplicationInfo(ServerOptions options, CommandContext context, IGroupView group,
-    ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role)
+internal sealed class ReplicationInfo(CommandContext context, IGroupView group, ServerApplyLoop applyLoop,
+    NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role)
 {
     private const string Online = "online";
     private const int ReplicationIdLength = 40;
     private const int DefaultPriority = 100;
 
-    public void Write(StringBuilder text, bool asFollower, bool asStandalone)
+    public void Write(StringBuilder text, bool asFollower, bool asStandalone, ClientInfo? client)
     {
         Affinity.Require(ThreadRole.Apply);
         RaftStatus? status = group.Status;
         ReplicationOffsets offsets = OffsetsOf(status);
-        InfoText.Section(text, "Replication", ("role", asFollower || context.State.IsReplica ? "slave" : "master"));
-        if (asFollower)
-            WriteLeader(text, status, offsets);
+        string? master = asFollower ? LeaderOf(status) : null;
+        IEnumerable<ReplicaStatus> members = Followers(status, offsets, asStandalone);
+        if (client is { Sentinel: { } sentinel } && role.HidesFollowers && !context.State.IsReplica)
+        {
+            SentinelView view = new(group, role, sentinel, client.LocalAddress);
+            master = view.FindMaster();
+            members = master is null ? view.LiveMembers.Select(member => Describe(member, status, offsets)) : [];
+        }
+
+        bool isReplica = master is not null || context.State.IsReplica;
+        InfoText.Section(text, "Replication", ("role", isReplica ? "slave" : "master"));
+        if (master is not null)
+            WriteMaster(text, master, status, offsets);
         else
             hooks.ExternalReplication?.WriteUpstreamInfo(text);
 
-        ReplicaStatus[] replicas =
-            [.. Followers(status, offsets, asStandalone), .. hooks.ExternalReplication?.Replicas ?? []];
+        ReplicaStatus[] replicas = [.. members, .. hooks.ExternalReplication?.Replicas ?? []];
         InfoText.Fields(text, ("connected_slaves", replicas.Length));
         foreach ((int i, (string host, int port, string state, long offset, long lag)) in replicas.Index())
             InfoText.Fields(text, ($"slave{i}", $"ip={host},port={port},state={state},offset={offset},lag={lag}"));
@@ -43,9 +51,9 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         InfoText.Fields(text,
             ("master_failover_state", status is { IsTransferring: true } ? "failover-in-progress" : "no-failover"),
             ("master_replid", offsets.Id),
-            ("master_replid2", new string('0', ReplicationIdLength)),
+            ("master_replid2", offsets.Predecessor?.ReplicationId ?? new string('0', ReplicationIdLength)),
             ("master_repl_offset", offsets.Last),
-            ("second_repl_offset", -1),
+            ("second_repl_offset", (offsets.Predecessor?.Offset + 1) ?? -1),
             ("repl_backlog_active", status is null ? 0 : 1),
             ("repl_backlog_size", offsets.BacklogSize),
             ("repl_backlog_first_byte_offset", status is null ? 0 : offsets.BeforeOldest + 1),
@@ -59,7 +67,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         ReplicationOffsets offsets = OffsetsOf(status);
         if (asFollower)
         {
-            (string host, int port) = LeaderOf(status);
+            (string host, int port) = HostPort.Parse(LeaderOf(status));
             bool hasLeader = status is { Leader: not 0 };
             string state = !hasLeader ? "connect"
                 : nodeStatus.State == NodeState.Loading ? "sync"
@@ -105,9 +113,9 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         InfoText.Fields(text, ("slave_priority", settings.Priority), ("slave_read_only", 1),
             ("replica_announced", settings.IsAnnounced ? 1 : 0));
 
-    private void WriteLeader(StringBuilder text, RaftStatus? status, ReplicationOffsets offsets)
+    private void WriteMaster(StringBuilder text, string master, RaftStatus? status, ReplicationOffsets offsets)
     {
-        (string host, int port) = LeaderOf(status);
+        (string host, int port) = HostPort.Parse(master);
         bool isUp = status is { Leader: not 0 };
         long silence = status is null ? -1 : (long)status.LeaderSilence.TotalSeconds;
         InfoText.Fields(text,
@@ -133,8 +141,16 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
             group.Statistics.LogBytes,
             IndexToOffset: static index => index);
 
-    private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
-        status?.Configuration.Find(status.Leader) is { } leader ? HostPort.Parse(leader.Address) : ("", 0);
+    private static string LeaderOf(RaftStatus? status) => status?.Configuration.Find(status.Leader)?.Address ?? "";
+
+    /// <summary>A live member, for a Sentinel. Only the leader knows its progress, which Sentinels do not read.</summary>
+    private ReplicaStatus Describe(Member member, RaftStatus? status, ReplicationOffsets offsets)
+    {
+        (string host, int port) = HostPort.Parse(group.NumericAddressOf(member));
+        IEnumerable<PeerStatus> progress = status?.Peers.Where(peer => peer.Id == member.Id) ?? [];
+        long offset = progress.Select(peer => offsets.IndexToOffset(peer.Match)).FirstOrDefault();
+        return new ReplicaStatus(host, port, Online, offset, Lag: 0);
+    }
 
     /// <summary>
     /// The followers that are connected and responding. Client libraries pass the number of replicas to WAIT, so a dead
@@ -143,7 +159,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     private IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets, bool asStandalone)
     {
         // Standalone followers report themselves as masters, so no client may be sent to them as replicas.
-        if (asStandalone || (role.IsStandalone && options.Raft.FollowerRole != FollowerRole.Replica))
+        if (asStandalone || role.HidesFollowers)
             yield break;
 
         foreach (PeerStatus peer in status?.Peers ?? [])

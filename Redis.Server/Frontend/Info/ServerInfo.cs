@@ -33,6 +33,7 @@ internal sealed class ServerInfo
     // The arguments of the running Write call.
     private bool _asFollower;
     private bool _asStandalone;
+    private ClientInfo? _client;
 
     public ServerInfo(ServerOptions options, Databases databases, Invalidations invalidations, IGroupView group,
         ServerApplyLoop applyLoop, SnapshotManager snapshots, NodeStatus nodeStatus, INodeControl control,
@@ -59,7 +60,7 @@ internal sealed class ServerInfo
             new("persistence", IsDefault: true, WritePersistence),
             new("threads", IsDefault: true, WriteThreads),
             new("stats", IsDefault: true, stats.WriteStats),
-            new("replication", IsDefault: true, text => replication.Write(text, _asFollower, _asStandalone)),
+            new("replication", IsDefault: true, text => replication.Write(text, _asFollower, _asStandalone, _client)),
             new("cpu", IsDefault: true, WriteCpu),
             new("hotkeys", IsDefault: true, WriteHotKeys),
             new("modules", IsDefault: true, text => InfoText.Section(text, "Modules",
@@ -81,20 +82,20 @@ internal sealed class ServerInfo
     /// section.
     /// </param>
     /// <param name="asFollower">Whether to describe the node as a replica of the leader.</param>
-    /// <param name="port">
-    /// The port on which the request arrived, if it is a special port such as sentinel-port, which has its own INFO
-    /// sections; otherwise null.
+    /// <param name="client">
+    /// The client that asks; null for a script. A special port such as sentinel-port has its own INFO sections.
     /// </param>
     /// <param name="asStandalone">Whether to hide the other nodes.</param>
-    public string Write(HashSet<string> wanted, bool asFollower, IModulePort? port = null, bool asStandalone = false)
+    public string Write(HashSet<string> wanted, bool asFollower, ClientInfo? client = null, bool asStandalone = false)
     {
         Affinity.Require(ThreadRole.Apply);
         _asFollower = asFollower;
         _asStandalone = asStandalone;
+        _client = client;
         bool all = wanted.Contains("all") || wanted.Contains("everything");
         bool standard = wanted.Count == 0 || wanted.Contains("default");
         StringBuilder text = _text.Clear();
-        IEnumerable<InfoSection> sections = port is null ? _sections : SectionsOf(port);
+        IEnumerable<InfoSection> sections = client?.ModulePort is { } port ? SectionsOf(port) : _sections;
         foreach ((string name, bool isDefault, Action<StringBuilder> write) in sections)
         {
             if (all || (standard && isDefault) || wanted.Contains(name))
@@ -106,6 +107,7 @@ internal sealed class ServerInfo
             }
         }
 
+        _client = null;
         return text.ToString();
     }
 

@@ -52,6 +52,9 @@ internal sealed class IncomingCopy : IDisposable
     /// <summary>The file's auxiliary fields and functions. Valid after <see cref="Complete"/>.</summary>
     public RdbExtras Extras => _reader.Extras;
 
+    /// <summary>The file's RDB version. Valid after <see cref="Complete"/>.</summary>
+    public int FileVersion => _reader.FileVersion;
+
     /// <summary>Keys read so far. Thread-safe.</summary>
     public long Keys => _reader.KeysRead;
 

@@ -23,9 +23,12 @@ internal sealed class RedisReplicationModule : ServerModule
         context.State.EntryKinds[EntryPayload.Source] =
             new EntryKind(SourceState.Of(context).Apply, SourceState.Of(context).IsQuick);
         context.State.EntryKinds[EntryPayload.Feed] = new EntryKind(ReplicaFeed.Of(context).Apply);
-        context.State.VersionRaised += _ => ReplicaFeed.Of(context).OnVersionRaised();
+        context.State.VersionRaised += ReplicaFeed.Of(context).OnVersionRaised;
         DataReplacement.Of(context).Replaced += ReplicaFeed.Of(context).ForceFullResync;
+        DataReplacement.Of(context).Replaced += PromotionState.Of(context).OnDataReplaced;
         context.State.SnapshotParts.Add(SourceState.Of(context));
+        context.State.SnapshotParts.Add(ExactCopy.Of(context));
+        context.State.SnapshotParts.Add(PromotionState.Of(context));
         context.State.SnapshotParts.Add(ReplicaFeed.Of(context));
     }
 

@@ -14,6 +14,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     private readonly IGroupView _group;
     private readonly ReplicationOptions _options;
     private readonly SourceState _state;
+    private readonly PromotionState _promotion;
     private readonly SourceConnector _connector;
     private readonly Replicas _replicas;
 
@@ -23,8 +24,10 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         _group = node.Group;
         _options = options.Replication;
         _state = SourceState.Of(node.Engine);
+        _promotion = PromotionState.Of(node.Engine);
         _replicas = new Replicas(node);
-        node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Group, node.Status, _replicas));
+        node.Hooks.CommandFamilies.Add(
+            new ReplicaCommands(node.Engine, node.Group, node.Status, _replicas, new Promoter(node, _replicas)));
         _connector = new SourceConnector(node,
             (address, cancellation) => node.Tls.DialRedisAsync(
                 address, options.Replication.Timeout, options.Replication.UsesTls, cancellation),
@@ -35,6 +38,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
         node.Hooks.InfoRows.Add("raft_clients", WriteSourceStatus);
+        node.Hooks.InfoRows.Add("raft_clients", WritePromotion);
         node.Health.RegisterMeasurement(Conditions.SourceLost, MeasureSource);
         node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
@@ -56,6 +60,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
 
     public ReplicationOffsets? Offsets => _replicas.Backlog is { ReplicationId.Length: > 0 } backlog
         ? new(backlog.ReplicationId, backlog.First, backlog.End, backlog.End, backlog.Size(), _replicas.Feed.OffsetAt)
+        { Predecessor = backlog.Predecessor }
         : null;
 
     public (int Priority, bool IsAnnounced) ReplicaSettings => (_options.Priority, _options.IsAnnounced);
@@ -146,6 +151,18 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             _ => "connecting",
         };
         InfoText.Fields(text, ("raft_source", $"{source.Host}:{source.Port}: {progress}".ReplaceLineEndings(" ")));
+    }
+
+    private void WritePromotion(StringBuilder text)
+    {
+        if (_promotion.From is not { } source)
+            return;
+
+        InfoText.Fields(text,
+            ("raft_promoted_from", $"{source.Host}:{source.Port}".ReplaceLineEndings(" ")),
+            ("raft_promoted_replid", source.ReplicationId),
+            ("raft_promoted_offset", source.Offset),
+            ("raft_promoted_writes", _promotion.HasWrites ? 1 : 0));
     }
 
     private Reading MeasureSource()

@@ -102,14 +102,14 @@ internal sealed class ReplicaFieldExpiryTests() : FreshCluster(0)
         ReplicaFeed feed = ReplicaFeed.Of(context);
         feed.Apply(FeedPayload.Build(long.MaxValue));
         string history = feed.Backlog.ReplicationId;
-        feed.OnVersionRaised();
+        feed.OnVersionRaised(former: GroupVersion.Replication);
         Assert.That(feed.Backlog.ReplicationId, Is.EqualTo(history));
 
         context.Version = GroupVersion.ReplicatedFieldExpiries;
-        feed.OnVersionRaised();
+        feed.OnVersionRaised(former: GroupVersion.Replication);
         string next = feed.Backlog.ReplicationId;
         Assert.That(next, Is.Not.EqualTo(history));
-        feed.OnVersionRaised();
+        feed.OnVersionRaised(former: GroupVersion.Replication);
         Assert.That(feed.Backlog.ReplicationId, Is.EqualTo(next), "only once");
     }
 

@@ -136,7 +136,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         if (!_hasCachedChecks)
         {
-            _fastPathRights = AllowsFastPath ? client.Info.User.Rights : null;
+            // A Sentinel's PUBLISH must reach Check, which reads it.
+            _fastPathRights = AllowsFastPath && client.Info.Sentinel is null ? client.Info.User.Rights : null;
             _takesTokens = null;
             _hasCachedChecks = true;
         }
@@ -182,6 +183,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private Verdict Check(Command? command, CommandArgs args, bool hasToken)
     {
+        SentinelClient.Observe(client.Info, command, args);
         if (command is null || !command.Accepts(args.Count))
         {
             RefuseUnknownOrMalformed(command, args);

@@ -23,6 +23,9 @@ internal sealed class Backlog
     /// <summary>The replication id; empty while there is no stream. Thread-safe.</summary>
     public string ReplicationId { get; private set; } = "";
 
+    /// <summary>The position in another server's stream that this one continues; null if it continues none.</summary>
+    public StreamPosition? Predecessor { get; private set; }
+
     /// <summary>The oldest retained offset.</summary>
     public long First { get; private set; }
 
@@ -30,12 +33,13 @@ internal sealed class Backlog
     public long End => Volatile.Read(ref _end);
 
     /// <summary>Starts a new stream at an offset. Readers of the previous stream are invalidated.</summary>
-    public void Begin(string replicationId, long offset)
+    public void Begin(string replicationId, long offset, StreamPosition? predecessor = null)
     {
         lock (_lock)
         {
             _chunks.Clear();
             ReplicationId = replicationId;
+            Predecessor = predecessor;
             First = offset;
             Volatile.Write(ref _end, offset);
         }
@@ -70,6 +74,16 @@ internal sealed class Backlog
     {
         if (Volatile.Read(ref _dataAvailable) is not null)
             Interlocked.Exchange(ref _dataAvailable, null)?.SetResult();
+    }
+
+    /// <summary>
+    /// Returns this stream's id for a replica that stands exactly at <see cref="Predecessor"/>, and otherwise null. A
+    /// replica that has gone further under the former id has writes that the cluster lacks.
+    /// </summary>
+    public string? FindSuccessor(StreamPosition replica)
+    {
+        lock (_lock)
+            return replica == Predecessor ? ReplicationId : null;
     }
 
     /// <summary>Opens a reader; returns null if the replication id differs or the offset is not retained.</summary>

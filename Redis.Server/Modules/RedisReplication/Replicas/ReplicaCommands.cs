@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal sealed class ReplicaCommands(CommandContext context, IGroupView group, NodeStatus nodeStatus,
-    Replicas replicas)
+    Replicas replicas, Promoter promoter)
 {
     private const CommandFlags Admin = CommandFlags.Admin | CommandFlags.NoScript;
     private const CommandFlags Sync = Admin | CommandFlags.NoAsyncLoading | CommandFlags.NoMulti;
@@ -94,9 +94,11 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
 
     private void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        bool promotes = args.Count > 3 && args.Is(3, "failover"u8) && promoter.IsSupported;
+
         // PSYNC names the next byte that the replica needs, which is one more than the offset that it has reached.
         if (Numbers.TryParseInteger(args[2], out long next))
-            Begin(client, ByteText.Decode(args[1]), next - 1, reply);
+            Begin(client, ByteText.Decode(args[1]), next - 1, reply, promotes);
         else
             reply.Error(Errors.NotInteger);
     }
@@ -105,11 +107,15 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
     /// Turns the connection into a replica's link. <paramref name="id"/> is the replication id from PSYNC, or null for
     /// SYNC.
     /// </summary>
-    private void Begin(ClientConnection client, string? id, long offset, RespWriter reply)
+    private void Begin(ClientConnection client, string? id, long offset, RespWriter reply, bool promotes = false)
     {
-        if (nodeStatus.State == NodeState.Up)
-            client.Replica = new ReplicaConnection(client, replicas, id, offset).RunAsync;
-        else
-            reply.Error("NOMASTERLINK Can't SYNC while not connected with my master"u8);
+        if (nodeStatus.State != NodeState.Up)
+        {
+            reply.Error(Replicas.NoLeader);
+            return;
+        }
+
+        ReplicaConnection connection = new(client, replicas, id, offset) { Promoter = promotes ? promoter : null };
+        client.Replica = connection.RunAsync;
     }
 }

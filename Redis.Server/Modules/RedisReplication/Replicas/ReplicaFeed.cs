@@ -16,12 +16,21 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </remarks>
 internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 {
+    /// <summary>
+    /// How long the feed continues after a promotion or the last renewal, so that replicas can connect with a partial
+    /// resync. A promotion's entry does not carry it, so a change needs a group version.
+    /// </summary>
+    public const long LeaseMilliseconds = 3600_000;
+
     // The auxiliary RDB field in which snapshots store the feed's state, as "id offset leaseEnd".
     private const string Field = "raft-replica-feed";
 
+    // The field with Backlog.Predecessor, as "id offset".
+    private const string PredecessorField = "raft-replica-feed-predecessor";
+
     // After the RDB file, a full sync may send commands for state that has no common RDB encoding, such as the expiries
     // of hash fields (FullSyncSupplement). Those commands use the offsets just below the snapshot's offset, so the feed
-    // starts far above 0.
+    // starts far above 0, unless it continues the offsets of a former master.
     private const long FirstOffset = 1_000_000_000_000;
 
     private const int ReplicationIdSize = 20;
@@ -58,9 +67,28 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         (long leaseEnd, string replicationId) = FeedPayload.Read(payload);
         if (!IsRunning)
             Begin(replicationId, HasSupplements ? FirstOffset : 0, leaseEnd);
+        else if (FeedPayload.RaisesOffsets(payload) && Backlog.End < FirstOffset)
+            ForceFullResync();
 
         _leaseEnd = Math.Max(_leaseEnd, leaseEnd);
         _effects.Recorder!.RequestAcknowledgement();
+    }
+
+    /// <summary>
+    /// Starts the feed where the stream of a former master ends, so that this master and its replicas need no full
+    /// sync. The feed gets a new id, because the former master may go on with other writes under the old one.
+    /// </summary>
+    public void Continue(string formerId, long offset)
+    {
+        // The entry's time distinguishes two clusters that have followed the same master.
+        EntryPosition entry = context.Step.Entry;
+        string seed = FormattableString.Invariant($"{formerId} {offset} {entry.Term} {entry.Index} {context.Now}");
+        string replicationId = DeriveId(Encoding.ASCII.GetBytes(seed));
+        Begin(replicationId, offset, context.Now + LeaseMilliseconds, new StreamPosition(formerId, offset));
+
+        // The replicas still have the database selected that the former master used last.
+        Backlog.Append("*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"u8);
+        _offsets.Add(entry.Index, Backlog.End);
     }
 
     /// <summary>
@@ -68,9 +96,9 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     /// fields. A feed that such a release started has offsets below <see cref="FirstOffset"/>. The replicas of such a
     /// feed need a full resync to get the missing expiries.
     /// </summary>
-    public void OnVersionRaised()
+    public void OnVersionRaised(int former)
     {
-        if (Backlog.End < FirstOffset && HasSupplements)
+        if (former < GroupVersion.Promotions && Backlog.End < FirstOffset && HasSupplements)
             ForceFullResync();
     }
 
@@ -84,7 +112,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.ReplicationId),
                 .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Step.Entry.Index))];
             long offset = HasSupplements ? Math.Max(Backlog.End, FirstOffset) : Backlog.End;
-            Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, ReplicationIdSize)), offset, _leaseEnd);
+            Begin(DeriveId(seed), offset, _leaseEnd);
         }
     }
 
@@ -96,12 +124,15 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
                 string.Create(CultureInfo.InvariantCulture, $"{Backlog.ReplicationId} {Backlog.End} {_leaseEnd}");
             extras.Add(Field, Encoding.ASCII.GetBytes(position));
         }
+
+        if (Backlog.Predecessor is var (formerId, offset))
+            extras.Add(PredecessorField, Encoding.ASCII.GetBytes(FormattableString.Invariant($"{formerId} {offset}")));
     }
 
     public void Restore(RdbExtras extras)
     {
         if (Find(extras) is var (replicationId, offset, leaseEnd))
-            Begin(replicationId, offset, leaseEnd);
+            Begin(replicationId, offset, leaseEnd, FindPredecessor(extras));
         else
             End();
     }
@@ -120,7 +151,20 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
             : throw new FormatException("The snapshot does not say where it stands in the replicas' feed");
     }
 
-    private void Begin(string replicationId, long offset, long leaseEnd)
+    private static StreamPosition? FindPredecessor(RdbExtras extras)
+    {
+        if (extras.Find(PredecessorField) is not { } bytes)
+            return null;
+
+        return Encoding.ASCII.GetString(bytes).Split(' ') is [var replicationId, var offset]
+            ? new StreamPosition(replicationId, long.Parse(offset, CultureInfo.InvariantCulture))
+            : throw new FormatException("The snapshot does not say which stream the replicas' feed continues");
+    }
+
+    private static string DeriveId(byte[] seed) =>
+        Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, ReplicationIdSize));
+
+    private void Begin(string replicationId, long offset, long leaseEnd, StreamPosition? predecessor = null)
     {
         if (!IsRunning)
         {
@@ -133,7 +177,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         _offsets.Clear();
         _isWithinEntry = false;
         _effects.Recorder!.Output.Clear();
-        Backlog.Begin(replicationId, offset);
+        Backlog.Begin(replicationId, offset, predecessor);
     }
 
     private void End()

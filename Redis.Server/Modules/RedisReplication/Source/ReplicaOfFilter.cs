@@ -14,9 +14,6 @@ internal sealed class ReplicaOfFilter(
     // In milliseconds. Sentinels retry every ten seconds, so the warning is limited to once an hour.
     private const long WarningInterval = 3600_000;
 
-    // Sentinel names its connections sentinel-ID-PURPOSE.
-    private const string SentinelNamePrefix = "sentinel-";
-
     private long _warnedAt = -WarningInterval;
 
     /// <summary>Returns the error for a refused REPLICAOF; null for an accepted one and for other commands.</summary>
@@ -29,17 +26,19 @@ internal sealed class ReplicaOfFilter(
         if (state.AwaitsWithdrawal)
             return "-TRYAGAIN the cluster is discarding a copy that does not fit in memory\r\n"u8.ToArray();
 
-        bool isSentinel = client.Info.Name.StartsWith(SentinelNamePrefix, StringComparison.Ordinal);
+        SentinelClient? sentinel = client.Info.Sentinel;
         if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
         {
-            if (isSentinel)
+            sentinel?.OnPromotion();
+            if (sentinel is not null)
                 RequestLeadership();
 
             return null;
         }
 
         string master = $"{ByteText.Decode(args[1])}:{ByteText.Decode(args[2])}";
-        if (isSentinel)
+        sentinel?.OnDemotion(master);
+        if (sentinel is not null)
             return RefuseSentinel(client, master);
         if (IsMember(master))
             return ByteText.Encode($"-ERR {master} is a member of this cluster\r\n");
@@ -48,8 +47,9 @@ internal sealed class ReplicaOfFilter(
 
     private byte[] RefuseSentinel(ClientConnection client, string master)
     {
+        // Each failover between members makes a Sentinel point the others at the new master, which is harmless.
         long now = Platform.TickCount;
-        if (now - Interlocked.Read(ref _warnedAt) >= WarningInterval)
+        if (!IsMember(master) && now - Interlocked.Read(ref _warnedAt) >= WarningInterval)
         {
             Interlocked.Exchange(ref _warnedAt, now);
             logger.LogWarning(
@@ -89,7 +89,7 @@ internal sealed class ReplicaOfFilter(
     /// </summary>
     private bool IsMember(string address)
     {
-        if (group.Members.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address)))
+        if (group.Members.LeaderFirst.Any(member => group.IsAddressOf(member, address)))
             return true;
         if (!HostPort.TryParse(address, out string host, out int port) || !LocalAddresses.IsLoopback(host))
             return false;

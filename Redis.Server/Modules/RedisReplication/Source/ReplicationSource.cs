@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
@@ -21,4 +23,30 @@ internal sealed record ReplicationSource(long SourceId, string Host, int Port)
 
     /// <summary>Why replication has stopped; empty while it is running.</summary>
     public string StopReason { get; init; } = "";
+
+    /// <summary>Reads the text of <see cref="Format"/>.</summary>
+    /// <exception cref="FormatException">It is malformed.</exception>
+    public static ReplicationSource Parse(string text)
+    {
+        return text.Split('\n', 3) is [var numbers, var host, var refusal]
+            && numbers.Split(' ') is [var sourceId, var port, var offset, var database, var replicationId]
+            ? new ReplicationSource(Number(sourceId), host, (int)Number(port))
+            {
+                Offset = Number(offset),
+                Database = (int)Number(database),
+                ReplicationId = replicationId,
+                StopReason = refusal,
+            }
+            : throw new FormatException($"'{text}' does not say what the cluster follows");
+
+        static long Number(string digits) => long.Parse(digits, NumberStyles.None, CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>The form in which snapshots store it.</summary>
+    public string Format() => string.Create(
+        CultureInfo.InvariantCulture, $"{SourceId} {Port} {Offset} {Database} {ReplicationId}\n{Host}\n{StopReason}");
+
+    /// <summary>Whether a copy is complete, and the cluster has applied this stream exactly up to an offset.</summary>
+    public bool IsAt(string replicationId, long offset) =>
+        ReplicationId.Length > 0 && ReplicationId == replicationId && Offset == offset;
 }

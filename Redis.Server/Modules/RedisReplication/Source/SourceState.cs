@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 
 namespace Redis.Server.Modules.RedisReplication;
@@ -23,6 +22,8 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
 
     // Holds the copy during a full sync. Its Adopt swaps the copy in, or returns the reason why it cannot.
     private readonly DataReplacement _replacement = DataReplacement.Of(context);
+    private readonly ExactCopy _exactCopy = ExactCopy.Of(context);
+    private readonly PromotionState _promotion = PromotionState.Of(context);
     private volatile ReplicationSource? _source;
 
     // A copy whose full sync has completed, but which did not fit in this node's memory.
@@ -67,17 +68,17 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     {
         ThrowIfCopyIsMissing();
         _replacement.DropCopy();
+        _exactCopy.IsExact = false;
         context.State.Waiting.UnblockAll();
         Source = new ReplicationSource(context.Step.Entry.Index, host, port);
     }
 
     /// <summary>REPLICAOF NO ONE: keeps the data and makes it writable.</summary>
-    public void End()
-    {
-        ThrowIfCopyIsMissing();
-        _replacement.DropCopy();
-        Source = null;
-    }
+    /// <remarks>
+    /// There is only one stream for Redis replicas, so those that follow the cluster already need a full sync if it
+    /// continues the source's stream. They keep theirs, unless the source itself asks to follow (PSYNC FAILOVER).
+    /// </remarks>
+    public void End() => Promote(continuesStream: !context.State.FeedsReplicas);
 
     /// <summary>
     /// Whether a replication entry is cheap enough to be applied inline on a network thread, instead of on the
@@ -132,6 +133,9 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             case SourceStep.LoopDetected:
                 End();
                 break;
+            case SourceStep.Promoted when source.IsAt(Encoding.ASCII.GetString(bytes), offset):
+                Promote(continuesStream: true);
+                break;
             case SourceStep.Refused:
                 _replacement.DropCopy();
                 Source = source with { StopReason = ByteText.Decode(bytes) };
@@ -145,18 +149,30 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     public void Save(RdbExtras extras)
     {
         if (_source is { } source)
-        {
-            string numbers = string.Create(
-                CultureInfo.InvariantCulture,
-                $"{source.SourceId} {source.Port} {source.Offset} {source.Database} {source.ReplicationId}");
-            extras.Add(Field, ByteText.Encode($"{numbers}\n{source.Host}\n{source.StopReason}"));
-        }
+            extras.Add(Field, ByteText.Encode(source.Format()));
     }
 
     public void Restore(RdbExtras extras)
     {
         _replacement.DropCopy();
-        Source = extras.Find(Field) is { } bytes ? Read(ByteText.Decode(bytes)) : null;
+        Source = extras.Find(Field) is { } bytes ? ReplicationSource.Parse(ByteText.Decode(bytes)) : null;
+    }
+
+    private void Promote(bool continuesStream)
+    {
+        ThrowIfCopyIsMissing();
+        _replacement.DropCopy();
+        if (_source is { ReplicationId.Length: > 0 } source && context.Version >= GroupVersion.Promotions)
+        {
+            _promotion.Record(source);
+
+            // A command that has stopped replication may have run in part.
+            if (continuesStream && _exactCopy.IsExact && source.StopReason.Length == 0)
+                ReplicaFeed.Of(context).Continue(source.ReplicationId, source.Offset);
+        }
+
+        _exactCopy.IsExact = false;
+        Source = null;
     }
 
     private void CompleteFullSync(ReplicationSource source, ReadOnlySpan<byte> replicationId, long offset)
@@ -173,6 +189,14 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         }
 
         string? refusal = _replacement.Adopt(copy);
+        if (refusal is null && context.Version >= GroupVersion.Promotions)
+        {
+            _promotion.Record(null);
+
+            // A Redis that is too old to load this server's snapshots would also skip some commands of its stream.
+            _exactCopy.IsExact = copy.FileVersion >= RdbFormat.Version;
+        }
+
         _replacement.DropCopy();
         Source = refusal is null
             ? source with { ReplicationId = Encoding.ASCII.GetString(replicationId), Offset = offset, Database = 0 }
@@ -183,21 +207,5 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     {
         if (AwaitsWithdrawal)
             throw new InsufficientMemoryException("The copy of the upstream Redis does not fit in memory");
-    }
-
-    private static ReplicationSource Read(string text)
-    {
-        return text.Split('\n', 3) is [var numbers, var host, var refusal]
-            && numbers.Split(' ') is [var sourceId, var port, var offset, var database, var replicationId]
-            ? new ReplicationSource(Parse(sourceId), host, (int)Parse(port))
-            {
-                Offset = Parse(offset),
-                Database = (int)Parse(database),
-                ReplicationId = replicationId,
-                StopReason = refusal,
-            }
-            : throw new FormatException($"'{text}' does not say what the cluster follows");
-
-        static long Parse(string number) => long.Parse(number, NumberStyles.None, CultureInfo.InvariantCulture);
     }
 }

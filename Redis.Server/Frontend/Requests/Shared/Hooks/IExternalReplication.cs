@@ -10,6 +10,9 @@ namespace Redis.Server.Frontend.Requests;
 /// <param name="Lag">Seconds since its last message.</param>
 internal sealed record ReplicaStatus(string Host, int Port, string State, long Offset, long Lag);
 
+/// <summary>An offset in the replication stream with an id.</summary>
+internal sealed record StreamPosition(string ReplicationId, long Offset);
+
 /// <summary>The replication id and offsets that INFO replication and ROLE report.</summary>
 /// <param name="Id">The replication id.</param>
 /// <param name="BeforeOldest">The offset just before the oldest data that is still available to replicas.</param>
@@ -18,7 +21,11 @@ internal sealed record ReplicaStatus(string Host, int Port, string State, long O
 /// <param name="BacklogSize">Bytes that are retained for replicas.</param>
 /// <param name="IndexToOffset">Converts a log index to an offset.</param>
 internal sealed record ReplicationOffsets(
-    string Id, long BeforeOldest, long Last, long Applied, long BacklogSize, Func<long, long> IndexToOffset);
+    string Id, long BeforeOldest, long Last, long Applied, long BacklogSize, Func<long, long> IndexToOffset)
+{
+    /// <summary>Where the stream continues that of a former master; null if it does not.</summary>
+    public StreamPosition? Predecessor { get; init; }
+}
 
 /// <summary>
 /// Replication with servers outside the Raft group, which a module may provide. INFO replication, ROLE and WAIT report

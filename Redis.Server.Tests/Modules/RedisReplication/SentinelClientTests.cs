@@ -1,0 +1,144 @@
+using NUnit.Framework;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Modules.RedisReplication;
+
+/// <summary>What the Sentinels of a former Redis see of the cluster, and what they may do to it.</summary>
+internal sealed class SentinelClientTests() : FreshSimulation(Standalone)
+{
+    private const string Standalone = "--raft.standalone member";
+    private const string SetName = "CLIENT SETNAME sentinel-0a1b2c3d-cmd";
+    private const string OnlyOperators = "-ERR only an operator";
+
+    [TestCase("+@all -client|setname", SetName)]
+    [TestCase("+slaveof", SetName)]
+    [TestCase("+@all", "RENAMED-CLIENT SETNAME sentinel-0a1b2c3d-cmd")]
+    public void ASentinelThatCannotNameItsConnection_MayNotReplaceTheData(string rules, string setName)
+    {
+        Assert.That(Cluster[1].Call($"ACL SETUSER sentinel on >secret {rules}"), Is.EqualTo("OK"));
+        using SimulatedClient sentinel = Cluster[2].Connect();
+
+        string[] replies = sentinel.Pipeline("AUTH sentinel secret", setName, "SLAVEOF 10.9.9.9 6379");
+
+        Assert.That(replies[1], Does.StartWith("-"));
+        Assert.That(replies[2], Does.StartWith(OnlyOperators));
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    [TestCase("PING")]
+    [TestCase("CLIENT SETNAME sentinel-operator")]
+    [TestCase("SET setname sentinel-0a1b2c3d-cmd")]
+    [TestCase("PUBLISH __sentinel__:hello text")]
+    public void AnyOtherClient_SeesStandaloneMasters_AndMayNameASource(string line)
+    {
+        foreach (SimulatedNode node in Cluster.Nodes)
+        {
+            using SimulatedClient client = node.Connect();
+            client.Call(line);
+            Assert.That(Describe(client), Is.EqualTo("master"));
+        }
+
+        Assert.That(Cluster[2].Connect().Pipeline(line, "MULTI", "SLAVEOF 10.9.9.9 6379", "EXEC")[3], Is.EqualTo("[OK]"));
+    }
+
+    [Test]
+    public void ASentinel_SeesAllMembers_ByTheirIpAddresses([Values] bool usesNames)
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = Standalone, UsesNames = usesNames });
+        Assert.That(Views(Sentinels(master: null)), Is.EqualTo(["master 2 3", "slave 1", "slave 1"]));
+        Assert.That(Views(Sentinels(master: 2)), Is.EqualTo(["slave 2", "master 1 3", "slave 2"]));
+    }
+
+    [Test]
+    public void AnElection_ChangesNothingForASentinel_WhileItsMasterServes()
+    {
+        SimulatedClient[] sentinels = Sentinels(master: 1);
+
+        Cluster[1].Call("RAFT.TRANSFER_LEADER 3");
+        Cluster.RunUntil(() => Cluster[3].IsLeader);
+        Cluster.Converge();
+
+        Assert.That(Views(sentinels), Is.EqualTo(["master 2 3", "slave 1", "slave 1"]));
+    }
+
+    [Test]
+    public void AfterTheDeathOfItsMaster_ASentinelCanPromoteAnyMember([Values] bool choosesLeader)
+    {
+        SimulatedClient[] sentinels = Sentinels(master: 1);
+        Cluster[1].Crash();
+        Cluster.RunUntil(() => Cluster.CurrentLeader is not null);
+        Cluster.RunFor(1000);
+        int leader = Cluster.Leader.Id, follower = 5 - leader;
+        (int chosen, int other) = choosesLeader ? (leader, follower) : (follower, leader);
+
+        Assert.That(sentinels[chosen - 1].Pipeline("MULTI", "SLAVEOF NO ONE", "EXEC")[2], Is.EqualTo("[OK]"));
+        Hello(sentinels[chosen - 1], master: 1);
+        Assert.That(Describe(sentinels[chosen - 1]), Is.EqualTo($"master {other}"));
+
+        Assert.That(sentinels[other - 1].Call($"SLAVEOF 10.0.0.{chosen} 6379"), Does.StartWith(OnlyOperators));
+        Assert.That(Describe(sentinels[other - 1]), Is.EqualTo($"slave {chosen}"));
+        Assert.That(Cluster[other].Warnings, Has.None.Contains("Sentinel"));
+    }
+
+    [Test]
+    public void APromotedMember_IsAReplicaAgain_OnceItsSentinelHasChosenAnother()
+    {
+        SimulatedClient[] sentinels = Sentinels(master: 1);
+        sentinels[1].Call("SLAVEOF NO ONE");
+        Cluster.RunUntil(() => Cluster[2].IsLeader);
+        sentinels[1].Call("SLAVEOF 10.0.0.3 6379");
+        Assert.That(Describe(sentinels[1]), Is.EqualTo("slave 3"));
+    }
+
+    [Test]
+    public void AMasterThatIsCutOff_ReportsThatItIsNone()
+    {
+        SimulatedClient[] sentinels = Sentinels(master: 2);
+        Cluster.Network.Partition(2);
+        Poll("another role", () => Describe(sentinels[1]).StartsWith("slave", StringComparison.Ordinal));
+    }
+
+    [Test]
+    public void TheCluster_NeverPosesAsAReplicaOfARedis() =>
+        Assert.That(Views(Sentinels(master: 99)), Is.EqualTo(["master 2 3", "slave 1", "slave 1"]));
+
+    [Test]
+    public void UnderReplicaOf_ASentinelSeesTheSource()
+    {
+        SimulatedClient[] sentinels = Sentinels(master: 1);
+        Cluster[1].Call("REPLICAOF 10.0.0.99 6379");
+        Cluster.Converge();
+        Assert.That(Views(sentinels), Is.EqualTo(["slave 99", "slave 1", "slave 1"]));
+    }
+
+    private static IEnumerable<string> Views(SimulatedClient[] sentinels) => [.. sentinels.Select(Describe)];
+
+    /// <summary>The role in INFO, followed by the last numbers of the IP addresses of the master or the replicas.</summary>
+    private static string Describe(SimulatedClient client)
+    {
+        string[] lines = client.Call("INFO").Split("\r\n");
+        string role = lines.Single(line => line.StartsWith("role:", StringComparison.Ordinal))["role:".Length..];
+        IEnumerable<string> hosts = lines
+            .Where(line => line.StartsWith("master_host:", StringComparison.Ordinal)
+                || line.Contains(":ip=", StringComparison.Ordinal))
+            .Select(line => line.Split(',')[0].Split("10.0.0.")[^1]);
+        return string.Join(' ', [role, .. hosts.Order(StringComparer.Ordinal)]);
+    }
+
+    private static void Hello(SimulatedClient sentinel, int master) => sentinel.Call(
+        $"PUBLISH __sentinel__:hello 10.9.9.1,26379,{new string('a', 40)},1,mymaster,10.0.0.{master},6379,1");
+
+    /// <summary>A Sentinel's connections to all nodes, on which it has named a master, if one is given.</summary>
+    private SimulatedClient[] Sentinels(int? master)
+    {
+        SimulatedClient[] connections = [.. Cluster.Nodes.Select(node => node.Connect())];
+        foreach (SimulatedClient connection in connections)
+        {
+            connection.Call(SetName);
+            if (master is { } id)
+                Hello(connection, id);
+        }
+
+        return connections;
+    }
+}
