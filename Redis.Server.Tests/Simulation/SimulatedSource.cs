@@ -163,8 +163,11 @@ internal sealed class SimulatedSource : IDisposable
         output.Byte((byte)RdbOpcode.Eof);
         output.Checksum();
         byte[] file = output.Written.ToArray();
+        if (!IsRedis6)
+            return file;
+
         const int HeaderLength = 9, ChecksumLength = 8; // a checksum of zeros is not checked
-        return IsRedis6 ? [.. "REDIS0009"u8, .. file[HeaderLength..^ChecksumLength], .. new byte[ChecksumLength]] : file;
+        return [.. "REDIS0009"u8, .. file[HeaderLength..^ChecksumLength], .. new byte[ChecksumLength]];
     }
 
     private async Task ServeAsync(Link link)

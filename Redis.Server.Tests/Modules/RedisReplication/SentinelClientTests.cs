@@ -38,7 +38,8 @@ internal sealed class SentinelClientTests() : FreshSimulation(Standalone)
             Assert.That(Describe(client), Is.EqualTo("master"));
         }
 
-        Assert.That(Cluster[2].Connect().Pipeline(line, "MULTI", "SLAVEOF 10.9.9.9 6379", "EXEC")[3], Is.EqualTo("[OK]"));
+        string[] replies = Cluster[2].Connect().Pipeline(line, "MULTI", "SLAVEOF 10.9.9.9 6379", "EXEC");
+        Assert.That(replies[^1], Is.EqualTo("[OK]"));
     }
 
     [Test]
@@ -113,7 +114,7 @@ internal sealed class SentinelClientTests() : FreshSimulation(Standalone)
 
     private static IEnumerable<string> Views(SimulatedClient[] sentinels) => [.. sentinels.Select(Describe)];
 
-    /// <summary>The role in INFO, followed by the last numbers of the IP addresses of the master or the replicas.</summary>
+    /// <summary>The role in INFO, and the last number of the IP address of the master or of each replica.</summary>
     private static string Describe(SimulatedClient client)
     {
         string[] lines = client.Call("INFO").Split("\r\n");

@@ -35,8 +35,8 @@ internal enum SourceStep : byte
     LoopDetected = 8,
 
     /// <summary>
-    /// The source hands over to the cluster (PSYNC FAILOVER). The data is its replication id. The step is ignored unless
-    /// the cluster stands at the step's offset under that id.
+    /// The source hands over to the cluster (PSYNC FAILOVER). The data is its replication id. The step is ignored
+    /// unless the cluster stands at the step's offset under that id.
     /// </summary>
     Promoted = 9,
 }

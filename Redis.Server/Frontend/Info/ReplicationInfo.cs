@@ -143,7 +143,7 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
 
     private static string LeaderOf(RaftStatus? status) => status?.Configuration.Find(status.Leader)?.Address ?? "";
 
-    /// <summary>A live member, for a Sentinel. Only the leader knows its progress, which Sentinels do not read.</summary>
+    /// <summary>A live member, for a Sentinel. Only the leader knows its progress, which Sentinels ignore.</summary>
     private ReplicaStatus Describe(Member member, RaftStatus? status, ReplicationOffsets offsets)
     {
         (string host, int port) = HostPort.Parse(group.NumericAddressOf(member));

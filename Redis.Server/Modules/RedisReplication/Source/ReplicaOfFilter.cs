@@ -29,17 +29,22 @@ internal sealed class ReplicaOfFilter(
         SentinelClient? sentinel = client.Info.Sentinel;
         if (args.Is(1, "no"u8) && args.Is(2, "one"u8))
         {
-            sentinel?.OnPromotion();
             if (sentinel is not null)
+            {
+                sentinel.OnPromotion();
                 RequestLeadership();
+            }
 
             return null;
         }
 
         string master = $"{ByteText.Decode(args[1])}:{ByteText.Decode(args[2])}";
-        sentinel?.OnDemotion(master);
         if (sentinel is not null)
+        {
+            sentinel.OnDemotion(master);
             return RefuseSentinel(client, master);
+        }
+
         if (IsMember(master))
             return ByteText.Encode($"-ERR {master} is a member of this cluster\r\n");
         return null;
