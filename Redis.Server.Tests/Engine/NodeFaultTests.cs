@@ -60,7 +60,7 @@ internal sealed class NodeFaultTests
     public void AKeyThatDoesNotFit_AbortsLoadingASnapshot()
     {
         using KeyLoader loader = new();
-        loader.Add(null!, [], default, 0);
+        loader.Add(null!, [], default, 0, usage: -1);
         Assert.Throws<NullReferenceException>(loader.Finish);
     }
 

@@ -109,7 +109,9 @@ internal static class UnsavedState
         ("Counters that are only compared with their own earlier value, or seed the random numbers of reads",
             ["Databases ChangedKeys", "EngineStep EntriesBegun _reads"]),
         ("Decides only what a leader proposes, and when",
-            ["BlockedClients _lastWakeCheck", "Databases Usage", "KeyEntry _accessHigh _accessLow"]),
+        [
+            "BlockedClients _lastWakeCheck", "Databases Usage HasLoadedFrequencies", "KeyEntry _accessHigh _accessLow",
+        ]),
         ("An index that is built gradually. An entry completes it, and sorts what it finds there", ["Keyspace Slots"]),
         ("Describes the copy that is arriving, during which no snapshot is taken", ["RestoreState _id _progress"]),
         ("Includes the watches of one node's clients. The replicated ones are compared in ReplicatedWatches",
@@ -117,7 +119,7 @@ internal static class UnsavedState
         ("Statistics of one node",
         [
             "Keyspace ExpiredKeys ExpiredFields ActivelyExpired Hits Misses", "Databases EvictedKeys LazilyFreed",
-            "ScriptCache _evicted", "CommandRunner BookkeepingEntries",
+            "Databases Writes", "ScriptCache _evicted", "CommandRunner BookkeepingEntries",
         ]),
         ("What one node has seen, or keeps for its clients and its Redis replicas",
         [

@@ -108,6 +108,9 @@ internal sealed class CommandContext
         else
             command.Handler!(this, args);
 
+        if (command.IsWrite)
+            Databases.Writes += Math.Max(1, Databases.ChangedKeys - changes);
+
         // An element that was popped for a blocked client is put back if that client turns out to be gone. It must not
         // return to a key that this command has overwritten.
         if (Databases.ChangedKeys != changes && command.IsWrite)

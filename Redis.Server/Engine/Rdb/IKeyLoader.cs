@@ -9,9 +9,9 @@ namespace Redis.Server.Engine.Rdb;
 /// </summary>
 internal interface IKeyLoader : IDisposable
 {
-    /// <summary>Adds the next key. An expiry of -1 means none.</summary>
+    /// <summary>Adds the next key. An expiry or a <see cref="KeyEntry.Usage"/> of -1 means none.</summary>
     /// <exception cref="Formats.RdbFormatException">This key or an earlier one is a duplicate.</exception>
-    void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry);
+    void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry, int usage);
 
     /// <summary>Waits until all keys have been inserted.</summary>
     /// <exception cref="Formats.RdbFormatException">A key is a duplicate.</exception>
@@ -21,9 +21,9 @@ internal interface IKeyLoader : IDisposable
 /// <summary>Inserts each key immediately, on the calling thread.</summary>
 internal sealed class DirectKeyLoader : IKeyLoader
 {
-    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry, int usage)
     {
-        if (!keyspace.TryLoad(key, value, expiry))
+        if (!keyspace.TryLoad(key, value, expiry, usage))
             throw RdbReader.DuplicateKeyError(key, keyspace.Number);
     }
 

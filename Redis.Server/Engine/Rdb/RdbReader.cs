@@ -168,6 +168,7 @@ internal sealed class RdbReader
         ReadMagic();
         using IKeyLoader keys = Loader();
         long expiry = -1; // of the next key; -1 for none
+        int usage = -1; // likewise; Redis saves it only under an LRU or LFU policy
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
@@ -190,6 +191,13 @@ internal sealed class RdbReader
                 case RdbOpcode.ExpireTime:
                     expiry = (int)_input.ReadUInt32LittleEndian() * 1000L;
                     break;
+                case RdbOpcode.Idle:
+                    usage = databases.AccessSecondsBefore(long.CreateSaturating(_input.ReadLength()));
+                    break;
+                case RdbOpcode.Freq:
+                    usage = KeyUsage.WithCount(_input.ReadByte(), databases.Now);
+                    databases.HasLoadedFrequencies = true;
+                    break;
                 case >= RdbOpcode.Lowest:
                     ReadOpcode((RdbOpcode)kind);
                     break;
@@ -197,9 +205,10 @@ internal sealed class RdbReader
                     if (Inspector is { } inspector)
                         InspectKey(inspector, (RdbType)kind);
                     else
-                        ReadKey(keys, (RdbType)kind, expiry);
+                        ReadKey(keys, (RdbType)kind, expiry, usage);
 
                     expiry = -1;
+                    usage = -1;
                     break;
             }
         }
@@ -413,7 +422,7 @@ internal sealed class RdbReader
             _target?.ShrinksValues = true;
     }
 
-    private void ReadKey(IKeyLoader keys, RdbType type, long expiry)
+    private void ReadKey(IKeyLoader keys, RdbType type, long expiry, int usage)
     {
         byte[] key = _key = _input.ReadString();
         RedisValue value;
@@ -429,7 +438,7 @@ internal sealed class RdbReader
         // Skip empty collections, which old versions of Redis could save.
         if (value.IsNone)
             return;
-        keys.Add(OpenSelectedDatabase().OpenForInsert(), key, value, expiry);
+        keys.Add(OpenSelectedDatabase().OpenForInsert(), key, value, expiry, usage);
         Volatile.Write(ref _keysRead, _keysRead + 1);
         KeyRead?.Invoke();
     }

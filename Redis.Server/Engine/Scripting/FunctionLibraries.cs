@@ -40,6 +40,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     // The cached parts are therefore limited to this multiple of the library's source size.
     private const int PartCacheSizeFactor = 4;
     private const int MinPartCacheBytes = 1 << 20;
+    private const int WarningLevel = 3;
 
     private readonly SortedDictionary<string, FunctionLibrary> _libraries = new(StringComparer.Ordinal);
     // Function names are case-insensitive, as in Redis.
@@ -165,6 +166,8 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         if (old is not null)
             Delete(name);
         Add(library);
+        if (old?.Code.SequenceEqual(code) != true)
+            WarnIfCounting(library);
         return library;
     }
 
@@ -231,6 +234,17 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
                 Add(new FunctionLibrary(name, code, codeStart, functions));
             else if (Load(code, replaces: false, LoadKind.Reload, out error, out _) is null)
                 throw new FormatException(error);
+        }
+    }
+
+    /// <summary>FUNCTION LOAD refuses such a library, but one that is copied from a Redis must load.</summary>
+    private void WarnIfCounting(FunctionLibrary library)
+    {
+        string source = Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart));
+        if (LibraryCounters.Find(source, GroupVersion.Newest) is { } counter)
+        {
+            scripts.Log(WarningLevel, $"The function library '{library.Name}' counts in its variable '{counter}', "
+                + "which does not keep its value between calls here. Count in a key, for example with INCR");
         }
     }
 

@@ -139,6 +139,9 @@ internal sealed class Databases
     /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
     public static int ToAccessSeconds(long time) => (int)(time / 1000) & AccessSecondsMask;
 
+    /// <summary>The access time of a key that has been idle for this long.</summary>
+    public int AccessSecondsBefore(long idleSeconds) => (int)((AccessSeconds - idleSeconds) & AccessSecondsMask);
+
     /// <summary>The seconds from a 24-bit access time until <paramref name="now"/>.</summary>
     public static int SecondsSince(int accessSeconds, long now)
     {
@@ -153,6 +156,9 @@ internal sealed class Databases
 
     /// <summary><see cref="Usage"/> under an LFU policy; otherwise null.</summary>
     public KeyUsage? Frequencies => Usage is { Order: EvictionOrder.Lfu } ? Usage : null;
+
+    /// <summary>Whether a file has given the keys LFU counters, instead of access times.</summary>
+    public bool HasLoadedFrequencies { get; set; }
 
     /// <summary>The <see cref="KeyEntry.Usage"/> of a new key.</summary>
     public int InitialUsage => Usage?.Initial ?? AccessSeconds;
@@ -187,6 +193,9 @@ internal sealed class Databases
 
     /// <summary>A counter that is incremented for every modification of a key.</summary>
     public long ChangedKeys { get; set; }
+
+    /// <summary>What save points count: the keys that write commands have changed, and at least 1 for each.</summary>
+    public long Writes { get; set; }
 
     /// <summary>
     /// Copy-on-write views of the long strings that the snapshot in progress has yet to write; null if no snapshot is
@@ -462,7 +471,8 @@ internal sealed class Databases
         }
 
         Now = loaded.Now;
-        if (Frequencies is not null) // loaded keys have access times instead
+        bool needsFrequencies = Frequencies is not null;
+        if (loaded.HasLoadedFrequencies != needsFrequencies) // neither form can be converted into the other
             Array.ForEach(_keyspaces, static keyspace => keyspace.ResetUsage());
         Observer?.OnFlushed();
     }

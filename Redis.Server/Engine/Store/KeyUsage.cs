@@ -53,19 +53,22 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
     /// <summary>The usage of a new key.</summary>
     public int Initial => order == EvictionOrder.Lfu ? WithCount(InitialCount) : databases.AccessSeconds;
 
-    private int Minute => (int)(Math.Max(databases.Now, databases.Clock) / 60_000) & ushort.MaxValue;
+    private long Time => Math.Max(databases.Now, databases.Clock);
+
+    /// <summary>Packs an LFU counter and the minute of a time into a usage value.</summary>
+    public static int WithCount(int count, long time) => MinuteOf(time) << 8 | count;
 
     /// <summary>Unpacks the LFU counter from a usage value, and subtracts its decay since the last access.</summary>
     public int CountOf(int usage)
     {
-        int minutes = (Minute - (usage >> 8)) & ushort.MaxValue;
+        int minutes = (MinuteOf(Time) - (usage >> 8)) & ushort.MaxValue;
         bool isStampAhead = minutes > ushort.MaxValue - MaxSkewMinutes;
         long decay = DecayMinutes == 0 || isStampAhead ? 0 : minutes / DecayMinutes;
         return (int)Math.Max(0, (usage & byte.MaxValue) - decay);
     }
 
     /// <summary>Packs an LFU counter and the current minute into a usage value.</summary>
-    public int WithCount(int count) => Minute << 8 | count;
+    public int WithCount(int count) => WithCount(count, Time);
 
     /// <summary>Returns a key's usage after an access. A read may also be added to the report.</summary>
     public int OnAccess(int usage, int database, uint hash, bool isWrite)
@@ -118,6 +121,8 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
                 keyspace.SetUsageAt(index, databases.AccessSeconds);
         }
     }
+
+    private static int MinuteOf(long time) => (int)(time / 60_000) & ushort.MaxValue;
 
     private void Report(int database, uint hash, int count)
     {

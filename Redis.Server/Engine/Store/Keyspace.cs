@@ -369,10 +369,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void Reserve(int keys) => _keys.Reserve(keys);
 
     /// <summary>
-    /// Adds a key loaded from a snapshot and takes ownership of its name and value. An expiry of -1 means none. Returns
-    /// false if the key already exists.
+    /// Adds a key loaded from a snapshot and takes ownership of its name and value. An expiry or a usage of -1 means
+    /// none. Returns false if the key already exists.
     /// </summary>
-    public bool TryLoad(byte[] key, in RedisValue value, long expiry)
+    public bool TryLoad(byte[] key, in RedisValue value, long expiry, int usage = -1)
     {
         if (_databases.ShrinksValues)
             value.Object?.TrimExcess();
@@ -381,7 +381,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
             return false;
         RegisterForEndEntry();
         ref KeyEntry added = ref _keys.EntryAt(index);
-        added.Usage = _databases.AccessSeconds;
+        added.Usage = usage < 0 ? _databases.AccessSeconds : usage;
         added.SnapshotEpoch = SnapshotEpoch;
         if (value.Object is HashValue { Expiry: not null } hash)
             ScheduleFieldExpiry(index, hash);
@@ -619,11 +619,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public void RestoreUsage(ReadOnlySpan<byte> key, long idleSeconds, long frequency)
     {
-        const int usageMask = 0xFFFFFF; // an access time has 24 bits, and wraps around
         if (_databases.Frequencies is { } usage && frequency >= 0)
             _keys.Find(key, out _).Usage = usage.WithCount((int)frequency);
         else if (_databases.Frequencies is null && idleSeconds >= 0)
-            _keys.Find(key, out _).Usage = (int)((_databases.AccessSeconds - idleSeconds) & usageMask);
+            _keys.Find(key, out _).Usage = _databases.AccessSecondsBefore(idleSeconds);
     }
 
     /// <summary>A key's part of <see cref="UsedMemory"/>, or 0 if it is absent.</summary>

@@ -72,6 +72,7 @@ internal sealed class DataReplacement(CommandContext context) : ISnapshotPart, I
         copy.Databases.Now = context.Now;
         context.Databases.Flush();
         context.Databases.ReplaceWith(copy.Databases);
+        context.Databases.Writes += 1 + context.Databases.Count;
         StateAlignment.ConvertValues(context, former: copy.Version);
         context.State.Changes.Reset("copy"u8);
         Replaced?.Invoke();

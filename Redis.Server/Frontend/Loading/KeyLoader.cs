@@ -24,9 +24,9 @@ internal sealed class KeyLoader : IKeyLoader
         _thread.Start();
     }
 
-    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry, int usage)
     {
-        _batch.Keys[_batch.Count++] = new LoadedKey(keyspace, key, value, expiry);
+        _batch.Keys[_batch.Count++] = new LoadedKey(keyspace, key, value, expiry, usage);
         if (_batch.Count == BatchSize)
             Send();
     }
@@ -88,11 +88,11 @@ internal sealed class KeyLoader : IKeyLoader
 
     private static void Load(in LoadedKey key)
     {
-        if (!key.Keyspace.TryLoad(key.Name, key.Value, key.Expiry))
+        if (!key.Keyspace.TryLoad(key.Name, key.Value, key.Expiry, key.Usage))
             throw RdbReader.DuplicateKeyError(key.Name, key.Keyspace.Number);
     }
 
-    private readonly record struct LoadedKey(Keyspace Keyspace, byte[] Name, RedisValue Value, long Expiry);
+    private readonly record struct LoadedKey(Keyspace Keyspace, byte[] Name, RedisValue Value, long Expiry, int Usage);
 
     private sealed class Batch
     {

@@ -94,6 +94,61 @@ internal sealed class MovingInLiveTests()
         Assert.That(await node.AskAsync("GET", "key"), Is.EqualTo("$1"));
     }
 
+    [Test]
+    public async Task ASourceWithTls_RefusesAStrangeCertificate_AndThenLearnsTheTlsPort()
+    {
+        using TestAuthority old = new("old"), ours = new("ours");
+        string both = Path.Combine(Cluster.Root, "both.crt");
+        await File.WriteAllLinesAsync(both, [File.ReadAllText(old.CaFile), File.ReadAllText(ours.CaFile)]);
+        using RealRedis source = await RealRedis.StartAsync(
+            RealRedis.Redis8, new ClientProfile(old, old.Issue("admin")), old.ServerOptions("source"));
+        TestNode node = await StartAloneAsync([.. ours.ServerOptions("node"), "--tls-ca-cert-file", both,
+            "--tls-replication", "yes", "--tls-port", TestNode.SecondPortPlaceholder]);
+
+        await node.AskAsync("REPLICAOF", "localhost", $"{source.Port}");
+        await node.PrintedAsync("No connection to the upstream Redis", "refused a certificate");
+        await source.AskAsync("CONFIG", "SET", "tls-ca-cert-file", both);
+        await source.WaitForReplicaAsync();
+
+        Assert.That(await source.InfoAsync("slave0"), Does.Contain($",port={node.SecondPort},"));
+    }
+
+    [TestCase("allkeys-lru", "IDLETIME", 86_400, 86_500)]
+    [TestCase("allkeys-lfu", "FREQ", 190, 200)]
+    public async Task ACopy_KeepsTheUsageOfKeys(string policy, string usage, int least, int most)
+    {
+        using RealRedis source =
+            await RealRedis.StartAsync(RealRedis.Redis8, ClientProfile.Plain, "--maxmemory-policy", policy);
+        const string restore = "redis.call('set', 'k', 'v') "
+            + "return redis.call('restore', 'k', 0, redis.call('dump', 'k'), 'replace', ARGV[1], ARGV[2])";
+        await source.AskAsync("EVAL", restore, "0", usage, $"{(usage == "FREQ" ? most : least)}");
+        TestNode node = await StartAloneAsync("--maxmemory-policy", policy);
+
+        await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
+        await source.WaitForReplicaAsync();
+
+        string reply = await node.AskAsync("OBJECT", usage, "k");
+        Assert.That(int.Parse(reply[1..], System.Globalization.CultureInfo.InvariantCulture), Is.InRange(least, most));
+    }
+
+    [Test]
+    public async Task ACopiedLibraryThatCounts_IsNamed_AndTheCopyGoesOn([Values] bool isLoadedLater)
+    {
+        using RealRedis source = await RealRedis.StartAsync(RealRedis.Redis8, ClientProfile.Plain);
+        TestNode node = await StartAloneAsync();
+        if (!isLoadedLater)
+            await source.AskAsync("FUNCTION", "LOAD", CopiedStateTests.CountingLibrary);
+
+        await node.AskAsync("REPLICAOF", "127.0.0.1", $"{source.Port}");
+        await source.WaitForReplicaAsync();
+        if (isLoadedLater)
+            await source.AskAsync("FUNCTION", "LOAD", CopiedStateTests.CountingLibrary);
+
+        await source.WaitForReplicaAsync();
+        await node.PrintedAsync("'tickets' counts in its variable 'n'");
+        Assert.That(await node.AskAsync("FUNCTION", "LIST"), Does.Contain("tickets"));
+    }
+
     private async Task<TestNode> StartAloneAsync(params string[] options)
     {
         TestNode node = await Cluster.AddAsync(options);

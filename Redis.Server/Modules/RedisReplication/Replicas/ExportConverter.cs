@@ -47,7 +47,7 @@ internal sealed class ExportConverter : IKeyLoader, IRdbChunkSink
         BufferPool.Return(chunk);
     }
 
-    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry, int usage)
     {
         if (keyspace.Number != _database)
         {

@@ -39,7 +39,7 @@ internal sealed class FullSyncSupplement : IKeyLoader
         return sent;
     }
 
-    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
+    public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry, int usage)
     {
         if (value.Object is HashValue { Expiry: { } times })
         {
