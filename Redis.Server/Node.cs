@@ -91,6 +91,8 @@ internal sealed class Node : INode
 
     public TimeSpan DiskWait => _host.Replica.Steps.DiskWait;
 
+    public bool MustFinishStop => _cleanStop.MustFinish;
+
     /// <summary>Validates the options without touching the data directory.</summary>
     /// <exception cref="ConfigurationException">A node would not start with them, or form no cluster.</exception>
     public static void Check(ServerOptions options)

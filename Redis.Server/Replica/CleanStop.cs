@@ -5,8 +5,8 @@ using Raft.Storage;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// The steps of a planned stop: answer the requests in flight, hand over leadership, and only then close. Together they
-/// take at most the given time.
+/// The steps of a planned stop: answer the requests in flight, hand over leadership, let Redis replicas catch up, and
+/// only then close. Together they take at most the given time.
 /// </summary>
 internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain clients, ScriptMonitor scripts,
     RaftSection options, ILogger logger)
@@ -16,11 +16,19 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain cl
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
 
+    private readonly ReplicaDrain _replicas = new(host, options, logger);
+
     /// <summary>
     /// Whether to stop without waiting for a script that makes the node BUSY. Pops that are queued after the script
     /// still remove their elements on the other nodes, but get no reply, so those elements are lost.
     /// </summary>
     public bool AbandonsBusyScript { get; set; }
+
+    /// <summary>
+    /// Whether a Redis depends on this stop. A replica of another member does too, because that member may have yet to
+    /// learn of the last commits. The stream's offset is 0 while the group feeds no replica.
+    /// </summary>
+    public bool MustFinish => host.RedisFiles.IsInPlaceOfRedis || host.Hooks.ExternalReplication?.StreamEnd > 0;
 
     // The host has ended if this node has failed, or was removed from its cluster.
     private bool IsStuck => host.Ended.IsCompleted || (AbandonsBusyScript && scripts.BusyError is not null);
@@ -36,19 +44,41 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientDrain cl
 
     private long LastIndex => host.Consensus.Read(static (server, _) => server.Cursors.Last, otherwise: 0L);
 
-    /// <param name="limit">The time for the clients and the transfer of leadership.</param>
+    /// <param name="limit">The time for the clients, the transfer of leadership and the replicas.</param>
     /// <param name="saves">Whether a node in place of a Redis then saves its data, which may take longer.</param>
     public async Task RunAsync(TimeSpan limit, bool saves)
     {
+        long deadline = Platform.TickCount + (long)limit.TotalMilliseconds;
         await LeaveAsync(limit).ConfigureAwait(false);
         listener.Dispose();
-        if (saves && !IsStuck && scripts.BusyError is null)
-            await host.RedisFiles.SaveAsync().ConfigureAwait(false);
+
+        // The save comes first, because a service manager may kill a node that waits for a dead replica.
+        if (saves && !IsStuck && host.RedisFiles.IsInPlaceOfRedis)
+            await SaveAsync(isDrained: limit > TimeSpan.Zero).ConfigureAwait(false);
+
+        if (limit > TimeSpan.Zero && !IsStuck)
+            await _replicas.RunAsync(() => Platform.TickCount < deadline && !IsStuck).ConfigureAwait(false);
 
         // A CONFIG SET that still waits for a majority gets its error before the process exits.
         host.ApplyLoop.Post(host.GroupOptions.FailUnfinished);
         if (scripts.BusyError is null)
             await clients.FlushAsync(MaxLinger).ConfigureAwait(false);
+    }
+
+    private async Task SaveAsync(bool isDrained)
+    {
+        if (scripts.BusyError is not null)
+        {
+            host.RedisFiles.WarnOfStaleFiles("a script is still running");
+            return;
+        }
+
+        // Otherwise a write in flight would be acknowledged during the save, which lacks it.
+        long until = Platform.TickCount + (long)options.ElectionTimeout.TotalMilliseconds;
+        if (!isDrained)
+            await clients.StopAsync(() => Platform.TickCount < until && CanCommit).ConfigureAwait(false);
+
+        await host.RedisFiles.SaveAsync().ConfigureAwait(false);
     }
 
     private async Task LeaveAsync(TimeSpan limit)

@@ -53,9 +53,8 @@ internal sealed class NodeStartup(
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open()
     {
-        ReplicaFiles files = NodeFiles.Open(options);
+        ReplicaFiles files = OpenFiles();
         consensus.Replica.Open(files);
-        FileNameCheck.CheckLog(files); // throws if the configured log is missing, but exists under another name
         nodeStatus.SnapshotPath = files.Snapshots.Path;
         if (files.Path != options.Directory)
             logger.LogInformation("Several nodes share this directory. This one's files are in {Path}", files.Path);
@@ -138,6 +137,7 @@ internal sealed class NodeStartup(
 
             EnterCluster(id, options.Raft.Id > 0 ? options.Raft.Id : 1, isFounding: true);
             await bootstrap.RunAsync(Files, isImport).ConfigureAwait(false);
+            redisFiles.Supersede();
             nodeStatus.State = NodeState.Up;
             return id;
         }
@@ -176,6 +176,25 @@ internal sealed class NodeStartup(
     {
         loader.Dispose();
         _recoveryThread?.Join(options.Raft.ElectionTimeout);
+    }
+
+    private ReplicaFiles OpenFiles()
+    {
+        ReplicaFiles files = NodeFiles.Open(options);
+        try
+        {
+            FileNameCheck.CheckLog(files); // throws if the configured log is missing, but exists under another name
+            if (!redisFiles.YieldToNewerFiles(files))
+                return files;
+        }
+        catch
+        {
+            files.Dispose();
+            throw;
+        }
+
+        files.Dispose();
+        return NodeFiles.Open(options);
     }
 
     private void BeginRecovery()

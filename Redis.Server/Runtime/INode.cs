@@ -15,6 +15,12 @@ internal interface INode : IAsyncDisposable
     /// <summary>How long the running sync of the log, or of the term and vote, has taken so far. Thread-safe.</summary>
     TimeSpan DiskWait { get; }
 
+    /// <summary>
+    /// Whether a Redis depends on the end of a clean stop for its data: one that may take over the directory, or a
+    /// replica. Thread-safe.
+    /// </summary>
+    bool MustFinishStop { get; }
+
     /// <summary>Opens the data directory, restores the state and listens.</summary>
     /// <exception cref="Raft.Storage.StorageException">The data cannot be used.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">A port cannot be listened on.</exception>

@@ -17,6 +17,7 @@ internal sealed class NodeProcess(
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private string? _pidFile;
+    private volatile INode? _node;
 
     /// <summary>
     /// Whether the node has stopped in order to set its damaged files aside and rejoin the cluster, so that the caller
@@ -69,6 +70,7 @@ internal sealed class NodeProcess(
             AssemblyPreload.Run();
             using HangWatchdog watchdog = new(); // it outlives the node, whose disposal may hang
             await using INode node = create(options, loggers, sink);
+            _node = node;
             TextFile.WarnOfInvalidUtf8(options.InvalidUtf8Locations, logger);
             await node.StartAsync().ConfigureAwait(false);
             WritePidFile(logger); // only once the directory is locked
@@ -180,6 +182,14 @@ internal sealed class NodeProcess(
             context.Cancel = true; // the process exits once the node has stopped
             if (_stopRequested.TrySetResult(signal.ToString()))
                 return;
+
+            // Wrappers often repeat a signal. Each step of the stop has a deadline.
+            if (_node is { MustFinishStop: true })
+            {
+                logger.LogWarning("Received {Signal} again. The stop continues, so that Redis gets all writes", signal);
+                return;
+            }
+
             logger.LogWarning("Received {Signal} again, exiting now", signal);
             DeletePidFile(logger);
             sink.Dispose();
@@ -255,7 +265,7 @@ internal sealed class NodeProcess(
 
         foreach (string name in options.UnknownModuleArguments)
             logger.LogWarning("The argument {Name} of loadmodule is no option and has no effect", name);
-        if (options.Persistence.Configured is { Count: > 0 } unneeded)
+        if (options.Persistence.FindUnneeded(options.Raft.ReplacesOneRedis) is { Count: > 0 } unneeded)
         {
             logger.LogInformation(
                 "Accepted without effect: {Options}. Every write is kept in the Raft log",

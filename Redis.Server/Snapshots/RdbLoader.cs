@@ -42,7 +42,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// </exception>
     public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool mayImport = false)
     {
-        if (mayImport && TryImportThroughModules(store))
+        if (mayImport && TryImportThroughModules(store, clusterId))
         {
             WarnIfFull(isImport: true);
             return null;
@@ -105,9 +105,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     /// <summary>
     /// Loads RDB data, and returns the offset at which it ends; in an append-only file, commands follow there.
-    /// <paramref name="fields"/> is the snapshot's Raft metadata, or null for imported data.
+    /// <paramref name="fields"/> is the snapshot's Raft metadata, or null for imported data. With
+    /// <paramref name="readsLikeRedis"/>, only keys and functions count, even if the data is a copy of a snapshot.
     /// </summary>
-    private long ReplaceState(Stream file, string path, SnapshotFields? fields)
+    private long ReplaceState(Stream file, string path, SnapshotFields? fields, bool readsLikeRedis = false)
     {
         // An import may be refused if it exceeds this node's limits. A snapshot holds what the group has accepted.
         bool isImport = fields is null;
@@ -128,8 +129,9 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             reader.Load(loaded, _stop.Token);
 
         Progress.End();
-        applyLoop.Invoke(() => Adopt(loaded, reader.Extras));
-        if (isImport && SnapshotFields.Read(reader.Extras) is { } origin)
+        RdbExtras extras = readsLikeRedis ? reader.Extras.WithoutFields() : reader.Extras;
+        applyLoop.Invoke(() => Adopt(loaded, extras));
+        if (isImport && SnapshotFields.Read(extras) is { } origin)
             ClusterOrigins.Of(context).OnImported(origin.ClusterId);
 
         logger.LogInformation("Loaded {Keys} keys from {File} in {Milliseconds} ms", reader.KeysRead, path,
@@ -167,11 +169,11 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     /// <summary>
     /// Lets modules import the files that a Redis has left, such as its append-only file. Returns false if none did, or
-    /// if the directory has a snapshot that this server wrote.
+    /// if the directory has a snapshot of this cluster.
     /// </summary>
-    private bool TryImportThroughModules(SnapshotStore store)
+    private bool TryImportThroughModules(SnapshotStore store, string clusterId)
     {
-        if (store.Exists && HasRaftMetadata(store))
+        if (store.Exists && IsSnapshotOf(store, clusterId))
             return false;
 
         InitialLoad load = new(store.Exists ? store.Path : null, LoadBase, applyLoop.Invoke, _stop.Token);
@@ -190,29 +192,21 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         }
     }
 
-    private static bool HasRaftMetadata(SnapshotStore store)
+    private static bool IsSnapshotOf(SnapshotStore store, string clusterId)
     {
         using Stream file = store.OpenRead();
-        RdbReader reader = new(file, new DataOptions());
-        try
-        {
-            reader.ReadFields();
-            return SnapshotFields.Read(reader.Extras) is not null;
-        }
-        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
-        {
-            return false; // loading the file reports the damage
-        }
+        return RdbHeader.Read(file)?.ClusterId == clusterId;
     }
 
     /// <summary>
-    /// Loads the RDB part of the files that a module imports, such as the base of an append-only file.
+    /// Loads the RDB part of the files that a module imports, such as the base of an append-only file. A Redis has
+    /// run on that data since, so what a node has recorded in it, such as the Redis that it follows, is out of date.
     /// </summary>
     private long LoadBase(FileStream file)
     {
         try
         {
-            return ReplaceState(file, file.Name, fields: null);
+            return ReplaceState(file, file.Name, fields: null, readsLikeRedis: true);
         }
         catch (RdbUnsupportedException exception)
         {

@@ -16,6 +16,9 @@ internal sealed class RdbSnapshots(
     // The size of the last snapshot that was written or loaded.
     private long _latestSnapshotBytes;
 
+    /// <summary>Raised on the apply loop when a snapshot or an export begins, with its last index.</summary>
+    public event Action<long>? Captured;
+
     /// <summary>
     /// The log size that triggers a snapshot. Every snapshot includes the replies stored for retries of idempotent
     /// requests (RAFT.ONCE), so a higher request rate makes snapshots larger. This limit therefore grows with the size
@@ -64,6 +67,7 @@ internal sealed class RdbSnapshots(
         RdbExtras extras = BuildExtras(new SnapshotFields(last, time, self.ClusterId, members));
         pacer.Begin(SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions));
         applyLoop.OnSnapshotCaptured();
+        Captured?.Invoke(last.Index);
         return new SnapshotCapture(file => Write(sink, keys, file), IsConcurrent: true, Release: pacer.ReleaseView);
     }
 

@@ -319,8 +319,10 @@ public sealed class ReplicaFiles : IDisposable
     /// Closes the files and moves them into a subdirectory, so that the data directory looks like that of a node that
     /// has never joined a cluster. The operator's files stay, even if their names begin like the node's.
     /// </summary>
+    /// <param name="folder">The subdirectory.</param>
+    /// <param name="leavesSnapshot">Whether the snapshot stays, because another program has replaced it.</param>
     /// <returns>The path of the subdirectory.</returns>
-    internal string Archive(string folder)
+    internal string Archive(string folder, bool leavesSnapshot = false)
     {
         Close();
         IDisk disk = _directory.Disk;
@@ -332,6 +334,7 @@ public sealed class ReplicaFiles : IDisposable
         IEnumerable<IGrouping<ArchiveStage, string>> stages = disk.List(Path)
             .Where(name => IsLog(name) || FixedNames.Contains(name) || name == snapshotName
                 || name == snapshotName + SnapshotStore.DisplacedSuffix)
+            .Where(name => !leavesSnapshot || name != snapshotName)
             .GroupBy(name => StageOf(name, snapshotName))
             .OrderBy(stage => stage.Key);
         foreach (IGrouping<ArchiveStage, string> stage in stages)

@@ -69,6 +69,57 @@ public sealed class StandaloneTests
     }
 
     [Test]
+    public void ACleanStop_SavesEachWriteThatItAcknowledges([Values("SHUTDOWN", "SHUTDOWN NOW")] string stop)
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        FirstCall(cluster, node, "SET n 0");
+        int acknowledged = 0;
+        foreach (SimulatedClient writer in Enumerable.Range(0, 8).Select(_ => node.Connect()))
+        {
+            writer.Received = reply =>
+            {
+                acknowledged += reply.Kind == ':' ? 1 : 0;
+                writer.Send("INCR n");
+            };
+            writer.Send("INCR n");
+            cluster.RunFor(1);
+        }
+
+        node.Connect().Send(stop);
+        cluster.RunUntil(() => node.Process is null);
+
+        node.ReplaceDisk(node.ReadSnapshot());
+        node.Start();
+        Assert.That(acknowledged, Is.Positive);
+        Assert.That(FirstCall(cluster, node, $"DECRBY n {acknowledged}"), Does.Match(@"^\d+$"));
+    }
+
+    [Test]
+    public void ACleanStop_DuringTheReplayOfTheLog_SavesAllOfIt()
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        for (int count = 0; count < 40; count++)
+            FirstCall(cluster, node, "INCR n");
+
+        node.Crash();
+        node.Options = "--raft.log-delay-apply 100000";
+        node.Start();
+        cluster.RunUntil(() => node.IsLoaded && node.AppliedIndex > 0);
+        Assert.That(node.AppliedIndex, Is.LessThan(10));
+        node.Stop();
+        cluster.RunUntil(() => node.Process is null);
+
+        node.Options = "";
+        node.ReplaceDisk(node.ReadSnapshot());
+        node.Start();
+        Assert.That(FirstCall(cluster, node, "GET n"), Is.EqualTo("40"));
+    }
+
+    [Test]
     public void AWipedFounder_FormsNoClusterWhileItIsCalled_AndCanJoinAgain(
         [Values("", "--raft.standalone no --raft.bootstrap 10.0.0.1:6379")] string options,
         [Values("", "--raft.cluster-password secret")] string password)

@@ -31,6 +31,14 @@ internal sealed class RdbExtras : IEnumerable<KeyValuePair<byte[], byte[]>>
         return null;
     }
 
+    /// <summary>A copy that has only the function libraries.</summary>
+    public RdbExtras WithoutFields()
+    {
+        RdbExtras kept = [];
+        kept.Functions.AddRange(Functions);
+        return kept;
+    }
+
     public IEnumerator<KeyValuePair<byte[], byte[]>> GetEnumerator() => _fields.GetEnumerator();
 
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();

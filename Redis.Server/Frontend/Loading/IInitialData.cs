@@ -18,14 +18,28 @@ internal interface IInitialData
     /// <exception cref="StorageException">The files cannot be loaded.</exception>
     bool TryLoad(InitialLoad load);
 
-    /// <summary>Sets such files aside, if there are any, and leaves one from which Redis refuses to start.</summary>
+    /// <summary>Such files, unless they hold just what <see cref="Export"/> has left; otherwise null.</summary>
+    /// <param name="snapshot">The node's snapshot file.</param>
+    RedisWrites? FindWrites(string snapshot);
+
+    /// <summary>
+    /// Sets such files aside, and leaves one from which Redis refuses to start. Does nothing unless there are such
+    /// files, or a Redis with this configuration would look for them.
+    /// </summary>
     /// <param name="snapshot">The node's snapshot file. An unchanged export of it is not kept.</param>
     /// <param name="keptPathOf">Gives the new path for a file or folder of this name.</param>
     void Supersede(string snapshot, Func<string, string> keptPathOf);
 
     /// <summary>Replaces the file that <see cref="Supersede"/> has left, if any, with a snapshot's data.</summary>
-    void Export(string snapshot);
+    /// <returns>Whether there was such a file.</returns>
+    bool Export(string snapshot);
 }
+
+/// <summary>Files in the data directory to which a Redis has written.</summary>
+/// <param name="Path">Their folder, or the single file.</param>
+/// <param name="BeganAt">When the data was saved with which they begin; null if they do not say.</param>
+/// <param name="WrittenAt">Their latest modification time.</param>
+internal sealed record RedisWrites(string Path, DateTime? BeganAt, DateTime WrittenAt);
 
 /// <summary>What the host provides for loading <see cref="IInitialData"/>.</summary>
 /// <param name="RdbPath">Another server's RDB file in the data directory, or null.</param>

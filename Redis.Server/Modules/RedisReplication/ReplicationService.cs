@@ -65,6 +65,16 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
 
     public (int Priority, bool IsAnnounced) ReplicaSettings => (_options.Priority, _options.IsAnnounced);
 
+    public long StreamEnd => _replicas.Backlog.End;
+
+    public IReadOnlyList<string> FindReplicasBehind(long offset) =>
+    [
+        .. _replicas.All
+            .Where(replica => replica.SendsAcknowledgements)
+            .Where(replica => !replica.Description.HasAcknowledgedOffset(offset, isOnDisk: false))
+            .Select(replica => $"{replica.Host}:{replica.Description.Port}"),
+    ];
+
     public int CountAcknowledged(long offset, bool isOnDisk) =>
         _replicas.All.Count(replica => replica.Description.HasAcknowledgedOffset(offset, isOnDisk));
 

@@ -92,7 +92,7 @@ internal sealed partial class QuickStartWalkTests
         await machines.ExpectAsync(2, "redis-cli -h redis1 PING", "PONG");
         Assert.That(await machines.TypeAsync(2, "redis-cli -h redis1 INCR count"), Is.EqualTo("2\n"));
         await machines.TerminateAsync(1);
-        Assert.That(machines.OutputOf(1), Does.Contain("Accepted without effect: appendonly, save."));
+        Assert.That(machines.OutputOf(1), Does.Contain("ready to exit").And.Not.Contain("without effect"));
 
         foreach (int machine in (int[])[3, 2, 1])
             await StartAsync(machine, $"RAFT_ADDR=redis{machine}:6379 {CommandOf("x-node")}");

@@ -10,6 +10,13 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
     /// <summary>When the last command was written.</summary>
     public DateTime WrittenAt => Parts.Max(File.GetLastWriteTimeUtc);
 
+    /// <summary>When the data was saved with which the files begin; null if they begin with commands.</summary>
+    public DateTime? BeganAt => RdbHeader.Read(Parts[0])?.SavedAt;
+
+    /// <summary>Whether the files hold a copy of a node's snapshot, to which Redis has added nothing.</summary>
+    public bool IsUnchangedExport(string snapshot) =>
+        Parts.Skip(1).All(part => new FileInfo(part).Length == 0) && AppendOnlyStandIn.IsExport(Parts[0], snapshot);
+
     /// <summary>Finds the files; returns null if there are none.</summary>
     /// <param name="directory">The data directory.</param>
     /// <param name="folder">The option appenddirname.</param>
@@ -51,7 +58,9 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
 
         if (parts.Length == 0)
             throw new StorageException($"'{manifest}' names no files. Copy it again.");
-        return new AppendOnlyFiles(manifest, parts);
+
+        // Redis moves the notice into its folder before it refuses to start.
+        return AppendOnlyStandIn.IsNotice(parts[0]) ? null : new AppendOnlyFiles(manifest, parts);
     }
 
     private static string ValueOf(List<string> words, string name)

@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text;
 using Microsoft.Extensions.Logging;
 using Raft.Storage;
 
@@ -22,7 +20,7 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
     {
         if (Find() is not { } files)
             return false;
-        if (load.RdbPath is { } rdb && !IsNewer(files, rdb))
+        if (load.RdbPath is { } rdb && !IsPreferred(files, rdb))
             return false;
 
         load.RunOnApplyThread(context.Databases.Flush);
@@ -54,15 +52,51 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
         return true;
     }
 
-    public void Supersede(string snapshot, Func<string, string> keptPathOf) =>
-        AppendOnlyStandIn.Supersede(PathOf("appenddirname"), PathOf("appendfilename"), snapshot, keptPathOf);
+    public RedisWrites? FindWrites(string snapshot)
+    {
+        AppendOnlyFiles? files;
+        try
+        {
+            files = Find();
+        }
+        catch (StorageException)
+        {
+            return null; // Redis cannot have run on incomplete files
+        }
 
-    public void Export(string snapshot) => AppendOnlyStandIn.Export(PathOf("appendfilename"), snapshot);
+        if (files is null || files.IsUnchangedExport(snapshot))
+            return null;
+
+        bool isSingleFile = files.Name == files.Parts[0];
+        return new RedisWrites(isSingleFile ? files.Name : PathOf("appenddirname"), files.BeganAt, files.WrittenAt);
+    }
+
+    public void Supersede(string snapshot, Func<string, string> keptPathOf) => AppendOnlyStandIn.Supersede(
+        PathOf("appenddirname"), PathOf("appendfilename"), snapshot, options.Persistence.IsAppendOnlyConfigured,
+        keptPathOf);
+
+    public bool Export(string snapshot) => AppendOnlyStandIn.Export(PathOf("appendfilename"), snapshot);
 
     private string PathOf(string option) => Path.Combine(options.Directory, TextOf(option));
 
     private AppendOnlyFiles? Find() =>
         AppendOnlyFiles.Find(options.Directory, TextOf("appenddirname"), TextOf("appendfilename"));
+
+    /// <summary>Whether the append-only file is to be loaded instead of the RDB file.</summary>
+    private bool IsPreferred(AppendOnlyFiles files, string rdb)
+    {
+        bool isUnchanged = files.IsUnchangedExport(rdb);
+        if (RdbHeader.Read(rdb) is not { ClusterId: not null } snapshot)
+            return isUnchanged ? files.BeganAt > SavedAt(rdb) : IsNewer(files, rdb);
+
+        // A Redis without save points leaves a node's snapshot as it is, and appends to the copy.
+        if (isUnchanged)
+            return false;
+        if (files.BeganAt is { } beganAt)
+            return beganAt >= snapshot.SavedAt;
+
+        return files.WrittenAt > File.GetLastWriteTimeUtc(rdb) && IsNewer(files, rdb);
+    }
 
     /// <summary>Whether the append-only file is at least as recent as the RDB file.</summary>
     /// <exception cref="StorageException">The timestamps cannot be trusted.</exception>
@@ -96,31 +130,7 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
         File.GetLastWriteTimeUtc(path) - SavedAt(path) > MaxSaveDuration;
 
     /// <summary>The ctime field of an RDB file; for any other file, its modification time.</summary>
-    private static DateTime SavedAt(string path)
-    {
-        using FileStream file = File.OpenRead(path);
-        if (FieldsOf(file)?.Find("ctime") is { } seconds
-            && long.TryParse(Encoding.ASCII.GetString(seconds), CultureInfo.InvariantCulture, out long time))
-        {
-            return DateTimeOffset.FromUnixTimeSeconds(time).UtcDateTime;
-        }
-
-        return File.GetLastWriteTimeUtc(path);
-    }
-
-    private static RdbExtras? FieldsOf(Stream file)
-    {
-        RdbReader reader = new(file, new DataOptions());
-        try
-        {
-            reader.ReadFields();
-            return reader.Extras;
-        }
-        catch (Exception exception) when (exception is RdbFormatException or EndOfStreamException)
-        {
-            return null;
-        }
-    }
+    private static DateTime SavedAt(string path) => RdbHeader.Read(path)?.SavedAt ?? File.GetLastWriteTimeUtc(path);
 
     private string TextOf(string option) => options.Table.Find(option)!.Text;
 }

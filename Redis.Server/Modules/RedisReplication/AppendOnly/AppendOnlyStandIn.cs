@@ -16,12 +16,24 @@ internal static class AppendOnlyStandIn
     public static bool IsNotice(string path) => new FileInfo(path) is { Exists: true } file
         && file.Length == Notice.Length && Notice.SequenceEqual(File.ReadAllBytes(path));
 
-    /// <inheritdoc cref="IInitialData.Supersede"/>
-    public static void Supersede(string folder, string path, string snapshot, Func<string, string> keptPathOf)
+    /// <summary>Whether a file is a snapshot of some node, without any commands after it.</summary>
+    public static bool IsExport(string path, string snapshot)
+    {
+        if (RdbHeader.Read(path)?.ClusterId is null)
+            return false;
+
+        using FileStream file = File.OpenRead(path);
+        return IsCopy(path, snapshot) || RdbChecksum.Matches(file) == true; // the first spares reading it whole
+    }
+
+    /// <summary>As <see cref="IInitialData.Supersede"/>. With <c>isRequired</c>, there is always a notice.</summary>
+    public static void Supersede(
+        string folder, string path, string snapshot, bool isRequired, Func<string, string> keptPathOf)
     {
         bool hasFolder = File.Exists(Path.Combine(folder, $"{Path.GetFileName(path)}.manifest"));
         bool hasData = File.Exists(path) && !IsNotice(path);
-        if (!hasFolder && !hasData)
+        bool isMissing = isRequired && !File.Exists(path);
+        if (!hasFolder && !hasData && !isMissing)
             return;
 
         if (hasData && !IsCopy(path, snapshot))
@@ -33,10 +45,13 @@ internal static class AppendOnlyStandIn
     }
 
     /// <inheritdoc cref="IInitialData.Export"/>
-    public static void Export(string path, string snapshot)
+    public static bool Export(string path, string snapshot)
     {
-        if (IsNotice(path))
-            Replace(path, next => File.Copy(snapshot, next, overwrite: true));
+        if (!IsNotice(path))
+            return false;
+
+        Replace(path, next => File.Copy(snapshot, next, overwrite: true));
+        return true;
     }
 
     /// <summary>Compares the lengths, and the checksums with which RDB files end.</summary>

@@ -49,7 +49,16 @@ internal interface IExternalReplication
     /// </summary>
     int CountAcknowledged(long offset, bool isOnDisk);
 
-    /// <summary>Asks the external replicas to acknowledge now instead of within the next second.</summary>
+    /// <summary>The newest offset of the stream that the external replicas receive. Thread-safe.</summary>
+    long StreamEnd { get; }
+
+    /// <summary>
+    /// The addresses of the replicas that have yet to acknowledge an offset. Tools that never acknowledge are left out.
+    /// Thread-safe.
+    /// </summary>
+    IReadOnlyList<string> FindReplicasBehind(long offset);
+
+    /// <summary>Asks the external replicas to acknowledge now instead of within the next second. Thread-safe.</summary>
     void RequestAcknowledgements();
 
     /// <summary>Writes the master_* fields of INFO, if the cluster replicates from another server.</summary>
