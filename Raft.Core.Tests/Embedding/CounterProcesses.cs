@@ -12,6 +12,9 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
 
     private readonly Process?[] _nodes = new Process?[addresses.Length];
 
+    /// <summary>Whether nodes that start from now on may replay their logs on this runtime unchecked.</summary>
+    public bool AcceptsRuntime { get; set; }
+
     /// <param name="program">The program that starts a node.</param>
     /// <param name="arguments">Its arguments before the addresses.</param>
     /// <param name="addresses">Three free addresses.</param>
@@ -53,6 +56,7 @@ public sealed class CounterProcesses(string program, string[] arguments, string[
             WorkingDirectory = directory,
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
+            Environment = { ["RAFT_ACCEPT_RUNTIME"] = AcceptsRuntime ? $"{Environment.Version.Major}" : null },
         });
     }
 

@@ -1,8 +1,5 @@
-using System.Security.Cryptography;
-using System.Text;
 using Embedding;
 using NUnit.Framework;
-using Raft.Core.Tests.Packages;
 using Raft.Storage;
 using Raft.Storage.Node;
 
@@ -81,24 +78,15 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         }
         """;
 
-    private const string Project = """
-        <Project Sdk="Microsoft.NET.Sdk">
-          <PropertyGroup><OutputType>Exe</OutputType></PropertyGroup>
-          <ItemGroup>
-            <ProjectReference Include="../Raft.Storage/Raft.Storage.csproj" />
-          </ItemGroup>
-        </Project>
-        """;
-
     [Test]
     public async Task ARollingUpgrade_CanBeRolledBack_UntilTheLastNodeIsUpgradedWithoutAllowDowngrade()
     {
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
         string old = await BuildEarlierAsync(release);
-        string current = WithCurrentAssemblies(old, directory["current"]);
+        string current = EarlierProgram.WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
-        using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
+        using CounterProcesses counter = Processes(old, addresses, directory.Path);
         int sum = 0;
         for (int node = 0; node < 3; node++)
             counter.Start(node);
@@ -167,7 +155,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         using TemporaryDirectory directory = new();
         await File.WriteAllTextAsync(directory["kind"], kind);
         string old = await BuildEarlierAsync(release);
-        string current = WithCurrentAssemblies(old, directory["current"]);
+        string current = EarlierProgram.WithCurrentAssemblies(old, directory["current"]);
         using CounterProcesses counter = new("dotnet", [old], TestCluster.FreeAddresses(3), directory.Path);
         for (int node = 0; node < 3; node++)
             counter.Start(node, node == 0 == isFirstOld ? old : current);
@@ -193,9 +181,9 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
             await File.WriteAllTextAsync(directory["hold"], "");
 
         string old = await BuildEarlierAsync(commit);
-        string current = WithCurrentAssemblies(old, directory["current"]);
+        string current = EarlierProgram.WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
-        using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
+        using CounterProcesses counter = Processes(old, addresses, directory.Path);
         for (int node = 0; node < 3; node++)
             counter.Start(node);
 
@@ -208,8 +196,14 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
             foreach (string file in Directory.GetFiles(directory[$"node-{addresses[2].Split(':')[1]}"]))
                 File.Copy(file, copy[Path.GetFileName(file)]);
 
-            RaftNodeOptions options =
-                new() { Directory = copy.Path, Address = addresses[2], Members = addresses, LoggerFactory = log };
+            RaftNodeOptions options = new()
+            {
+                Directory = copy.Path,
+                Address = addresses[2],
+                Members = addresses,
+                LoggerFactory = log,
+                AcceptedRuntime = $"{Environment.Version.Major}",
+            };
             await using RaftNode<byte[]> upgraded = await RaftNode.StartAsync(options, new ScriptedMachine());
             await log.SeenAsync("it speaks protocol 8, and this cluster requires protocol 9. Restart it with this");
             counter.Ask(0, "1", "6");
@@ -236,38 +230,11 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         return files.Identity.RequiredProtocol;
     }
 
-    private static string WithCurrentAssemblies(string program, string directory)
-    {
-        Directory.CreateDirectory(directory);
-        foreach (string file in (string[])
-            [program, typeof(RaftNode).Assembly.Location, typeof(RaftServer).Assembly.Location])
-        {
-            File.Copy(file, Path.Combine(directory, Path.GetFileName(file)));
-        }
+    private static Task<string> BuildEarlierAsync(string commit) => EarlierProgram.BuildAsync(commit, TypedProgram);
 
-        string copy = Path.Combine(directory, Path.GetFileName(program));
-        File.WriteAllText(Path.ChangeExtension(copy, "runtimeconfig.json"), $$"""
-            { "runtimeOptions": { "framework": { "name": "Microsoft.NETCore.App", "version": "{{Environment.Version}}" } } }
-            """);
-        return copy;
-    }
-
-    private static async Task<string> BuildEarlierAsync(string commit)
-    {
-        string source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(TypedProgram)))[..8];
-        string name = $"{commit}-counter-{source}";
-        string directory = Path.Combine(SourceTree.Root, "artifacts", "releases", name);
-        string program = Path.Combine(directory, "published", "counter.dll");
-        if (File.Exists(program))
-            return program;
-
-        await GitHistory.ExtractAsync(commit, directory);
-        Directory.CreateDirectory(Path.Combine(directory, "counter"));
-        await File.WriteAllTextAsync(Path.Combine(directory, "counter", "Program.cs"), TypedProgram);
-        await File.WriteAllTextAsync(Path.Combine(directory, "counter", "counter.csproj"), Project);
-        await DotNetCli.PublishWithOwnRuntimeAsync(directory, "counter", Path.GetDirectoryName(program)!);
-        return program;
-    }
+    // The nodes are killed, so nothing can check a typed state's replay on another runtime.
+    private CounterProcesses Processes(string old, string[] addresses, string directory) =>
+        new("dotnet", [old], addresses, directory) { AcceptsRuntime = kind == "typed" };
 
     private static Task<(int ExitCode, string Output)> RunAsync(string directory, params string[] command) =>
         ExternalProcess.RunAsync(

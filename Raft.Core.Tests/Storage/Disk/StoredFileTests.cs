@@ -71,7 +71,8 @@ internal sealed class StoredFileTests
         ReplicaFiles files = Open(disk);
         string[] names = [.. StoredFile.OfNode
             .Where(file => file is { Pattern: null, Durability: not Durability.Scratch })
-            .Select(file => file.Name).Except(["raft.meta"]), SnapshotName, $"{LogName}.0000000001"];
+            .Select(file => file.Name).Except(["raft.meta"]), SnapshotName, $"{LogName}.0000000001",
+            ReplicaFiles.RuntimeMarkerName];
         foreach (string name in names)
             disk.Open($"{Folder}/{name}", DiskOpen.Create).Dispose();
 
@@ -154,6 +155,10 @@ internal sealed class StoredFileTests
             files => new LeaseFile(files).Read().Ticks),
         "raft.version" => new([1, 2],
             files => version => VersionState.FileOf(files).Write(version), files => VersionState.FileOf(files).Read()),
+        "raft.runtime" => new([11, 12], files => runtime => RuntimeRecord.WriteRuntime(files, runtime),
+            files => RuntimeRecord.Read(files)?.Runtime ?? 0),
+        "marker of the runtime" => new([1], files => _ => RuntimeRecord.WriteRuntime(files, 11),
+            files => Count(files, ReplicaFiles.RuntimeMarkerName)),
         "raft.results" => new([1, 2, 3, 4], ResultWriter, LastResult),
         "raft.witness" => new([1, 0], files => value => files.IsWitness = value == 1, files => files.IsWitness ? 1 : 0),
         "raft.accepted" => new([1, 0], files => value => SetMarker(files, name, value), files => Count(files, name)),
@@ -165,8 +170,9 @@ internal sealed class StoredFileTests
         "log segment" => new([1, 2, 3, 4, 5], EntryWriter, files => OpenLog(files).Last.Index),
         "raft.refusals" => new([1], files => index => Refuse(files, index), files => IsRefused(files, 1) ? 1 : 0),
         "raft.stopped" => new([1],
-            files => index => new StoppedState(new EntryId(1, index), Build: 2, [3], new byte[] { 4 }).Write(files),
+            files => index => new StoppedState(new EntryId(1, index), Build: 2, [3], [4]).Write(files),
             files => StoppedState.Read(files)?.Last.Index ?? 0),
+        "raft.laststate" => new([1], files => index => SaveLastState(files, (byte)index), FirstByteOfLastState),
         "raft.applying" => new([1], files => index => Apply(files, index), files => ApplyMark.Read(files).Passed),
         "raft.durable" => new([1], files => _ => WriteNote(files),
             files => DurableNote.Read(files.Directory.Disk, files.Directory.PathOf(name), 0)?.Segment ?? 0),
@@ -176,6 +182,16 @@ internal sealed class StoredFileTests
             files => SnapshotStamp.SnapshotNameIn(files.Path) is null ? 0 : 1),
         _ => throw new ArgumentException($"Say here how '{name}' is written and read.", nameof(name)),
     };
+
+    private static void SaveLastState(ReplicaFiles files, byte first) =>
+        new StoppedState(new EntryId(1, 1), Build: 2, [], [])
+            .Write(files, LastStateFile.Write(files, state => state.Write([first, 2, 3])));
+
+    private static long FirstByteOfLastState(ReplicaFiles files)
+    {
+        using Stream? state = StoppedState.Read(files)!.OpenState();
+        return state?.ReadByte() ?? 0;
+    }
 
     private static ReplicaFiles Open(FaultyDisk disk) => new(Folder, LogName, SnapshotName, disk);
 

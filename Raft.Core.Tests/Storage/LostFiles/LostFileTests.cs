@@ -171,6 +171,7 @@ internal sealed class LostFileTests
         "log segment" => "raft.log.0000000001",
         "snapshot from before a join" => "raft.snapshot.before-join",
         "damaged file from before a recovery" => "raft.meta.before-recovery",
+        "marker of the runtime" => ReplicaFiles.RuntimeMarkerName,
         "next small file" => "raft.meta.tmp",
         "next or spare segment" => "raft.log.0000000002.tmp",
         "next or former snapshot" => "raft.snapshot.taken.tmp",

@@ -1,15 +1,17 @@
 using System.Security.Cryptography;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Testing;
+using static Raft.Core.Tests.Storage.Typed.Deploys;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
 /// <summary>After a clean stop, another build starts only if it replays the log to the same state.</summary>
 internal sealed class DeployCheckTests
 {
-    private const string Rewrites = "another state than the node had";
+    private const string LastState = "/data/raft.laststate";
 
     private static readonly JsonSerializerOptions Json = JsonSerializerOptions.Default;
 
@@ -104,6 +106,73 @@ internal sealed class DeployCheckTests
     }
 
     [Test]
+    public void AfterASkip_EachLaterDeployIsChecked_AndASecondSkipPasses()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        SimulatedRaftNode<long> node = cluster[1];
+        List<long> skipped = [];
+        for (int skips = 1; skips <= 2; skips++)
+        {
+            Deposit(node);
+            skipped.Add(node.Node.Status!.Cursors.Applied);
+            long[] listed = [.. skipped];
+            node.ConfigureNode = options => options with { SkippedEntries = listed };
+            Assert.That(Deploy(cluster, node, _ => new Account<Second>(fee: 0)), Is.Null);
+            Assert.That(Deposit(node), Is.EqualTo(100 * skips));
+
+            Assert.That(Deploy(cluster, node, _ => new Account<First>(fee: 5)), Does.Contain(Rewrites));
+            Assert.That(Deploy(cluster, node, _ => new Account<First>(fee: 0)), Is.Null);
+            Assert.That(BalanceAt(node), Is.EqualTo(100 * skips));
+        }
+    }
+
+    [Test]
+    public void ASecondDeploy_IsCheckedAgainstTheCommandsOfTheFirst([Values] bool hasSnapshot)
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0)), Is.Null);
+        if (hasSnapshot)
+            cluster[1].Call(node => node.TakeSnapshotAsync());
+
+        Deposit(cluster[1]);
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<First>(fee: 5)), Does.Contain(Rewrites));
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<First>(fee: 0)), Is.Null);
+        Assert.That(BalanceAt(cluster[1]), Is.EqualTo(200));
+    }
+
+    [Test]
+    public void TheSavedState_IsDeleted_OnceASnapshotCoversIt()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0));
+        Deposit(cluster[1]);
+        Assert.That(cluster[1].Disk.Paths, Has.Member(LastState));
+
+        cluster[1].Call(node => node.TakeSnapshotAsync());
+        Deposit(cluster[1]);
+        cluster.RunFor(100);
+        Assert.That(cluster[1].Disk.Paths, Has.No.Member(LastState));
+    }
+
+    [Test]
+    public void WithoutSpaceForTheState_TheSummaryDecides([Values(0, 5)] int fee)
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
+        Deposit(cluster[1]);
+        cluster[1].Disk.ReportedFreeBytes = 30;
+        cluster[1].Stop();
+        Assert.That(cluster[1].Disk.Paths, Has.No.Member(LastState));
+        Assert.That(cluster[1].Messages, Has.One.Contains("a third of the free disk space"));
+
+        cluster[1].Disk.ReportedFreeBytes = null;
+        string? failure = Deploy(cluster, cluster[1], _ => new Account<Second>(fee));
+        Assert.That(failure, fee == 0 ? Is.Null : Does.Contain(Rewrites));
+        Assert.That(cluster[1].Messages, Has.None.Contains("may replay"));
+    }
+
+    [Test]
     public void AnAddedMember_Passes_ButHidesNoChangedRule([Values(0, 5)] int fee)
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
@@ -122,24 +191,24 @@ internal sealed class DeployCheckTests
     }
 
     [Test]
-    public void APropertyThatReadsAClock_OnlyWarns()
+    public void APropertyThatReadsAClock_DoesNotCount()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new AgingAccount<First>());
         AgingAccount<First> account = (AgingAccount<First>)cluster[1].StateMachine;
         cluster[1].Call(_ => account.ProposeAsync(100));
-        cluster[1].Call(_ => account.ReadAsync(aging => aging.Books.CountRead()));
         Assert.That(Deploy(cluster, cluster[1], _ => new AgingAccount<Second>()), Is.Null);
-        Assert.That(cluster[1].Messages, Has.One.Contains("may replay the log to another state"));
+        Assert.That(cluster[1].Messages, Has.None.Contains("replay"));
     }
 
     [Test]
-    public void APrivateCache_OnlyWarns()
+    public void AnUnmarkedCache_IsNamed_AndPassesOnceItIsMarked()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new Account<First>(fee: 0));
         Deposit(cluster[1]);
         cluster[1].Call(_ => ((Account<First>)cluster[1].StateMachine).ReadAsync(books => books.CountRead()));
-        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0)), Is.Null);
-        Assert.That(cluster[1].Messages, Has.One.Contains("may replay the log to another state"));
+        Assert.That(Deploy(cluster, cluster[1], _ => new Account<Second>(fee: 0)),
+            Does.Contain(Rewrites).And.Contain("Books._reads").And.Contain("[JsonIgnore]"));
+        Assert.That(Deploy(cluster, cluster[1], _ => new CountingAccount(fee: 0)), Is.Null);
     }
 
     [Test]
@@ -168,23 +237,6 @@ internal sealed class DeployCheckTests
     private static long BalanceAt(SimulatedRaftNode<long> node) =>
         node.Call(_ => ((IAccount)node.StateMachine).BalanceAsync());
 
-    /// <summary>Returns why the build does not start; null if it does.</summary>
-    private static string? Deploy(
-        SimulatedNodes<long> cluster, SimulatedRaftNode<long> node, Func<int, IStateMachine<long>> build)
-    {
-        node.Stop();
-        node.CreateStateMachine = build;
-        node.MayFail = true;
-        node.Start();
-        cluster.RunUntil(() => node.Node.Member.Replica.IsStarted || node.Node.Completion.IsFaulted);
-        return node.Node.Completion.Exception?.InnerException!.Message;
-    }
-
-    // The class of a state machine is a part of its build.
-    private struct First;
-
-    private struct Second;
-
     private sealed class Books
     {
         private int _reads;
@@ -196,6 +248,7 @@ internal sealed class DeployCheckTests
 
     private sealed class CountedBooks
     {
+        [JsonIgnore]
         private int _reads;
 
         public long Balance { get; set; }

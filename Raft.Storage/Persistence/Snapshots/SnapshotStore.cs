@@ -27,6 +27,9 @@ public sealed class SnapshotStore : IDisposable
     internal const string ReceivedSuffix = ".received.tmp";
     internal const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
 
+    /// <summary>Ends the name of a marker that only older releases delete, which shows that one has run.</summary>
+    internal const string MarkerSuffix = ".runtime" + TakenSuffix;
+
     private readonly DataDirectory _directory;
     private readonly Lock _replacing = new(); // held for the whole of a replacement
     private readonly Lock _displacing = new(); // held while the snapshot's name is briefly absent
@@ -311,11 +314,12 @@ public sealed class SnapshotStore : IDisposable
 
     private void DeleteTemporaryFiles(string fileName)
     {
+        string marker = fileName + MarkerSuffix;
         foreach (string name in _directory.Disk.List(_directory.Path))
         {
             bool isTemporary = name.EndsWith(TakenSuffix, StringComparison.Ordinal)
                 || name.EndsWith(ReceivedSuffix, StringComparison.Ordinal);
-            if (isTemporary && name.StartsWith(fileName + '.', StringComparison.Ordinal))
+            if (isTemporary && name.StartsWith(fileName + '.', StringComparison.Ordinal) && name != marker)
                 _directory.Disk.Delete(_directory.PathOf(name));
         }
     }

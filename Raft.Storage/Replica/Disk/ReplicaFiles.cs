@@ -26,13 +26,16 @@ public sealed class ReplicaFiles : IDisposable
     internal const string ResultsName = "raft.results";
     internal const string RefusalsName = "raft.refusals";
     internal const string StoppedName = "raft.stopped";
+    internal const string LastStateName = "raft.laststate";
+    internal const string RuntimeName = "raft.runtime";
+    internal const string RuntimeMarkerName = "raft.snapshot" + SnapshotStore.MarkerSuffix;
     internal const string VersionName = "raft.version";
     internal const string WitnessName = "raft.witness";
     internal const string AcceptedName = "raft.accepted";
 
     // The files that are written under a temporary name, which a crash can leave behind.
     private static readonly string[] AtomicallyReplacedNames =
-        [MetadataFile.FileName, ResultsName, HoldFile.FileName, LeaseFile.FileName, VersionName];
+        [MetadataFile.FileName, ResultsName, HoldFile.FileName, LeaseFile.FileName, VersionName, RuntimeName];
 
     // The files that a node makes besides its log, its snapshot and its lock.
     private static readonly string[] FixedNames =
@@ -40,7 +43,8 @@ public sealed class ReplicaFiles : IDisposable
         .. AtomicallyReplacedNames,
         .. AtomicallyReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, StoppedName, WitnessName, AcceptedName,
-        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName, PeersName,
+        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName, PeersName, LastStateName,
+        RuntimeMarkerName,
     ];
 
     // How the names of the folders begin in which a node sets files aside.

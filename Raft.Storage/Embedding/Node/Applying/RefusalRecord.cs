@@ -32,6 +32,12 @@ internal sealed class RefusalRecord
         _knownThrough = _file.ReadInto(_listed);
     }
 
+    /// <summary>The last entry whose outcome is known, which the node had applied at a clean stop.</summary>
+    public long KnownThrough => _knownThrough;
+
+    /// <summary>Whether a check has thrown.</summary>
+    public bool HasFoundOtherOutcome { get; private set; }
+
     /// <summary>Checks an entry that Apply has accepted against the earlier runs.</summary>
     /// <exception cref="InvalidOperationException">An earlier run has refused the entry.</exception>
     public void OnAccepted(long index)
@@ -39,6 +45,7 @@ internal sealed class RefusalRecord
         Affinity.Require(ThreadRole.Apply);
         if (WasRefused(index))
         {
+            HasFoundOtherOutcome = true;
             throw new InvalidOperationException(
                 "The entry was refused before the restart, but is now applied. Keep refusing it, list it in "
                 + $"{nameof(RaftNodeOptions.SkippedEntries)}, or take a snapshot with the earlier build first.");
@@ -55,6 +62,7 @@ internal sealed class RefusalRecord
         Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
         {
+            HasFoundOtherOutcome = true;
             throw new InvalidOperationException(
                 $"The entry was applied before the restart, but is now refused: {refusal.Message}", refusal);
         }
@@ -87,7 +95,7 @@ internal sealed class RefusalRecord
         _listed.Add(AsSkipped(index));
     }
 
-    /// <summary>Forgets the entries that the log lacks, because a recovery gives their indexes to new ones.</summary>
+    /// <summary>Forgets the later entries, which a recovery has replaced, or whose outcomes may change.</summary>
     public void ForgetAfter(long lastIndex)
     {
         int forgotten = _listed.RemoveWhere(index => Math.Abs(index) > lastIndex);

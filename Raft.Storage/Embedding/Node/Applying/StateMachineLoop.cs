@@ -146,19 +146,18 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// Called once the snapshot is loaded, and before Raft starts. After a deploy, it replays the log up to the last
     /// clean stop. Raft delivers those entries again, and they then only advance the applied index.
     /// </summary>
-    /// <exception cref="StorageException">This build reaches another state.</exception>
+    /// <exception cref="StorageException">This build reaches another state, or may do so on its runtime.</exception>
     /// <exception cref="RaftEntryFailedException">It cannot apply an entry.</exception>
-    public void CheckDeploy(ReplicaFiles files, long snapshotIndex)
+    public void CheckDeploy(ReplicaFiles files, RaftSnapshot? snapshot)
     {
-        if (_deploys?.FindStateOfOtherBuild(files, snapshotIndex) is not { } stopped)
-            return;
-
-        Snapshots.ReplayedAhead = stopped.Last.Index;
-        Invoke(() =>
+        LogTail tail = new(files, snapshot, _options);
+        if (_deploys?.Begin(tail, _durable?.Checkpoint, _applier.Refusals) is { } stopped)
         {
-            ReplayAhead(DeployCheck<TResult>.ReadEntries(files.Log!, snapshotIndex + 1, stopped.Last.Index));
-            _deploys.Verify(stopped, files);
-        });
+            Snapshots.ReplayedAhead = stopped.Last.Index;
+            Invoke(() => _deploys.Verify(stopped, tail, ReplayAhead, _applier.Refusals!));
+        }
+
+        _deploys?.Complete(tail);
     }
 
     /// <summary>Null unless the database holds entries that the log lacks. Called within a step.</summary>
@@ -273,7 +272,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
         Watchdog.Enter(StateMachineActivity.Idle);
         if (hasApplied)
+        {
             Replica.Snapshots.TakeIfDue();
+            _deploys?.OnApplied(Replica);
+        }
     }
 
     protected override void OnFailed()
@@ -298,8 +300,12 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
         _applier.Refusals?.Save(AppliedIndex);
         bool isStateSound = !_hasFailed && !IsInstallingSnapshot && !Replica.Digests.IsDiverged;
-        if (isStateSound && Replica.Files is { } files)
-            _deploys?.Save(files, LastApplied, Replica.Snapshots.Latest);
+        if (isStateSound && _deploys is not null && Replica.Files is { } files)
+        {
+            Watchdog.Enter(StateMachineActivity.Saving); // so that the node's disposal waits for a large state
+            _deploys.Save(files, LastApplied, Replica.Snapshots.Latest);
+            Watchdog.Enter(StateMachineActivity.Idle);
+        }
     }
 
     /// <summary>

@@ -10,17 +10,19 @@ using Raft.Storage.Typed;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Identifies the code that a state machine may run: its class, and the builds of all assemblies outside the framework
-/// that it or the program refers to. The rules that Apply calls are often in another project than the state machine.
+/// Identifies the code that a state machine may run: its class, the major version of .NET, and the builds of all
+/// assemblies outside the framework that it or the program refers to. The rules that Apply calls are often in another
+/// project than the state machine.
 /// </summary>
 internal static class ProgramBuild
 {
     private static readonly ConditionalWeakTable<Assembly, string> BuildsByAssembly = [];
 
-    public static long Of<TResult>(IStateMachine<TResult> machine)
+    public static long Of<TResult>(IStateMachine<TResult> machine, int runtime)
     {
         Type type = machine.GetType();
-        string text = $"{type} {machine.DigestVersion} {BuildsByAssembly.GetValue(type.Assembly, ListBuilds)}";
+        string builds = BuildsByAssembly.GetValue(type.Assembly, ListBuilds);
+        string text = $"{type} {machine.DigestVersion} {runtime} {builds}";
         return BinaryPrimitives.ReadInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
     }
 

@@ -7,17 +7,30 @@ namespace Raft.Storage.Node;
 /// The state that a node had at its last clean stop. It is only compared, and never served, so the file is not synced,
 /// and counts as missing if it is damaged.
 /// </summary>
+/// <remarks>
+/// <code>
+/// both formats     checksum, format, store id, Last, Build, the number of skipped entries, and their indexes
+/// then format 1    the whole state, as release 0.14.0 wrote it
+/// or format 2      LogEnd, the length and checksum of the LastStateFile, and the summary; 0.14.0 ignores the file
+/// </code>
+/// </remarks>
 /// <param name="Last">The last entry in the state.</param>
 /// <param name="Build">Identifies the program's code (<see cref="ProgramBuild"/>).</param>
 /// <param name="Skipped">The entries that the operator had skipped.</param>
-/// <param name="State">What <see cref="IReplayJudge.TrySave"/> wrote.</param>
-internal sealed record StoppedState(EntryId Last, long Build, long[] Skipped, ArraySegment<byte> State)
+/// <param name="Summary">What <see cref="IReplayJudge.Summarize"/> returned; null in format 1.</param>
+internal sealed record StoppedState(EntryId Last, long Build, long[] Skipped, byte[]? Summary)
 {
-    private const byte Format = 1;
+    private const byte FormatWithState = 1;
+    private const byte FormatWithSummary = 2;
     private const int ChecksumSize = sizeof(uint);
-
-    // Checksum, format, store id, term, index, build, and the number of skipped entries.
     private const int HeaderSize = ChecksumSize + 1 + (4 * sizeof(long)) + sizeof(int);
+    private const int ReferencesSize = (3 * sizeof(long)) + sizeof(uint);
+
+    /// <summary>The last entry of the log at the stop. Format 1 lacks it.</summary>
+    public EntryId LogEnd { get; init; }
+
+    /// <summary>Opens what <see cref="IReplayJudge.Save"/> wrote. Returns null if that is missing or damaged.</summary>
+    public Func<Stream?> OpenState { get; private init; } = static () => null;
 
     public static string PathIn(ReplicaFiles files) => files.Directory.PathOf(ReplicaFiles.StoppedName);
 
@@ -35,7 +48,8 @@ internal sealed record StoppedState(EntryId Last, long Build, long[] Skipped, Ar
             return null;
 
         ByteReader reader = new(bytes, ChecksumSize);
-        if (reader.Byte() != Format || reader.Long() != files.Identity.StoreId)
+        byte format = reader.Byte();
+        if (format is not (FormatWithState or FormatWithSummary) || reader.Long() != files.Identity.StoreId)
             return null;
 
         EntryId last = new(reader.Long(), reader.Long());
@@ -44,19 +58,35 @@ internal sealed record StoppedState(EntryId Last, long Build, long[] Skipped, Ar
         for (int i = 0; i < skipped.Length; i++)
             skipped[i] = reader.Long();
 
-        int stateAt = HeaderSize + (skipped.Length * sizeof(long));
-        return new StoppedState(last, build, skipped, new ArraySegment<byte>(bytes)[stateAt..]);
+        if (format == FormatWithState)
+        {
+            int start = bytes.Length - reader.Remaining;
+            return new(last, build, skipped, Summary: null)
+            {
+                OpenState = () => new MemoryStream(bytes, start, bytes.Length - start, writable: false),
+            };
+        }
+
+        EntryId logEnd = new(reader.Long(), reader.Long());
+        LastStateFile state = new(reader.Long(), (uint)reader.Int());
+        return new(last, build, skipped, reader.Take(reader.Remaining).ToArray())
+        {
+            LogEnd = logEnd,
+            OpenState = () => state.Open(files),
+        };
     }
 
-    public void Write(ReplicaFiles files)
+    /// <param name="files">The node's files.</param>
+    /// <param name="state">The file with the whole state; the default if there is none.</param>
+    public void Write(ReplicaFiles files, LastStateFile state = default)
     {
-        byte[] bytes = new byte[HeaderSize + (Skipped.Length * sizeof(long)) + State.Count];
+        byte[] bytes = new byte[HeaderSize + (Skipped.Length * sizeof(long)) + ReferencesSize + Summary!.Length];
         ByteWriter writer = new ByteWriter(bytes.AsSpan(ChecksumSize))
-            .Put(Format).Put(files.Identity.StoreId).Put(Last).Put(Build).Put(Skipped.Length);
+            .Put(FormatWithSummary).Put(files.Identity.StoreId).Put(Last).Put(Build).Put(Skipped.Length);
         foreach (long index in Skipped)
             writer = writer.Put(index);
 
-        writer.Put(State.AsSpan()).End();
+        writer.Put(LogEnd).Put(state.Length).Put((int)state.Crc).Put(Summary).End();
         BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes.AsSpan(ChecksumSize)));
         using IDiskFile file = files.Directory.Disk.Open(PathIn(files), DiskOpen.Create);
         file.Write(bytes, 0);

@@ -31,7 +31,7 @@ internal readonly record struct CommitHeader(long Session, long Sequence, long L
     public const int Size = 1 + (4 * sizeof(long));
 
     /// <summary>The stamp of the transaction's writes.</summary>
-    public long Stamp => StoreItem.Mix(Session + Sequence) is not 0 and long stamp ? stamp : 1;
+    public long Stamp => SplitMix.Mix(Session + Sequence) is not 0 and long stamp ? stamp : 1;
 
     public static CommitHeader Read(ReadOnlySpan<byte> entry)
     {

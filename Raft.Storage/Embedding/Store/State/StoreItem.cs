@@ -25,16 +25,8 @@ internal sealed record StoreItem(
             foreach (char letter in Key)
                 hash = (hash ^ letter) * 0x100000001B3; // the 64-bit prime of FNV
 
-            return Mix(hash);
+            return SplitMix.Mix(hash);
         }
-    }
-
-    /// <summary>The finalizer of SplitMix64: a bijection in which each input bit changes half of the bits.</summary>
-    public static long Mix(long value)
-    {
-        value = (value ^ (value >>> 30)) * unchecked((long)0xBF58476D1CE4E5B9);
-        value = (value ^ (value >>> 27)) * unchecked((long)0x94D049BB133111EB);
-        return value ^ (value >>> 31);
     }
 }
 

@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Globalization;
+using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
@@ -48,6 +49,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     public MemberPath Path { get; } = new();
 
     public bool IsAdapted { get; init; }
+
+    /// <summary>If set, collects the fields that got their initial values because the image lacks them.</summary>
+    public HashSet<FieldInfo>? Absent { get; init; }
 
     // True for a stored or an adapted image, and false for a copy.
     private bool MayBeFromOtherBuild => passed is null || IsAdapted;
@@ -503,6 +507,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private void Initialize(
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
     {
+        for (int i = 0; Absent is not null && i < isStored.Length; i++)
+        {
+            if (!isStored[i])
+                Absent.Add(shape.Slots[i].Field);
+        }
+
         // The predicate selects the stored values that the constructor may get. The result is what the constructor has
         // put into each slot.
         object?[] made = shape.Initializers.Run(target, isStored,

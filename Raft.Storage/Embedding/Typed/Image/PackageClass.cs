@@ -105,8 +105,8 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)
         == CodeValues.ComparerOf(slot.Field.GetValue(copy), catalog));
 
-    // The backing field of a public automatic property counts as public.
-    private static bool IsHidden(FieldInfo field) =>
+    /// <summary>The backing field of a public automatic property counts as public.</summary>
+    public static bool IsHidden(FieldInfo field) =>
         !field.IsPublic && field.Declaration() is not PropertyInfo { GetMethod.IsPublic: true };
 
     // Whether any value in the place is immutable. An unsealed type could have a mutable subclass.

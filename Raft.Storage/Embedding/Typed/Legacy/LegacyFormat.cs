@@ -49,8 +49,6 @@ internal sealed class LegacyFormat : IRaftSerializer
         _contract = new JsonContract(Shapes, initial, isStrict);
     }
 
-    public PublicMembers PublicMembers => new(Shapes.Options, _type);
-
     private TypeShapes Shapes { get; }
 
     public void Serialize<T>(Stream destination, T value) =>
