@@ -116,11 +116,9 @@ internal sealed class FailoverTests : FollowingSimulation
         SimulatedSource source = Follow();
         byte[] payload = SourcePayload.Build(
             SourceStep.Promoted, SourceOf(Cluster[1])!.SourceId, source.Offset + distance, ByteText.Encode(source.Id));
-        long index = SettledIndex();
 
-        Cluster[1].Post(() => Cluster[1].Server.Host.Consensus.ProposeAsLeader(payload, static _ => { }));
+        Propose(payload);
 
-        Cluster.RunUntil(() => Cluster[1].AppliedIndex > index);
         Assert.That(Cluster[1].Call("SET k v"), Does.StartWith("-READONLY"));
     }
 
@@ -137,6 +135,30 @@ internal sealed class FailoverTests : FollowingSimulation
         Cluster[1].Call("REPLICAOF NO ONE");
 
         Assert.That(Field(Cluster[1], "raft_promoted_from"), Is.Empty);
+        Assert.That(FirstReply(Cluster[1], source.Id, source.Offset), Does.StartWith(FullResync));
+    }
+
+    [Test]
+    public void ACopyFromBeforeTheUpgrade_IsPromoted_ButNotKnownToBeExact()
+    {
+        Cluster = SimulatedCluster.Start(
+            new ClusterSettings { Options = Options, VersionLimit = GroupVersion.Promotions - 1 });
+        SimulatedSource source = Follow();
+        Cluster.VersionLimit = GroupVersion.Newest;
+        Cluster.RunUntil(() => Cluster[1].Server.Context.Version == GroupVersion.Newest);
+
+        Assert.That(FirstReply(Cluster[1], source.Id, source.Offset, "FAILOVER"), Does.StartWith(FullResync));
+        Assert.That(Cluster[1].Call("SET k v"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AClusterWhoseReplicationHasStopped_IsNeitherPromotedByTheSource_NorContinued()
+    {
+        SimulatedSource source = Follow();
+        Propose(SourcePayload.Build(SourceStep.Refused, SourceOf(Cluster[1])!.SourceId, 0, "a command failed"u8));
+
+        Assert.That(FirstReply(Cluster[1], source.Id, source.Offset, "FAILOVER"), Does.EndWith("has stopped."));
+        Cluster[1].Call("REPLICAOF NO ONE");
         Assert.That(FirstReply(Cluster[1], source.Id, source.Offset), Does.StartWith(FullResync));
     }
 
@@ -243,9 +265,7 @@ internal sealed class FailoverTests : FollowingSimulation
     {
         SimulatedSource source = Follow();
         Cluster[1].Call("REPLICAOF NO ONE");
-        byte[] payload = [EntryPayload.Version, GroupVersion.Newest, 0];
-        Cluster[1].Post(() => Cluster[1].Server.Host.Consensus.ProposeAsLeader(payload, static _ => { }));
-        Cluster.RunFor(100);
+        Propose([EntryPayload.Version, GroupVersion.Newest, 0]);
         Assert.That(FirstReply(Cluster[1], source.Id, source.Offset), Does.StartWith(Continue));
     }
 
@@ -299,6 +319,14 @@ internal sealed class FailoverTests : FollowingSimulation
     {
         using SimulatedClient replica = Psync(node, id, offset, option);
         return replica.Read();
+    }
+
+    /// <summary>Returns once the leader has applied the entry.</summary>
+    private void Propose(byte[] payload)
+    {
+        bool isApplied = false;
+        Cluster[1].Post(() => Cluster[1].Server.Host.Consensus.ProposeAsLeader(payload, _ => isApplied = true));
+        Cluster.RunUntil(() => isApplied);
     }
 
     private void RestartFromSnapshot(SimulatedNode node)

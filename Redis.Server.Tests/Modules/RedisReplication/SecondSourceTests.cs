@@ -11,6 +11,8 @@ namespace Redis.Server.Tests.Modules.RedisReplication;
 /// <summary>A leader may propose what one source has sent after the entry in which REPLICAOF names another.</summary>
 internal sealed class SecondSourceTests : FollowingSimulation
 {
+    private const int ValueLength = 600;
+
     private static IEnumerable<byte> Steps => Enum.GetValues<SourceStep>().Cast<byte>();
 
     /// <summary>Each step would have an effect if it were the present source's, in one of the two phases.</summary>
@@ -19,8 +21,7 @@ internal sealed class SecondSourceTests : FollowingSimulation
     {
         Follow();
         long formerId = SourceOf(Cluster[1])!.SourceId;
-        SimulatedSource second = NewSource();
-        second.Execute(["restart"]);
+        SimulatedSource second = NewOtherSource();
         if (isCopying)
         {
             Cluster[1].Call($"REPLICAOF {second.Host} {SimulatedNode.Port}");
@@ -48,14 +49,13 @@ internal sealed class SecondSourceTests : FollowingSimulation
         Cluster.RunUntil(() => after is not null);
         Assert.That(after, Is.EqualTo((before, copy)));
         CatchUp(second);
-        AssertHasOnlyDataOfRestartedSource();
+        AssertHasOnlyDataOfOtherSource();
     }
 
     [Test]
     public void AChangeOfSource_WhileTheFirstStreams_AndCommitsAreSlow_LeavesOnlyTheSecondsData()
     {
-        SimulatedSource first = Follow(), second = NewSource();
-        second.Execute(["restart"]);
+        SimulatedSource first = Follow(), second = NewOtherSource();
         Cluster.Network.Delay(1, 2, TimeSpan.FromMilliseconds(200));
         Cluster.Network.Delay(1, 3, TimeSpan.FromMilliseconds(200));
         using SimulatedClient client = Cluster[1].Connect();
@@ -69,14 +69,26 @@ internal sealed class SecondSourceTests : FollowingSimulation
 
         Assert.That(client.Read(), Is.EqualTo("OK"));
         CatchUp(second);
-        AssertHasOnlyDataOfRestartedSource();
+        AssertHasOnlyDataOfOtherSource();
     }
 
     private static IncomingCopy? CopyOf(SimulatedNode node) => DataReplacement.Of(node.Server.Context).Copy;
 
-    private void AssertHasOnlyDataOfRestartedSource()
+    /// <summary>It has another id, and one key, whose copy takes many chunks.</summary>
+    private SimulatedSource NewOtherSource()
     {
-        Assert.That(Cluster[1].Connect().Pipeline("KEYS *", "GET n1"), Is.EqualTo(["[n1]", "1"]));
+        SimulatedSource source = NewSource();
+        source.Execute(["restart"]);
+        for (int length = 1; length < ValueLength; length++)
+            source.Execute(["write", "1"]);
+
+        return source;
+    }
+
+    private void AssertHasOnlyDataOfOtherSource()
+    {
+        Assert.That(Cluster[1].Call("KEYS *"), Is.EqualTo("[n1]"));
+        Assert.That(Cluster[1].Call("GET n1"), Is.EqualTo(new string('1', ValueLength)));
         AssertAlike();
     }
 }
