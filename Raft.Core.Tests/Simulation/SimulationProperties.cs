@@ -28,6 +28,30 @@ public sealed class SimulationProperties
         Assert.That(StepsOfPart[part], Is.GreaterThan(LeastStepsPerSeed * PerPart));
     }
 
+    [Test]
+    public void ClusterIsSafeAndLive_WhenFaultsHitItsRecovery() =>
+        ScheduleGenerator.Property(schedule => schedule.Run().Failure, repeatsFaults: true).Check(PerPart, Parts + 1);
+
+    [Test]
+    public void AScheduleCanWaitForEachStageOfARecovery()
+    {
+        HashSet<RecoveryStage> reached = [];
+        foreach (int seed in Enumerable.Range(SuiteSeeds.Count, 80).Where(SuiteSeeds.RepeatsFaults))
+        {
+            Schedule schedule = ScheduleGenerator.Generate(seed);
+            SimulatedCluster cluster = new(schedule.Settings);
+            cluster.StartAll();
+            foreach (ScheduleStep step in schedule.Steps)
+            {
+                step.Execute(cluster);
+                if (step.Verb == "until" && cluster.Recovering is not null)
+                    reached.Add(Enum.Parse<RecoveryStage>(step.Words[0]));
+            }
+        }
+
+        Assert.That(reached, Is.EquivalentTo(Enum.GetValues<RecoveryStage>().Except([RecoveryStage.Starting])));
+    }
+
     [TestCaseSource(typeof(StoredSchedules), nameof(StoredSchedules.OnceFailed),
         new object[] { "Raft.Core.Tests/Simulation" })]
     public void SchedulesThatOnceFailed_BreakNoRule(string file) =>

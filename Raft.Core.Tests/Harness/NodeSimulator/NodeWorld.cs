@@ -22,13 +22,16 @@ internal sealed class NodeWorld : SimulatedWorld
         RunUntil(() => settings.FormsUnderFaults || Array.TrueForAll(Nodes, node => node.SeesAllMembers));
         Array.ForEach(Nodes, node => After(0, () => Call(node)));
         if (settings.FaultInterval > 0)
-            After(Random.Next(settings.FaultInterval), InjectAtRandom);
+            After(Random.Next(settings.FaultInterval), KeepInjecting);
+
+        if (settings.RepeatsFaults)
+            Array.ForEach(Nodes, node => node.EnteredStage = stage => MaybeInjectAgain(node, stage));
 
         foreach (NodeFault fault in settings.Faults)
             After(fault.At, () => Inject(fault.Kind, this[fault.Node], fault.Other));
 
         if (settings.HasLongOutage)
-            After(1000, () => Isolate(Nodes[Random.Next(Nodes.Length)], until: Now + (1.5 * settings.Timeout)));
+            After(1000, () => Isolate(AnyNode(), until: Now + (1.5 * settings.Timeout)));
     }
 
     public override NodeWorldSettings Settings => _healed ?? (NodeWorldSettings)base.Settings;
@@ -41,6 +44,9 @@ internal sealed class NodeWorld : SimulatedWorld
 
     /// <summary>Whether fault injection has ended.</summary>
     public bool IsHealed => _healed is not null;
+
+    /// <summary>How many faults were aimed at a stage of a recovery.</summary>
+    public int RepeatedFaults { get; private set; }
 
     public CheckedNode this[int id] => Nodes[id - 1];
 
@@ -123,15 +129,38 @@ internal sealed class NodeWorld : SimulatedWorld
         After(Random.Next(1, (2 * Settings.CallInterval) + 1), () => Call(node));
     }
 
-    private void InjectAtRandom()
+    private CheckedNode AnyNode() => Nodes[Random.Next(Nodes.Length)];
+
+    private void KeepInjecting()
     {
         if (IsHealed)
             return;
 
-        CheckedNode node = Nodes[Random.Next(Nodes.Length)];
+        InjectAnyKind(AnyNode());
+        After(Random.Next(1, 2 * Settings.FaultInterval), KeepInjecting);
+    }
+
+    /// <summary>A fault makes nodes enter several stages, so only some of these may cause another.</summary>
+    private void MaybeInjectAgain(CheckedNode recovering, RecoveryStage stage)
+    {
+        bool isRare = stage is RecoveryStage.SendingSnapshot or RecoveryStage.InstallingSnapshot;
+        if (!Chance(isRare ? 400 : 120))
+            return;
+
+        After(Random.Next(10), () =>
+        {
+            if (IsHealed)
+                return;
+
+            RepeatedFaults++;
+            InjectAnyKind(Chance(700) ? recovering : AnyNode());
+        });
+    }
+
+    private void InjectAnyKind(CheckedNode node)
+    {
         int other = Random.Next(1, Nodes.Length + 1);
         Inject(NodeFault.Kinds[Random.Next(NodeFault.Kinds.Count)], node, other);
-        After(Random.Next(1, 2 * Settings.FaultInterval), InjectAtRandom);
     }
 
     private void Inject(NodeFaultKind kind, CheckedNode node, int other)
@@ -264,6 +293,9 @@ internal sealed record NodeWorldSettings : WorldSettings
     /// <summary>Faults at fixed times, besides the random ones.</summary>
     public IReadOnlyList<NodeFault> Faults { get; init; } = [];
 
+    /// <summary>Whether further faults happen when a node enters a <see cref="RecoveryStage"/>.</summary>
+    public bool RepeatsFaults { get; init; }
+
     /// <summary>Whether a node is without a leader for longer than the callers' timeout.</summary>
     public bool HasLongOutage { get; init; }
 
@@ -286,6 +318,7 @@ internal sealed record NodeWorldSettings : WorldSettings
         return new NodeWorldSettings(seed)
         {
             IsTyped = seed % Kinds == 3,
+            RepeatsFaults = SuiteSeeds.RepeatsFaults(seed),
             Nodes = random.Next(5) switch { 0 => 5, 1 => 1, _ => 3 },
             SnapshotInterval = random.Next(3) switch { 0 => 1500, 1 => 6000, _ => 1_000_000 },
             NetworkLatency = Ms(random.Next(3) switch { 0 => 1, 1 => 8, _ => 40 }),

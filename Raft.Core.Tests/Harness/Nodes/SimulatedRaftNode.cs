@@ -12,6 +12,7 @@ namespace Raft.Core.Tests.Harness;
 internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : SimulatedMachine(world, id)
 {
     private bool _hasFailed;
+    private RecoveryStage? _stage;
 
     public string Address => $"{Host}:{Port}";
 
@@ -35,6 +36,9 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
 
     /// <summary>The size of its log's files; null for the simulator's usual size.</summary>
     public int? SegmentBytes { get; set; }
+
+    /// <summary>Called after each event in which the node has entered another stage.</summary>
+    public Action<RecoveryStage>? EnteredStage { get; set; }
 
     public bool IsLeader => IsUp && Node.IsLeader;
 
@@ -115,6 +119,12 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
     public override void AfterEvent()
     {
         base.AfterEvent();
+        if (EnteredStage is not null && RecoveryStages.Of(Node.Member.Replica) is var stage && stage != _stage)
+        {
+            _stage = stage;
+            EnteredStage(stage);
+        }
+
         if (!_hasFailed && Node.Completion.Exception?.InnerException is { } failure)
         {
             _hasFailed = true;
@@ -133,6 +143,7 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
     {
         RaftNodeOptions options = OptionsIn(process);
         options.Validate();
+        _stage = null;
         (_hasFailed, StateMachine) = (false, CreateStateMachine(Id));
         RaftNode<TResult> node = Node = new RaftNode<TResult>(options, StateMachine);
         try

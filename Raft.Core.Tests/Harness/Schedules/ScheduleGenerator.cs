@@ -8,7 +8,7 @@ namespace Raft.Core.Tests.Harness;
 /// The FsCheck generators of a schedule's settings and steps. Each schedule has a subset of the kinds of fault, because
 /// many different mixes reach more corner cases than runs in which every fault occurs at once.
 /// </summary>
-internal sealed class ScheduleGenerator(SimulationSettings settings)
+internal sealed class ScheduleGenerator(SimulationSettings settings, bool repeatsFaults)
 {
     /// <summary>The clock drift, in permille, that a lease margin of a quarter tolerates.</summary>
     private const int LeaseDrift = 140;
@@ -39,11 +39,10 @@ internal sealed class ScheduleGenerator(SimulationSettings settings)
         """);
 
     /// <summary>Schedules for FsCheck. They shrink to fewer steps, smaller numbers and simpler settings.</summary>
-    public static Arbitrary<Schedule> Arbitrary { get; } = Arb.From(
-        from settings in Settings
-        from steps in new ScheduleGenerator(settings).Steps
-        select new Schedule(settings, [.. Parse(steps, mayWipe: settings.Voters >= 3)]),
-        schedule => schedule.Shrink());
+    public static Arbitrary<Schedule> Arbitrary { get; } = Schedules(repeatsFaults: false);
+
+    /// <summary>Schedules in which further faults hit the recovery from an earlier one.</summary>
+    private static Arbitrary<Schedule> WithRepeatedFaults { get; } = Schedules(repeatsFaults: true);
 
     private static Gen<SimulationSettings> Settings =>
         from seed in ScheduleProperty.Seeds
@@ -64,9 +63,38 @@ internal sealed class ScheduleGenerator(SimulationSettings settings)
         from steps in Sequence(
             Text($"run {Pick(0, 150, 300)}"),
             Maybe(settings.Voters >= 3 ? 50 : 0, Text($"run {Between(150, 300)}; {Depose}")),
-            Repeat(5, 36, Sequence(Wait, Pick([Propose, Read, .. faults]))),
+            Repeat(5, 36, Sequence(Wait, Pick([Propose, Read, .. faults, .. Relapses]))),
             Ending)
         select steps;
+
+    private Gen<string>[] Relapses => repeatsFaults ? [Relapse, Relapse, Relapse] : [];
+
+    /// <summary>A restart, an election or a snapshot transfer, and more faults at the stages that follow.</summary>
+    private Gen<string> Relapse => Sequence(
+        Pick(
+            Text($"{Crash}; until Following 300"),
+            Text($"{Pick("isolate leader", "crash leader 1")}; until {Pick("Campaigning", "Leading")} 500"),
+            SnapshotTransfer),
+        Repeat(1, 3, Text($"run {Between(0, 5)}; {NextFault}; until {Pick([.. LaterStages])} 300")),
+        Recover);
+
+    private static IEnumerable<string> LaterStages =>
+        Enum.GetNames<RecoveryStage>().Except([nameof(RecoveryStage.Starting)]);
+
+    private Gen<string> SnapshotTransfer =>
+        from node in Any
+        from steps in Text($"""
+            isolate {node}; propose leader 5; run {Between(20, 80)}; snapshot all; run {Between(5, 60)}; heal;
+            send leader {node}; until {Pick("SendingSnapshot", "InstallingSnapshot", "InstallingSnapshot")} 300
+            """)
+        select steps;
+
+    private Gen<string> NextFault => Pick(
+        Text($"crash {Pick("recovering", "recovering", "leader", Any)} {Pick(0, 1, 100)}; restart all"),
+        Text($"crashat recovering {Between(1, 6)}; run {Between(1, 20)}; restart all"),
+        Text($"heal; {Pick("isolate", "deafen")} recovering"),
+        Text($"campaign {Pick("recovering", Any)}"),
+        Text($"propose leader 2; run {Between(2, 20)}; snapshot {Pick("leader", "all")}; send leader {Any}"));
 
     private Gen<string>[] Faults =>
     [
@@ -258,14 +286,21 @@ internal sealed class ScheduleGenerator(SimulationSettings settings)
     }
 
     /// <summary>That these schedules break no rule.</summary>
-    public static ScheduleProperty<Schedule> Property(Func<Schedule, Exception?> run) => new(Arbitrary, run, "replay")
-    {
-        RuleOf = failure => (failure as SafetyViolationException)?.Check,
-    };
+    public static ScheduleProperty<Schedule> Property(Func<Schedule, Exception?> run, bool repeatsFaults = false) =>
+        new(repeatsFaults ? WithRepeatedFaults : Arbitrary, run, "replay")
+        {
+            RuleOf = failure => (failure as SafetyViolationException)?.Check,
+        };
 
     /// <summary>The schedule of one seed, for runs without FsCheck's runner.</summary>
-    public static Schedule Generate(int seed) =>
-        Arbitrary.Generator.Sample(1, new Rnd(SimulationRandom.Mix((ulong)seed)), size: 1)[0];
+    public static Schedule Generate(int seed) => (SuiteSeeds.RepeatsFaults(seed) ? WithRepeatedFaults : Arbitrary)
+        .Generator.Sample(1, new Rnd(SimulationRandom.Mix((ulong)seed)), size: 1)[0];
+
+    private static Arbitrary<Schedule> Schedules(bool repeatsFaults) => Arb.From(
+        from settings in Settings
+        from steps in new ScheduleGenerator(settings, repeatsFaults).Steps
+        select new Schedule(settings, [.. Parse(steps, mayWipe: settings.Voters >= 3)]),
+        schedule => schedule.Shrink());
 
     private static Gen<string> OrLearner(string verb) => Maybe(20, "learner", verb);
 

@@ -11,6 +11,8 @@ internal static class StepVerbs
     {
         // Time.
         ["run"] = new(1, 0, (cluster, words) => cluster.Run(Number(words[0]))),
+        ["until"] = new(2, 1,
+            (cluster, words) => cluster.RunUntil(Enum.Parse<RecoveryStage>(words[0]), Number(words[1]))),
 
         // Clients and operators.
         ["propose"] = new(2, 1,
@@ -78,6 +80,7 @@ internal static class StepVerbs
         "leader" => cluster.Leader,
         "stale" => cluster.Nodes.Where(n => n.Server is { Role: RaftRole.Leader }).MinBy(n => n.Server!.Term),
         "follower" => cluster.Nodes.FirstOrDefault(n => n.Server is { Role: not RaftRole.Leader }),
+        "recovering" => cluster.Recovering,
         _ => cluster.Find(Number(name)),
     };
 

@@ -51,6 +51,9 @@ internal sealed class SimulatedCluster
     public SimulatedNode? Leader => _nodes.Values
         .Where(n => n.Server is { Role: RaftRole.Leader }).MaxBy(n => n.Server!.Term);
 
+    /// <summary>The node that has ended the last <see cref="RunUntil"/>, if one has.</summary>
+    public SimulatedNode? Recovering { get; private set; }
+
     /// <summary>Messages that were sent but not yet handled, including those queued at a paused node.</summary>
     public IEnumerable<Envelope> InFlight => _happenings.UnorderedItems
         .Select(h => SimulatedNetwork.CarriedBy(h.Element)).OfType<Envelope>().Concat(Nodes.SelectMany(n => n.Inbox));
@@ -66,8 +69,8 @@ internal sealed class SimulatedCluster
     public void After(long delay, SimulationEvent happening) =>
         _happenings.Enqueue(happening, ((Now + delay) << 32) | _sequence++);
 
-    /// <summary>Lets simulated time pass.</summary>
-    public void Run(long milliseconds)
+    /// <summary>Lets simulated time pass, but only until a condition holds after a step.</summary>
+    public void Run(long milliseconds, Func<bool>? isDone = null)
     {
         long end = Now + milliseconds;
         while (_happenings.TryPeek(out _, out long when) && (when >> 32) <= end)
@@ -75,9 +78,27 @@ internal sealed class SimulatedCluster
             Now = when >> 32;
             Steps++;
             _happenings.Dequeue().Happen();
+            if (isDone?.Invoke() == true)
+                return;
         }
 
         Now = end;
+    }
+
+    /// <summary>Lets time pass until a node enters a stage, and makes it <see cref="Recovering"/>.</summary>
+    public void RunUntil(RecoveryStage stage, long mostMilliseconds)
+    {
+        SimulatedNode[] before = NodesInStage();
+        Run(mostMilliseconds, () =>
+        {
+            SimulatedNode[] now = NodesInStage();
+            Recovering = now.Except(before).FirstOrDefault();
+            before = now;
+            return Recovering is not null;
+        });
+
+        SimulatedNode[] NodesInStage() =>
+            [.. Nodes.Where(node => node.IsUp && RecoveryStages.Of(node.Server, node.Machine.IsInstalling) == stage)];
     }
 
     /// <summary>Ends all network, disk and process faults, except that the given nodes stay down.</summary>

@@ -40,6 +40,11 @@ internal sealed class StoreWorld : IDisposable
             Trace = trace is null ? null : trace.WriteLine,
         };
         _cluster = SimulatedStores.Start(Pick(3, 3, 3, 5, 1), Configure, settings);
+        if (SuiteSeeds.RepeatsFaults(seed))
+        {
+            foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
+                node.EnteredStage = _ => MaybeInjectAgain(node);
+        }
 
         T Pick<T>(params T[] choices) => choices[random.Next(choices.Length)];
 
@@ -228,17 +233,25 @@ internal sealed class StoreWorld : IDisposable
         if (_isHealed)
             return;
 
-        SimulatedRaftNode<long> node = _cluster.Nodes[Random.Next(_cluster.Nodes.Count)];
-        SimulatedRaftNode<long>[] others = [.. _cluster.Nodes.Where(other => other != node)];
-        if (Answers(node))
-            Inject(node, others, duration: Random.Next(20, 1500));
-
+        Inject(_cluster.Nodes[Random.Next(_cluster.Nodes.Count)]);
         After(Random.Next(1, 2 * _faultInterval), KeepInjecting);
     }
 
-    private void Inject(SimulatedRaftNode<long> node, SimulatedRaftNode<long>[] others, int duration)
+    /// <summary>A fault makes nodes enter several stages, so only some of these may cause another.</summary>
+    private void MaybeInjectAgain(SimulatedRaftNode<long> recovering)
     {
+        if (Random.Next(8) == 0)
+            After(Random.Next(10), () => Inject(recovering));
+    }
+
+    private void Inject(SimulatedRaftNode<long> node)
+    {
+        if (_isHealed || !Answers(node))
+            return;
+
+        SimulatedRaftNode<long>[] others = [.. _cluster.Nodes.Where(other => other != node)];
         SimulatedProcess process = node.Process!;
+        int duration = Random.Next(20, 1500);
         int kind = Random.Next(8);
         _cluster.Trace($"fault {kind} at n{node.Id} for {duration} ms");
         switch (kind)

@@ -23,6 +23,23 @@ public sealed class NodeSimulationTests
         [Range(0, NodeWorldSettings.Kinds - 1)] int kind) => NodeSchedule.Property(kind).Check(1, part: kind);
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void NodesAreSafeAndLive_WhenFaultsHitTheirRecovery([Range(0, NodeWorldSettings.Kinds - 1)] int seed)
+    {
+        using NodeWorld world = new(NodeWorldSettings.Draw(seed) with
+        {
+            Nodes = 3,
+            FaultInterval = 400,
+            CallInterval = 30,
+            RepeatsFaults = true,
+        });
+        world.RunFor(NodeWorld.FaultyMilliseconds);
+
+        Assert.That(world.Finish, Throws.Nothing);
+        Assert.That(world.RepeatedFaults, Is.Positive);
+    }
+
+    [Test]
     public void WithoutFaultsRepliesAreNotDelayed() =>
         Assert.That(NodeWorld.Play(new NodeWorldSettings(1) { FaultInterval = 0 }), Is.Null);
 

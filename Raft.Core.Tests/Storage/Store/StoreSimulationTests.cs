@@ -5,7 +5,8 @@ namespace Raft.Core.Tests.Storage.Store;
 /// <summary>The store under generated faults, and the checker that judges it.</summary>
 internal sealed class StoreSimulationTests
 {
-    private static IEnumerable<int> Seeds => Enumerable.Range(0, TestScale.Of(24));
+    private static IEnumerable<int> Seeds => Enumerable.Range(0, TestScale.Of(24))
+        .Concat(Enumerable.Range(SuiteSeeds.Count, 100).Where(SuiteSeeds.RepeatsFaults).Take(6));
 
     [TestCaseSource(nameof(Seeds))]
     [LongInGate(DefaultCases = 3)]
