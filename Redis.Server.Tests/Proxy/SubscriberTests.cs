@@ -205,6 +205,21 @@ internal sealed class SubscriberTests : ProxySimulation
     }
 
     [Test]
+    public void ASubscriber_IsClosed_OnlyIfTheMessagesOfItsPauseExceedTheRing([Values(150, 300)] int kilobytes)
+    {
+        Restart(new ClusterSettings { HasSmallestHistory = true });
+        SimulatedClient client = Connect("SUBSCRIBE a");
+        Node.Pause();
+        Cluster.Leader.Call("PUBLISH a 1");
+        Cluster.Leader.Call($"EVAL \"for i = 1, {kilobytes} do redis.call('PUBLISH', 'b', ('x'):rep(1000)) end\" 0");
+
+        if (kilobytes < 256)
+            Assert.That(client.Read(), Is.EqualTo("[message, a, 1]"));
+        else
+            AssertClosed(client);
+    }
+
+    [Test]
     public void WhatObservesOneNode_IsClosed()
     {
         SimulatedClient monitor = Connect("MONITOR");

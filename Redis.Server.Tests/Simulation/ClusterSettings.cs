@@ -33,6 +33,9 @@ internal sealed record ClusterSettings : WorldSettings
     /// <summary>How many changes are kept for WATCH, as a power of 2; null for the usual number.</summary>
     public byte? RecentChangeBits { get; init; }
 
+    /// <summary>Whether the journal and the recent messages have the size of a node that is short of memory.</summary>
+    public bool HasSmallestHistory { get; init; }
+
     /// <summary>The initial <see cref="SimulatedCluster.VersionLimit"/>.</summary>
     public int VersionLimit { get; init; } = Redis.Server.Engine.Formats.GroupVersion.Newest;
 

@@ -90,6 +90,26 @@ public sealed class GeneratedScheduleTests
     }
 
     [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void FaultsDuringARecovery_BreakNoRule([Range(0, 5)] int seed)
+    {
+        ScheduleShape shape = ScheduleShape.Of(seed) with
+        {
+            Features = seed % 2 == 0 ? Features.Subscribers : Features.Password | Features.LargeValues,
+            Episodes = [Episode.FailAgain, Episode.FailAgain],
+            Pipeline = 4,
+            TrafficPercent = 20,
+            DamagesDisks = false,
+            RepeatsFaults = true,
+        };
+
+        RunResult result = GeneratedRun.Run(ServerScheduleGenerator.Generate(shape));
+
+        Assert.That(result.Failure, Is.Null);
+        Assert.That(result.StagedFaults, Is.Positive);
+    }
+
+    [Test]
     public void AFlush_MayDeleteTheEventsOfItsOwnEntry()
     {
         var schedule = ServerSchedule.Parse(string.Join('\n', "seed 1 ChangeStream", "connect g0 leader", "run 100000",

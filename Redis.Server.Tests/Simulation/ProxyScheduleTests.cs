@@ -33,6 +33,23 @@ public sealed class ProxyScheduleTests
         AssertMovesAndHolds(ServerScheduleGenerator.Generate(shape));
     }
 
+    [Test]
+    [LongInGate(DefaultCases = 1)]
+    public void LinksThatFailDuringAMove_BreakNoRule([Range(0, 5)] int seed)
+    {
+        ScheduleShape shape = ScheduleShape.Of(seed) with
+        {
+            Features = Features.Proxy | Features.Subscribers | (seed % 3 == 2 ? Features.Groups : Features.None),
+            Episodes = [Episode.MoveAgain],
+            Pipeline = 4,
+            TrafficPercent = 20,
+            DamagesDisks = false,
+            RepeatsFaults = true,
+        };
+
+        Assert.That(AssertMovesAndHolds(ServerScheduleGenerator.Generate(shape)).ExceededLinks, Is.Positive);
+    }
+
     [TestCaseSource(nameof(Failures))]
     public void WritesWhoseRepliesAreLost_RunOnce(string failure) => Check("send g1\tSELECT 1", Moment, LoseReplies,
         "send g1\tINCRBY n1 1\tMULTI\tEXISTS txn:1\tINCRBY n1 2\tEXEC\tRPUSH q1 a", Moment, failure, Move,
@@ -89,6 +106,11 @@ public sealed class ProxyScheduleTests
         "send g4\tSET w1 a", Moment, "crash 2 Killed", Move, "send g1\tMULTI\tEXISTS txn:1\tSET w1 b\tEXEC");
 
     [Test]
+    public void ATransactionWhoseWatchedKeysChangeHasLeftTheJournal_DoesNotRun() => Check("send g1\tWATCH w1", Moment,
+        $"send g4\tSET w1 a\t{new Request("EVAL", Workload.FillingScript, "2", "a", "b")}", Moment, "crash 2 Killed",
+        Move, "send g1\tMULTI\tEXISTS txn:1\tSET w1 b\tEXEC");
+
+    [Test]
     public void AFailedTransactionWhoseWatchWasCarried_IsAborted() =>
         Check("send g1\tWATCH w1", Moment, "crash 2 Killed", Move, "send g1\tMULTI\tEXISTS txn:1\tGET\tEXEC");
 
@@ -102,11 +124,12 @@ public sealed class ProxyScheduleTests
     private static void Check(params string[] steps) => AssertMovesAndHolds(ServerSchedule.Parse(string.Join('\n',
         [$"seed {WrittenSeed} Proxy", "connect g1 2", "connect g4 1", Moment, .. steps, Moment])));
 
-    private static void AssertMovesAndHolds(ServerSchedule schedule)
+    private static RunResult AssertMovesAndHolds(ServerSchedule schedule)
     {
         RunResult result = GeneratedRun.Run(schedule);
 
         Assert.That(result.Failure, Is.Null);
         Assert.That(result.Moves, Is.Positive, "No client's link to its node has failed.");
+        return result;
     }
 }

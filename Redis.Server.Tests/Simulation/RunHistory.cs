@@ -101,6 +101,8 @@ internal sealed class RunHistory
     /// <summary>From then on, each change of the space that a leader has for an entry that adds data.</summary>
     public List<(TimeSpan At, long Bytes)> SpaceForData { get; } = [];
 
+    public RingOverflows RingOverflows { get; } = new();
+
     /// <summary>When faults were active, other than a clean stop of one node.</summary>
     public List<(TimeSpan From, TimeSpan To)> Failures { get; } = [];
 

@@ -13,6 +13,9 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
 
     private static readonly TimeSpan ResetInterval = TimeSpan.FromMilliseconds(50);
 
+    // The node may get, run and answer the last requests in this time.
+    private static readonly TimeSpan LongestDelayOfFailure = TimeSpan.FromMilliseconds(10);
+
     private static readonly SearchValues<string> Refusals = SearchValues.Create(
         ["-NOPERM", "-READONLY", "-OOM", "-MISCONF", "-NOSCRIPT", "-UNBLOCKED force", "-ERR the token",
             "-TRYAGAIN own", "of: NOPERM"], StringComparison.Ordinal);
@@ -29,6 +32,7 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
     private bool _hasInputEnded;
     private bool _hasLostReply;
     private bool _isAborted;
+    private LinkUnit? _exceeded;
 
     public ILinkHandler? Handler { get; set; }
 
@@ -37,6 +41,9 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
 
     /// <summary>The address that was dialed.</summary>
     public string? Target { get; init; }
+
+    /// <summary>Null if the link does not fail by itself.</summary>
+    public LinkLimit? Limit { get; set; }
 
     public int? PeerId => Socket?.Peer.NodeId;
 
@@ -59,6 +66,13 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
                 proxy.Post(resumed.SetResult);
             }
         }
+    }
+
+    /// <summary>Resets both ends of a connection. What is in flight is lost.</summary>
+    public static void Reset(SimulatedSocket socket)
+    {
+        socket.Reset(TimeSpan.Zero);
+        socket.Peer.Reset(TimeSpan.Zero);
     }
 
     public async Task ConnectAsync(Func<CancellationToken, Task<Transport>> dial)
@@ -150,8 +164,13 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
         {
             while (_flushed.TryDequeue(out byte[]? bytes))
             {
-                Trace('>', bytes);
-                await socket.SendAsync(bytes).ConfigureAwait(false);
+                int count = ApplyLimit(LinkUnit.Requests, bytes, socket);
+                if (count > 0)
+                {
+                    Trace('>', bytes.AsSpan(0, count));
+                    await socket.SendAsync(bytes.AsMemory(0, count)).ConfigureAwait(false);
+                }
+
                 Unsent -= bytes.Length;
                 proxy.Enter(() => Handler?.OnSent());
             }
@@ -183,6 +202,10 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
                 if (_hasLostReply || Handler is null)
                     continue;
 
+                count = ApplyLimit(LinkUnit.ReplyLines, buffer.AsSpan(0, count), socket);
+                if (count == 0)
+                    continue;
+
                 Trace('<', buffer.AsSpan(0, count));
                 NoteRefusal(buffer.AsSpan(0, count));
                 NoteLastLine(buffer.AsSpan(0, count));
@@ -200,6 +223,25 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
         _hasInputEnded = true;
         proxy.Enter(() => Handler?.OnEnded(failure));
         CloseIfDone(socket);
+    }
+
+    /// <summary>Returns how many of the bytes pass. The link fails soon after the first that does not.</summary>
+    private int ApplyLimit(LinkUnit unit, ReadOnlySpan<byte> bytes, SimulatedSocket socket)
+    {
+        if (_exceeded == unit)
+            return 0;
+        if (Limit is not { } limit || limit.Unit != unit)
+            return bytes.Length;
+
+        int count = limit.Take(bytes);
+        if (limit.IsExceeded)
+        {
+            _exceeded = unit;
+            proxy.OnLimitExceeded(Handler);
+            cluster.Scheduler.After(cluster.RandomTime(LongestDelayOfFailure), null, () => Reset(socket));
+        }
+
+        return count;
     }
 
     /// <summary>A read may end in the middle of an error's name.</summary>

@@ -149,6 +149,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             _options = CommandLine.Parse(ModuleList.All, CommandLineOf(), TextReader.Null);
             HeapBudget.Apply(_options, new NodeHeap(HeapLimit, IsLimited: HeapLimit > 0));
             _options.Raft.QueueBytes = Cluster.Settings.QueueBytes;
+            _options.Raft.HasSmallestHistory = Cluster.Settings.HasSmallestHistory;
             _options.Sharding.LargeValueBytes = Cluster.Settings.LargeValueBytes;
             _options.Heap = _options.Heap with { Bytes = Memory };
             _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;

@@ -29,6 +29,8 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
     private readonly List<(SimulatedSocket Client, string Target, TimeSpan At)> _dials = [];
     private readonly List<(string Line, TimeSpan At)> _timedLog = [];
+    private readonly Dictionary<object, int> _exceededLimits = []; // by session
+    private (LinkUnit Unit, int[] Counts) _limits = (default, []);
     private int _balanced;
 
     /// <summary>A proxy for the nodes with these ids, the preferred one first.</summary>
@@ -82,6 +84,9 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     /// <summary>The number of connections that it has begun.</summary>
     public int Dials { get; private set; }
+
+    /// <summary>The number of links that have failed because of <see cref="LimitLinks"/>.</summary>
+    public int ExceededLinks { get; private set; }
 
     public bool IsStalled => _process.IsPaused;
 
@@ -151,10 +156,23 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     public void ResetLinks(SimulatedNode node)
     {
         foreach (SimulatedSocket socket in LinksTo(node))
-        {
-            socket.Reset(TimeSpan.Zero);
-            socket.Peer.Reset(TimeSpan.Zero);
-        }
+            SimulatedLink.Reset(socket);
+    }
+
+    /// <summary>
+    /// Each client's next link is reset once it has carried the first of these numbers, the link after that at the
+    /// second, and so on.
+    /// </summary>
+    public void LimitLinks(LinkUnit unit, params int[] counts)
+    {
+        _limits = (unit, counts);
+        _exceededLimits.Clear();
+    }
+
+    public void EndLinkLimits()
+    {
+        _limits.Counts = [];
+        _links.ForEach(link => link.Limit = null);
     }
 
     /// <summary>Closes the node's end of these connections in an orderly way, as a balancer may.</summary>
@@ -220,6 +238,13 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         }
     }
 
+    public void OnLimitExceeded(ILinkHandler? handler)
+    {
+        ExceededLinks++;
+        if (handler is NodeLink link)
+            _exceededLimits[link.Owner] = _exceededLimits.GetValueOrDefault(link.Owner) + 1;
+    }
+
     public void OnRefusal(ILinkHandler handler)
     {
         if (ClientOf(handler) is { } client)
@@ -233,8 +258,13 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         _links.RemoveAll(static one => one.IsClosed);
         _links.Add(link);
         Dials++;
-        if (_clientsOfSessions.GetValueOrDefault(((NodeLink)handler).Owner) is { } client)
+        object owner = ((NodeLink)handler).Owner;
+        if (_clientsOfSessions.GetValueOrDefault(owner) is { } client)
+        {
             _dials.Add((client, target, _cluster.Now));
+            int exceeded = _exceededLimits.GetValueOrDefault(owner);
+            link.Limit = exceeded < _limits.Counts.Length ? new(_limits.Unit, _limits.Counts[exceeded]) : null;
+        }
 
         _ = link.ConnectAsync(cancellation => _process.ConnectAsync(target, port, ConnectTimeout, cancellation));
         return link;

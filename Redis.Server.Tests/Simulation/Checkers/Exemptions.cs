@@ -437,13 +437,15 @@ internal static class Exemptions
         && exec.Client.WasMoved(first.Sent.Time, exec.EndedAt) && MayHaveForgotten(first.Sent, exec, history));
 
     /// <summary>
-    /// The subscriber's last node has restarted or installed a snapshot since the last message that the subscriber has
-    /// got was published. It may lack later ones, and the subscriber must learn that.
+    /// The subscriber's last node has restarted, installed a snapshot or filled its whole ring since the last message
+    /// that the subscriber has got was published. It may lack later ones, and the subscriber must learn that.
     /// </summary>
     public static bool MessagesForgottenAtMove(ClientHistory client, RunHistory history) =>
         Use(client.Name[0] == Workload.Subscriber && client.WasMoved(TimeSpan.Zero, client.EndedAt)
+            && LastPublishedAt(client, history) is var last
             && history.Nodes.Any(node => node.Host == client.Proxy!.LastTargetOf(client.Connection)
-                && node.Past.Was(Forgetting, LastPublishedAt(client, history), client.EndedAt)));
+                && (node.Past.Was(Forgetting, last.Time, client.EndedAt)
+                    || history.RingOverflows.HasDropped(node, last.Committed, client.EndedAt))));
 
     /// <summary>Without a valid login, the proxy can neither serve a client nor fetch the reply to its pop.</summary>
     public static bool OldPasswordAtMove(ClientHistory client, RunHistory history) =>
@@ -500,11 +502,11 @@ internal static class Exemptions
         .FindLast(one => one.Reply is { Kind: not ('-' or '+') } && one.EndedAt <= until)?.Sent.Time ?? TimeSpan.Zero;
 
     /// <summary>When the subscriber's last message was sent by its publisher; without one, when it began.</summary>
-    private static TimeSpan LastPublishedAt(ClientHistory subscriber, RunHistory history)
+    private static Moment LastPublishedAt(ClientHistory subscriber, RunHistory history)
     {
         Operation? publish = subscriber.Messages is not [.., var last] ? null : history.Operations
             .FirstOrDefault(one => one.Name is "publish" or "spublish" && Ascii.Equals(one.Inner.Args[2], last));
-        return (publish ?? subscriber.Operations[0]).Sent.Time;
+        return (publish ?? subscriber.Operations[0]).Sent;
     }
 
     private static bool ReadsLargeValue(Operation read, RunHistory history) =>
@@ -542,16 +544,19 @@ internal static class Exemptions
         call.Later.Any(one => one.Outcomes.Count > 0 || one.SharesEntries || one.Got("TIMEOUT outcome unknown"));
 
     /// <summary>
-    /// Whether a journal may have been emptied since a moment, a later write could not be fenced, or the user may have
-    /// gained a right, which does not extend to the past.
+    /// Whether a journal may have been emptied or filled since a moment, a later write could not be fenced, or the user
+    /// may have gained a right, which does not extend to the past.
     /// </summary>
     private static bool MayHaveForgotten(Moment since, Operation call, RunHistory history) =>
         call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
         || HasMovedToEmptiedNode(call.Client, since.Time, call.EndedAt, history)
         || call.Client.Node.Past.Was(Condition.NewSlots, since.Time, call.EndedAt)
         || MetChangeOfUser(call.Watches.FirstOrDefault(call), "acl|setuser", history, call.EndedAt)
-        || history.Operations.Any(one => one.Name is "flushall" or "flushdb" or "swapdb"
-            && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
+        || history.Operations.Any(
+            one => DisplacesJournal(one) && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
+
+    private static bool DisplacesJournal(Operation write) => write.Name is "flushall" or "flushdb" or "swapdb"
+        || (write is { Name: "eval", Inner.Args: [_, var script, ..] } && Ascii.Equals(script, Workload.FillingScript));
 
     private static bool HasMovedToEmptiedNode(ClientHistory client, TimeSpan from, TimeSpan to, RunHistory history) =>
         history.Nodes.Any(node => node.Past.Was(Forgetting, from, to)

@@ -24,6 +24,9 @@ internal sealed class Workload
     /// <summary>The server may run it as a read, although it is sent with EVAL.</summary>
     public const string ReadingScript = "return redis.call('get', KEYS[1])";
 
+    /// <summary>It gives a journal more items than the smallest one holds, but causes no notifications.</summary>
+    public const string FillingScript = "for i = 1, 8300 do redis.call('set', KEYS[1 + i % 2], 1, 'nx') end";
+
     private const int SeedsPerPool = 200;
     private const int PoolSize = 400;
 
@@ -160,6 +163,18 @@ internal sealed class Workload
             "COPY n1 forbidden")),
         _ => Pick(_mix)(),
     };
+
+    /// <summary>A WATCH, a read, and the transaction that depends on them.</summary>
+    public Request[] Optimistic()
+    {
+        string key = Pick("w1", "w2", "x1", "n2", $"p{_random.Next(10)}", $"p{_random.Next(10)}");
+        return [.. Lines($"WATCH {key}", $"TYPE {key}"),
+            .. Multi(Lines(Pick($"SET {key} v{++_counter}", $"TYPE {key}", $"INCRBY n1 {_counter}")))];
+    }
+
+    public Request ChangeOf(Request watch) => new("SET", Encoding.ASCII.GetString(watch.Args[1]), $"v{++_counter}");
+
+    public Request FillJournal() => new("EVAL", FillingScript, "2", "{n1}a", "{n1}b", $"{++_counter}");
 
     private static Request[] Lines(params string[] lines) =>
         Array.ConvertAll(lines, line => new Request(line.Split(' ')));
@@ -411,13 +426,6 @@ internal sealed class Workload
         .. Lines($"SET lk {Pick("a", "b")} PX {Pick(5, 3000)}"), .. Pick(Transaction, Transaction, Optimistic)()[..^1],
         .. Lines($"EXEC {Pick("IFEQ lk a", "IFNE lk a", "NX x1", "XX lk", "IFEQ lk b XX n1", "IFEQ q1 a")}"),
     ];
-
-    private Request[] Optimistic()
-    {
-        string key = Pick("w1", "w2", "x1", "n2", $"p{_random.Next(10)}", $"p{_random.Next(10)}");
-        return [.. Lines($"WATCH {key}", $"TYPE {key}"),
-            .. Multi(Lines(Pick($"SET {key} v{++_counter}", $"TYPE {key}", $"INCRBY n1 {_counter}")))];
-    }
 
     private Request[] Multi(Request[] queued) =>
         [.. Lines("MULTI", $"EXISTS {EntryKeys.MarkerPrefix}{++_counter}{TagOf(queued)}"), .. queued,

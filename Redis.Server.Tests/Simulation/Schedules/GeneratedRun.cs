@@ -18,7 +18,14 @@ namespace Redis.Server.Tests.Simulation;
 /// <param name="IsOnlyLate">Whether the failure is lateness during a fault, and so all other rules held.</param>
 /// <param name="Moves">How many open connections to proxies have lost the link to their node.</param>
 internal sealed record RunResult(
-    long Requests, SimulationException? Failure, int Unserved = 0, bool IsOnlyLate = false, int Moves = 0);
+    long Requests, SimulationException? Failure, int Unserved = 0, bool IsOnlyLate = false, int Moves = 0)
+{
+    /// <summary>How many faults have hit a stage of a node's recovery.</summary>
+    public int StagedFaults { get; init; }
+
+    /// <summary>How many links of proxies have failed at a <see cref="LinkLimit"/>.</summary>
+    public int ExceededLinks { get; init; }
+}
 
 /// <summary>Runs a schedule on a simulated cluster, ends all faults, and checks what happened.</summary>
 internal sealed class GeneratedRun : IDisposable
@@ -47,6 +54,7 @@ internal sealed class GeneratedRun : IDisposable
     private readonly Operators _operators;
     private readonly GeneratedClients _clients;
     private readonly Faults _faults;
+    private readonly StagedFaults _stagedFaults;
     private readonly DataFeatures _data;
     private readonly Procedures _procedures;
     private readonly FatalEntries _fatalEntries;
@@ -72,6 +80,7 @@ internal sealed class GeneratedRun : IDisposable
         _history = new RunHistory { Features = features, Nodes = _cluster.Nodes };
         _operators = new Operators(_cluster, _history);
         _faults = new Faults(_cluster, _history, _operators);
+        _stagedFaults = new StagedFaults(_cluster, Execute);
         _clients = new GeneratedClients(_cluster, _history, _faults.Proxies);
         _data = new DataFeatures(_cluster, _history, _operators, _faults);
         _procedures = new Procedures(_cluster, _history, _operators, _faults);
@@ -81,6 +90,7 @@ internal sealed class GeneratedRun : IDisposable
         _cluster.Stepped += _elections.Observe;
         _cluster.Stepped += Observe;
         _cluster.Stepped += ObserveConditions;
+        _cluster.Stepped += _stagedFaults.Observe;
         _cluster.Store.Writing = (name, file) => ArchiveSteps.CheckUpload(_cluster, _history, name, file);
     }
 
@@ -124,7 +134,11 @@ internal sealed class GeneratedRun : IDisposable
             return new RunResult(run._clients.RequestsSent, run._history.Lateness,
                 run._history.Operations.Count(one => one.Reply is null or { Kind: '-' }),
                 IsOnlyLate: run._history.Lateness is not null,
-                Moves: run._history.Clients.Count(one => one.WasMoved(TimeSpan.Zero, one.ClosedAt ?? default)));
+                Moves: run._history.Clients.Count(one => one.WasMoved(TimeSpan.Zero, one.ClosedAt ?? default)))
+            {
+                StagedFaults = run._stagedFaults.Count,
+                ExceededLinks = run._faults.Proxies.All.Sum(proxy => proxy.ExceededLinks),
+            };
         }
         catch (Exception exception)
         {
@@ -283,6 +297,7 @@ internal sealed class GeneratedRun : IDisposable
     private void ObserveConditions(SimulatedNode node)
     {
         _majority.SampleIfNodesChanged();
+        _history.RingOverflows.Observe(node, _cluster.Now);
         _history.LogLimit = Math.Min(_history.LogLimit, node.LogLimit);
         node.Past.Note(
             node.IsLeader ? Condition.Leading : node.KnowsLeader ? Condition.Following : Condition.Leaderless);
@@ -356,8 +371,14 @@ internal sealed class GeneratedRun : IDisposable
         if (step.Verb != "send" && _cluster.Settings.Trace is not null)
             _cluster.Trace(step.ToString());
 
+        if (step.Verb == "heal")
+            _stagedFaults.Heal();
+
         switch (step.Verb)
         {
+            case "at":
+                _stagedFaults.Add(step.Words);
+                break;
             case "send":
                 _clients.Send(step.Words[0], step.Requests);
                 break;
@@ -406,6 +427,7 @@ internal sealed class GeneratedRun : IDisposable
         _cluster.Scheduler.Invoke(() =>
         {
             _elections.EndLimit();
+            _stagedFaults.Heal();
             _faults.Heal();
             _cluster.VersionLimit = GroupVersion.Newest;
             foreach (ClientHistory client in _clients.Open)

@@ -53,6 +53,8 @@ internal sealed class ProxySteps(SimulatedCluster cluster)
             ["hold"] => () => _proxies.ForEach(proxy => cluster.Network.Hold(proxy.Machine.Id, node.Id)),
             ["reset"] => () => _proxies.ForEach(proxy => proxy.ResetLinks(node)),
             ["close"] => () => _proxies.ForEach(proxy => proxy.CloseLinks(node)),
+            ["fail-after", string unit, .. string[] limits] =>
+                () => own.LimitLinks(Enum.Parse<LinkUnit>(unit), [.. limits.Select(limit => int.Parse(limit, null))]),
             ["stall"] => () => own.Stall(),
             ["skew", string seconds] => () => own.ShiftWallClock(TimeSpan.FromSeconds(long.Parse(seconds, null))),
             _ => throw new FormatException($"Not a fault of a proxy: {string.Join(' ', words)}"),
@@ -60,7 +62,14 @@ internal sealed class ProxySteps(SimulatedCluster cluster)
         inject();
     }
 
-    public void Heal() => _proxies.ForEach(proxy => proxy.Stall(false));
+    public void Heal()
+    {
+        foreach (SimulatedProxy proxy in _proxies)
+        {
+            proxy.Stall(false);
+            proxy.EndLinkLimits();
+        }
+    }
 
     /// <summary>Notes which proxies need not serve until the next call, which comes within the interval.</summary>
     public void Sample(TimeSpan interval)

@@ -38,6 +38,8 @@ internal enum Episode
     Limp,
     ElectOnSlowDisks,
     FailBehindProxy,
+    FailAgain,
+    MoveAgain,
 }
 
 /// <summary>What FsCheck decides about a schedule.</summary>
@@ -51,10 +53,11 @@ internal enum Episode
 internal sealed record ScheduleShape(
     int Seed, Features Features, Episode[] Episodes, int Clients, int Pipeline, int TrafficPercent, bool DamagesDisks)
 {
-    // Features bring these episodes themselves.
+    // Features and RepeatsFaults bring these episodes themselves.
     private static readonly Episode[] Drawn =
     [
-        .. Enum.GetValues<Episode>().Except([Episode.RollingRestart, Episode.Administer, Episode.FailBehindProxy]),
+        .. Enum.GetValues<Episode>().Except([Episode.RollingRestart, Episode.Administer, Episode.FailBehindProxy,
+            Episode.FailAgain, Episode.MoveAgain]),
         Episode.LoseLeader, Episode.InstallSnapshot,
     ];
 
@@ -77,6 +80,9 @@ internal sealed record ScheduleShape(
         from traffic in Gen.Elements(30, 100, 100)
         from damagesDisks in Gen.Elements(true, false, false)
         select new ScheduleShape(seed, features, episodes, clients, pipeline, traffic, damagesDisks);
+
+    /// <summary>Whether further episodes disturb the recovery from a fault, and clients repeat their WATCH.</summary>
+    public bool RepeatsFaults { get; init; }
 
     /// <summary>The shape that <c>simulate</c> runs for a seed.</summary>
     public static ScheduleShape Of(int seed) =>

@@ -7,11 +7,14 @@ namespace Redis.Server.Tests.Simulation;
 /// </summary>
 internal sealed class ServerScheduleGenerator
 {
-    /// <summary>Every fourth seed has proxies, apart from the first ones, which tests and planted bugs use.</summary>
+    /// <summary>
+    /// From this seed on, schedules repeat faults, and every fourth has proxies. Tests and planted bugs use the others.
+    /// </summary>
     public const int FirstProxySeed = 1000, ProxySeedStep = 4;
 
     private const int Millisecond = 1000;
     private const int Election = 200 * Millisecond;
+    private const string Recovering = StagedFaults.Recovering;
 
     private static readonly (Features, Episode)[] EpisodesOfFeatures =
     [
@@ -49,7 +52,7 @@ internal sealed class ServerScheduleGenerator
 
     public static ServerSchedule Generate(int seed)
     {
-        var shape = ScheduleShape.Of(seed);
+        ScheduleShape shape = ScheduleShape.Of(seed) with { RepeatsFaults = seed >= FirstProxySeed };
         bool hasProxies = seed >= FirstProxySeed && seed % ProxySeedStep == 0;
         if (!hasProxies)
             return Generate(shape);
@@ -84,8 +87,13 @@ internal sealed class ServerScheduleGenerator
         foreach ((Features feature, Episode episode) in EpisodesOfFeatures)
         {
             if (Has(feature))
-                episodes.Insert(_random.Next(episodes.Count + 1), episode);
+                InsertEpisode(episode);
         }
+
+        if (_shape.RepeatsFaults)
+            InsertEpisode(Episode.FailAgain);
+        if (_shape.RepeatsFaults && Has(Features.Proxy))
+            InsertEpisode(Episode.MoveAgain);
 
         foreach (Episode episode in episodes)
         {
@@ -121,6 +129,8 @@ internal sealed class ServerScheduleGenerator
             InsertAnywhere($"name-servers {Pick("slow", "dead")} {Pick(0, 100, 700, 1500)}");
 
         return _steps;
+
+        void InsertEpisode(Episode episode) => episodes.Insert(_random.Next(episodes.Count + 1), episode);
     }
 
     private Action ActionOf(Episode episode) => episode switch
@@ -135,6 +145,8 @@ internal sealed class ServerScheduleGenerator
         Episode.ElectOnSlowDisks => ElectOnSlowDisks,
         Episode.LoseMajority => LoseMajority,
         Episode.FailBehindProxy => FailBehindProxy,
+        Episode.FailAgain => FailAgain,
+        Episode.MoveAgain => MoveAgain,
         Episode.Disks => Disks,
         Episode.Restart => Restart,
         Episode.Links => Links,
@@ -164,6 +176,9 @@ internal sealed class ServerScheduleGenerator
     private T Pick<T>(params T[] choices) => choices[_random.Next(choices.Length)];
 
     private void Add(string line) => _steps.Add(ServerStep.Parse(line));
+
+    private void Send(string client, params Request[] requests) =>
+        _steps.Add(new ServerStep("send", client) { Requests = requests });
 
     private void InsertAnywhere(string line) => _steps.Insert(_random.Next(_steps.Count), ServerStep.Parse(line));
 
@@ -256,9 +271,13 @@ internal sealed class ServerScheduleGenerator
                 ? rest : [.. Enumerable.Range(0, count).SelectMany(_ => _workload.Next(client))];
             int watch = Array.FindLastIndex(requests, request => request.Args[0].AsSpan().SequenceEqual("TYPE"u8));
             if (rest is null && watch > 0 && requests[watch - 1].Name == "watch" && _random.Next(3) > 0)
-                (requests, _unsent[client]) = (requests[..watch], requests[watch..]);
+            {
+                bool repeatsWatch = _shape.RepeatsFaults && _random.Next(3) == 0;
+                _unsent[client] = requests[(repeatsWatch ? watch - 1 : watch)..];
+                requests = requests[..watch];
+            }
 
-            _steps.Add(new ServerStep("send", client) { Requests = requests });
+            Send(client, requests);
         }
     }
 
@@ -398,6 +417,95 @@ internal sealed class ServerScheduleGenerator
             Add("heal");
             Traffic(_random.Next(Election), 10);
         }
+    }
+
+    /// <summary>A second fault hits a restart, an election or the transfer of a snapshot.</summary>
+    private void FailAgain()
+    {
+        for (int count = _random.Next(1, 4); count > 0; count--)
+        {
+            Add("heal");
+            Traffic(2 * Election, 10);
+            Pick<Action>(DisturbRestart, DisturbElection, DisturbSnapshotTransfer)();
+            Traffic(2 * Election, 20);
+        }
+    }
+
+    private void DisturbRestart()
+    {
+        string victim = AnyNode();
+        Add(Crash(victim));
+        Traffic(Election, 20);
+        AddStaged([RecoveryStage.Starting, RecoveryStage.Leaderless, RecoveryStage.Following],
+            Crash(Recovering), Crash("leader"), $"cut-power {Recovering} {_random.Next(1, 10)}", $"stop {Recovering}");
+        Add($"start {victim}");
+    }
+
+    private void DisturbElection()
+    {
+        AddStaged([RecoveryStage.Campaigning, RecoveryStage.Leading, RecoveryStage.Following],
+            Crash(Recovering), $"isolate {Recovering}", $"pause {Recovering}", $"transfer {Follower()}");
+        LoseLeader();
+    }
+
+    private void DisturbSnapshotTransfer()
+    {
+        string victim = AnyNode();
+        AddStaged([RecoveryStage.SendingSnapshot, RecoveryStage.InstallingSnapshot],
+            Crash(victim), Crash("leader"), $"reset leader {victim}", "compact leader", $"transfer {Follower()}");
+        InstallSnapshot(victim);
+    }
+
+    private void AddStaged(RecoveryStage[] stages, params string[] faults) =>
+        Add($"at {Pick(stages)} {_random.Next(Pick(1, 2, 20) * Millisecond)} {Pick(faults)}");
+
+    /// <summary>
+    /// The links that take clients over fail a few messages later. One client watches a key throughout.
+    /// </summary>
+    private void MoveAgain()
+    {
+        for (int count = _random.Next(2, 4); count > 0; count--)
+        {
+            string victim = AnyNode(), watcher = $"{Workload.General}-watcher{count}";
+            Request[] optimistic = _workload.Optimistic();
+            Add("heal");
+            Add($"connect {watcher} {victim}");
+            Watch(watcher, optimistic[0]);
+            Add($"proxy {victim} cut-replies");
+            Traffic(_random.Next(30 * Millisecond), 40);
+            for (int node = 1; node <= _nodes; node++)
+            {
+                IEnumerable<int> limits = Enumerable.Range(0, Pick(1, 1, 2)).Select(_ => _random.Next(Pick(6, 15, 40)));
+                Add($"proxy {node} fail-after {Pick(Enum.GetValues<LinkUnit>())} {string.Join(' ', limits)}");
+            }
+
+            Add(Pick($"proxy {victim} reset", Crash(victim), Crash(victim), $"stop {victim}"));
+            Traffic(Pick(2, 9) * Election, 20);
+            Send(watcher, optimistic[1..]);
+            Traffic(Election, 10);
+        }
+    }
+
+    /// <summary>The key may then change, the WATCH may be repeated, and the journal may overflow.</summary>
+    private void Watch(string watcher, Request watch)
+    {
+        string rival = $"{Workload.General}-rival1";
+        const Features limitsScripts = Features.TinyLimits | Features.BusyScripts | Features.LittleMemory;
+        Send(watcher, watch);
+        Traffic(Election, 5);
+        if (_random.Next(2) == 0)
+            Send(rival, _workload.ChangeOf(watch));
+
+        Traffic(Election / 4, 5);
+        if (_random.Next(2) == 0)
+            Send(watcher, watch);
+
+        bool mayOverflow =
+            Swarm.HasSmallestHistory(_shape.Seed, _shape.Features) && (_shape.Features & limitsScripts) == 0;
+        if (mayOverflow && _random.Next(2) == 0)
+            Send(rival, _workload.FillJournal());
+
+        Traffic(Election / 4, 5);
     }
 
     private void SlowDownAllDisks()

@@ -177,6 +177,7 @@ internal static class Swarm
         LongAppendBytes = features.HasFlag(Features.TinyLimits) ? 200 << (settings.Seed % 5) : null,
         QueueBytes = features.HasFlag(Features.FullQueues) ? 500 << (settings.Seed % 4) : null,
         RecentChangeBits = features.HasFlag(Features.TinyLimits) ? (byte)(settings.Seed & 3) : null,
+        HasSmallestHistory = HasSmallestHistory(settings.Seed, features),
         UsesNames = features.HasFlag(Features.Names),
 
         // Under one name, any node may bootstrap the cluster, so none can bring data.
@@ -187,6 +188,10 @@ internal static class Swarm
             [settings.Options, .. Each.Select(one => OptionsOf(one & features, features, settings.Seed))])
             + DataFeatures.OptionsOf(features),
     };
+
+    /// <summary>Half of the runs with proxies have the smallest journal.</summary>
+    public static bool HasSmallestHistory(int seed, Features features) =>
+        features.HasFlag(Features.Proxy) && seed / ServerScheduleGenerator.ProxySeedStep % 2 == 0;
 
     /// <summary>The options with which nodes log in as <see cref="NodeUser"/>.</summary>
     public static string NodeUserOptions(string password) =>

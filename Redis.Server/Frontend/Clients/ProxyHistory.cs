@@ -52,7 +52,7 @@ internal sealed class ProxyHistory(CommandContext context, ServerApplyLoop apply
         long heap = options.Heap.Bytes;
         long unused = HeapBudget.MaxMemoryFor(heap) - context.Databases.UsedMemory;
         long share = Math.Max(heap / HeapBudget.HistoryDivisor, unused / HeapBudget.HistoryLoanDivisor);
-        if (Platform.TickCount < Volatile.Read(ref _shortUntil))
+        if (Platform.TickCount < Volatile.Read(ref _shortUntil) || options.Raft.HasSmallestHistory)
             share = 0;
 
         Journal.SetLimit(Math.Clamp(share / 3 * 2, MinBytes, MaxJournalBytes));

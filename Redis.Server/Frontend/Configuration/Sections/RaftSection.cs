@@ -139,6 +139,9 @@ internal sealed class RaftSection(OptionTable table)
     /// <summary>Replaces the sizes at which the queues of entries are full. Only the simulator sets it.</summary>
     public long? QueueBytes { get; set; }
 
+    /// <summary>Gives the journal and the recent messages their smallest size. Only the simulator sets it.</summary>
+    public bool HasSmallestHistory { get; set; }
+
     /// <summary>The capacity of <see cref="RecentChanges"/> as a power of 2. Only the simulator changes it.</summary>
     public byte RecentChangeBits { get; set; } = RecentChanges.DefaultCapacityBits;
 
