@@ -67,6 +67,42 @@ internal sealed class RecoveryTests : ProxySimulation
         Assert.That(Read(client, 3), Is.EqualTo(["mine", "1", "theirs"]));
     }
 
+    /// <summary>
+    /// The next link fails after each number of requests, or of lines of replies. With a watched key, the move also has
+    /// to restore a subscription and the watch.
+    /// </summary>
+    [Test]
+    public void ASecondFailure_AtAnyStageOfAMove_ChangesNoReply(
+        [Range(2, 5)] int length, [Values] LinkUnit unit, [Values(null, "data", "other")] string? watched)
+    {
+        const string message = "[message, a, after]";
+        string[] calls = ["GET data", "DEL lock", "GET data", "INCR n", "GET data"];
+        string[] replies = ["mine", "1", length > 3 ? "mine" : "theirs", "1", "theirs"];
+        List<string> expected = [.. replies[..length]];
+        string[] state = watched is null ? [] : ["HELLO 3", "SUBSCRIBE a", $"WATCH {watched}"];
+        if (watched is not null)
+            expected.Insert(length / 2 * 2, message); // after the last write
+
+        int limit = 0;
+        for (; Proxy.ExceededLinks == limit; limit++)
+        {
+            using SimulatedClient client = Connect(["MSET data mine lock me n 0", .. state]);
+            SendUnanswered(client, calls[..length]);
+            Cluster.Leader.Call("SET data theirs");
+            Cluster.Leader.Call("PUBLISH a after");
+            Proxy.LimitLinks(unit, limit);
+            Proxy.ResetLinks(Node);
+            Proxy.Heal();
+
+            Assert.That(Read(client, expected.Count), Is.EqualTo(expected), $"after {limit}");
+            Proxy.EndLinkLimits();
+            Assert.That(client.Pipeline("MULTI", "GET n", "EXEC")[^1],
+                Is.EqualTo(watched == "data" ? "nil" : $"[{length / 4}]"), $"after {limit}");
+        }
+
+        Assert.That(limit, Is.GreaterThan(length + 2));
+    }
+
     [Test]
     public void TransactionsAndScriptsThatOnlyRead_GetTheValuesOfTheirPlace()
     {
@@ -205,6 +241,21 @@ internal sealed class RecoveryTests : ProxySimulation
         Cluster.Leader.Call("SET n 5");
         Assert.That(client.Pipeline("MULTI", "INCR m", "EXEC", "GET m"), Is.EqualTo(["OK", "QUEUED", "nil", "nil"]));
         Assert.That(client.Call("CLIENT INFO"), Does.Contain(isInOtherDatabase ? " db=1 " : " db=0 "));
+    }
+
+    [Test]
+    public void ARepeatedWatch_KeepsItsFirstPosition_ThroughEachMove(
+        [Values("WATCH n", "WATCH n m")] string again, [Values] bool isChanged, [Range(0, 1)] int movesBetween)
+    {
+        SimulatedClient client = Connect("SET n 1", "WATCH n");
+        Cluster.Leader.Call(isChanged ? "SET n 5" : "SET other 5");
+        if (movesBetween > 0)
+            Proxy.ResetLinks(Node);
+
+        Assert.That(client.Call(again), Is.EqualTo("OK"));
+        Node.Crash();
+
+        Assert.That(client.Pipeline("MULTI", "INCR n", "EXEC")[^1], Is.EqualTo(isChanged ? "nil" : "[2]"));
     }
 
     [Test]

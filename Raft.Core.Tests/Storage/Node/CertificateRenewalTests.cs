@@ -67,6 +67,20 @@ public sealed class CertificateRenewalTests : IDisposable
         Assert.That(PollThrice(tls), Is.EqualTo(("CN=new", "CN=new")));
     }
 
+    /// <summary>A simulated machine supplies the clock of the first polls, which is two days behind.</summary>
+    [Test]
+    public void APairThatIsNotValidYet_LoadsByItself_OnceItsTimeHasCome()
+    {
+        NodeTls tls = new(Host().ToNodeOptions(_log));
+        _authority.Issue("new", from: -1).Write(_directory["node"]);
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        cluster[1].ClockSkew = DateTimeOffset.UtcNow.AddDays(-2) - SimulatedTime.Start;
+
+        Assert.That(cluster[1].Begin(_ => PollThrice(tls)), Is.EqualTo(("CN=old", "CN=old")));
+        Assert.That(_log.Lines.Single(), Does.Contain("not valid before"));
+        Assert.That(PollThrice(tls), Is.EqualTo(("CN=new", "CN=new")));
+    }
+
     [Test]
     public void ACertificateThatCodeHasSet_IsNotReplacedByTheFiles()
     {

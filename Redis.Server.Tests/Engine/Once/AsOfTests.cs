@@ -145,6 +145,32 @@ internal sealed class AsOfTests
         Assert.That(_node.Journal.Bytes, Is.LessThanOrEqualTo(Limit));
     }
 
+    /// <summary>Each entry has three items, so that some entries lie in two chunks.</summary>
+    [Test]
+    public void FromAnyPositionThatItCovers_TheJournalHasEachChange([Values(256 << 10, 1536 << 10)] int limit)
+    {
+        const int Entries = 6000;
+        _node.Journal.SetLimit(limit);
+        _node.Write("t", "SET k v");
+        _node.Run(Enumerable.Range(2, Entries - 1).Select(index => $"MSET a{index} v b{index} v"));
+
+        int covered = 0;
+        for (int index = 1; index < Entries; index++)
+        {
+            if (_node.Journal.FindEndOfEntry(index, _node.Now, appliedIndex: Entries) is not { } point)
+                continue;
+
+            PastState past = new(_node.Journal, point);
+            bool IsBroken(string key) => past.FindBreakOfWatch(0, Encoding.ASCII.GetBytes(key)) != long.MaxValue;
+            if (!IsBroken($"a{index + 1}") || !IsBroken($"b{index + 1}") || IsBroken($"b{index}"))
+                Assert.Fail($"A watch from the entry {index} is misjudged.");
+
+            covered++;
+        }
+
+        Assert.That(covered, Is.InRange(1000, Entries - 1000));
+    }
+
     [Test]
     public void ALargeValue_IsFollowedThroughManyChangesOfItsExpiry()
     {

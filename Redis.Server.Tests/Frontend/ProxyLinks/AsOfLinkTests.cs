@@ -139,6 +139,19 @@ internal sealed class AsOfLinkTests : LinkSimulation
     }
 
     [Test]
+    public void AChangeThatHasLeftAFullJournal_StillBreaksTheWatch()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { HasSmallestHistory = true });
+        SimulatedClient old = Link(Cluster[2], "RAFT.ONCE a SET k 1");
+        string before = PositionOf(old.Call("WATCH k"));
+        Link(Cluster[1], "SET k 2", $"EVAL \"{Workload.FillingScript}\" 2 a b");
+        string after = PositionOf(old.Call("WATCH k"));
+
+        Assert.That(Carry(Link(Cluster[3]), before, "k"), Is.EqualTo("nil"));
+        Assert.That(Carry(Link(Cluster[3]), after, "k", token: "u"), Is.EqualTo("[OK, 1]"));
+    }
+
+    [Test]
     public void AnExecThatOnlyReads_IsJudgedAsOfItsPlace([Values] bool wasBroken)
     {
         SimulatedClient next = Link(Cluster[3]);
