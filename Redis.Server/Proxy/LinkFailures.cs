@@ -10,6 +10,8 @@ internal sealed class LinkFailures(long createdAt)
     // A call that this many links in a row have failed to serve is itself the cause, like a reply above a node's limit.
     private const int MaxFailedLinks = 12;
 
+    private const int SuspiciousFailedLinks = 3;
+
     private const long DelayPerFailure = 25;
     private const long MaxDelay = 2 * Probe.UrgentInterval;
 
@@ -24,6 +26,9 @@ internal sealed class LinkFailures(long createdAt)
 
     /// <summary>Whether no link has proved to work since the last failure.</summary>
     public bool IsInTrouble => _troubleSince is not null;
+
+    /// <summary>Whether so many links in a row have served nothing that the resent calls may be the cause.</summary>
+    public bool MayBeCausedByCalls => _failedLinks >= SuspiciousFailedLinks;
 
     public bool HasTooManyFailedLinks => _failedLinks > MaxFailedLinks;
 

@@ -215,11 +215,9 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     void INodeLinkOwner.OnReply(LongReply reply) => _conversation.OnLongReply(reply, _link!.Status);
 
-    void INodeLinkOwner.OnProgress(bool hasReceived)
+    void INodeLinkOwner.OnProgress(int receivedBytes)
     {
-        if (hasReceived)
-            _link?.Probe?.OnHeard();
-
+        _link?.Probe?.OnHeard(receivedBytes);
         _progressAt = core.Now;
         Advance();
     }
@@ -256,6 +254,9 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
         // TCP also ends a link whose node has not read for that long, as in a pause of its clients. That is no outage.
         if (core.Now - _progressAt > TcpSilence && probe.Serves)
             _failures.ExcuseWait();
+
+        if (_failures.MayBeCausedByCalls && probe.IsReady)
+            Sender.ResendSingly();
 
         if (_failures.CountLoss(probe) >= LossesUntilWarning && probe.IsReady)
             link.Address.OnRepeatedLoss(loss.Reason);

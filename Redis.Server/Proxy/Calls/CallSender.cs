@@ -54,8 +54,11 @@ internal sealed class CallSender(
         _receivedAt = core.Now;
     }
 
-    /// <summary>Resends the calls one at a time, because only then does a node follow redirections.</summary>
-    public void OnRedirected() => _singlesEnd = Math.Max(_singlesEnd, calls.Sent);
+    /// <summary>
+    /// Resends the calls one at a time. Only then does a node follow redirections, and send replies that together
+    /// exceed its output limit.
+    /// </summary>
+    public void ResendSingly() => _singlesEnd = Math.Max(_singlesEnd, calls.Sent);
 
     public void OnLinkEnded(string group)
     {
