@@ -55,6 +55,25 @@ internal sealed class SingleLinkTests : ProxySimulation
         Assert.That(Node.Warnings, Has.Some.Contain("exceeds client-output-buffer-limit"));
     }
 
+    /// <summary>Each message has about 40 bytes.</summary>
+    [Test]
+    public void ASubscriber_IsClosedAtOnce_OnlyIfItsMissedMessagesExceedTheOutputLimit([Values(15, 40, 3000)] int count)
+    {
+        Restart("--client-output-buffer-limit pubsub 1000 0 0");
+        SimulatedClient client = Connect("SUBSCRIBE news");
+        Node.Pause();
+        Cluster.Leader.Call($"EVAL \"for i = 1, {count} do redis.call('PUBLISH', 'news', 'hello') end\" 0");
+        if (count == 15)
+        {
+            Assert.That(Read(client, count), Is.All.EqualTo("[message, news, hello]"));
+            return;
+        }
+
+        AssertClosed(client);
+        Assert.That(Node.Warnings.Where(line => line.Contains("output-buffer-limit", StringComparison.Ordinal)),
+            Has.Exactly(1).Items.And.All.Contain("cannot resume"));
+    }
+
     [Test]
     public void ACallWhoseOwnReplyExceedsTheOutputLimit_ClosesItsClient_AfterTheEarlierCallsAreServed()
     {

@@ -27,7 +27,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly Dictionary<object, SimulatedSocket> _clientsOfSessions = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At, bool IsAfterError)> _moves = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
-    private readonly List<(SimulatedSocket Client, string Target, TimeSpan At)> _dials = [];
+    private readonly List<(SimulatedSocket Client, string Target, TimeSpan At, SimulatedLink Link)> _dials = [];
     private readonly List<(string Line, TimeSpan At)> _timedLog = [];
     private readonly Dictionary<object, int> _exceededLimits = []; // by session
     private (LinkUnit Unit, int[] Counts) _limits = (default, []);
@@ -115,6 +115,11 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     /// <summary>The address to which it has begun this client's last link.</summary>
     public string? LastTargetOf(SimulatedClient client) => _dials.FindLast(dial => dial.Client == client.Socket).Target;
+
+    /// <summary>The addresses under which nodes have known this client's links.</summary>
+    public IEnumerable<string> AddressesOf(SimulatedClient client) => _dials
+        .Where(dial => dial.Client == client.Socket && dial.Link.Socket is not null)
+        .Select(dial => $"{dial.Link.Socket!.Local}");
 
     /// <summary>What it has logged from the beginning of this client's last link until a time.</summary>
     public IEnumerable<string> LogOfLastLink(SimulatedClient client, TimeSpan until)
@@ -261,7 +266,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         object owner = ((NodeLink)handler).Owner;
         if (_clientsOfSessions.GetValueOrDefault(owner) is { } client)
         {
-            _dials.Add((client, target, _cluster.Now));
+            _dials.Add((client, target, _cluster.Now, link));
             int exceeded = _exceededLimits.GetValueOrDefault(owner);
             link.Limit = exceeded < _limits.Counts.Length ? new(_limits.Unit, _limits.Counts[exceeded]) : null;
         }

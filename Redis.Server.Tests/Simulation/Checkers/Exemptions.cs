@@ -353,14 +353,13 @@ internal static class Exemptions
             && past.LongestBreak(Condition.NoUsableNode, from, at) <= ProxyChecker.LongestPause;
     }
 
-    /// <summary>A node would close this subscriber too. Its proxy has first tried twelve links.</summary>
+    /// <summary>
+    /// A node would close this subscriber too. Its proxy has first tried twelve links, or the messages of one pause
+    /// have exceeded the limit.
+    /// </summary>
     public static bool OutputLimitBehindProxy(ClientHistory client, RunHistory history) =>
         Use(client.Name[0] == Workload.Subscriber && history.Features.HasFlag(Features.FullQueues)
-            && FailedLinks(client, client.EndedAt).Length >= MostFailedLinks
-            && LastServedAt(client, client.EndedAt) is var served
-            && history.Nodes.SelectMany(node => node.TimedWarnings).Count(one => one.At >= served
-                && one.At <= client.EndedAt && one.Line.Contains("output-buffer-limit", StringComparison.Ordinal)
-                && one.Line.Contains($" {client.Proxy!.Machine.Host}:", StringComparison.Ordinal)) >= MostFailedLinks);
+            && (HaveLinksExceededOutputLimit(client, history) || HasReplayExceededOutputLimit(client, history)));
 
     /// <summary>A proxy's client takes all groups for one server, so a command for only one is refused.</summary>
     public static bool OneGroupBehindProxy(Operation call, RunHistory history) =>
@@ -489,6 +488,17 @@ internal static class Exemptions
         TimeSpan served = LastServedAt(client, until);
         return [.. client.Proxy!.MovesOf(client.Connection).Where(end => end > served && end <= until)];
     }
+
+    private static bool HaveLinksExceededOutputLimit(ClientHistory client, RunHistory history) =>
+        FailedLinks(client, client.EndedAt).Length >= MostFailedLinks
+        && LastServedAt(client, client.EndedAt) is var served
+        && history.Nodes.SelectMany(node => node.TimedWarnings).Count(one => one.At >= served
+            && one.At <= client.EndedAt && one.Line.Contains("output-buffer-limit", StringComparison.Ordinal)
+            && one.Line.Contains($" {client.Proxy!.Machine.Host}:", StringComparison.Ordinal)) >= MostFailedLinks;
+
+    private static bool HasReplayExceededOutputLimit(ClientHistory client, RunHistory history) =>
+        client.Proxy!.AddressesOf(client.Connection).Any(address => history.Nodes.SelectMany(node => node.Warnings)
+            .Any(line => line.Contains($" {address} cannot resume: its missed messages", StringComparison.Ordinal)));
 
     /// <summary>A node ends a proxy's link when its oldest call times out, and gives up the later ones too.</summary>
     private static bool WasMovedAtTimeout(Operation call)

@@ -127,8 +127,13 @@ internal sealed class MessageReplays(ServerApplyLoop applyLoop, ServerOptions op
             ? resumption.Replay(subscriber.Channels.Ring, applyLoop.AppliedIndex, subscriptions, reply, maxBytes)
             : ReplayResult.Lost;
 
-        // The messages are dropped if they exceed client-output-buffer-limit.
-        if (result != ReplayResult.Complete || reply.IsDropped)
+        // The writer drops only long replies at the limit. A shorter one would end this link, and each later one too.
+        bool exceedsLimit = reply.IsDropped ? !reply.IsOutOfMemory
+            : result == ReplayResult.Complete && !subscriber.MayReceive(reply.Length);
+        if (exceedsLimit)
+            client.LogReplayOverLimit();
+
+        if (result != ReplayResult.Complete || reply.IsDropped || exceedsLimit)
         {
             reply.Clear();
             if (result != ReplayResult.TooLong)

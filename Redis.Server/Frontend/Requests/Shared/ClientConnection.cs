@@ -460,6 +460,10 @@ internal sealed class ClientConnection
         "Client {Id} at {Address} closed: this node has no memory left for its {Purpose}. INFO memory shows what it may use as total_system_memory",
         Info.Id, Info.Address, purpose);
 
+    public void LogReplayOverLimit() => _node.Logger.LogWarning(
+        "Client {Id} at {Address} cannot resume: its missed messages exceed client-output-buffer-limit",
+        Info.Id, Info.Address);
+
     /// <summary>Reports a bug in a deferred command that is not completed yet. Thread-safe.</summary>
     public void ReportInternalError(Exception exception) => _node.ApplyLoop.Post(() =>
         _node.Engine.Observers.OnInternalError(exception, Requests.Head?.Command?.FullName ?? Info.LastCommand));
