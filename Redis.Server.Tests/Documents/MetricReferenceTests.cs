@@ -41,11 +41,8 @@ internal sealed partial class MetricReferenceTests
     }
 
     [Test]
-    public void TheTableOfConditions_MatchesTheRows() => AssertTable("conditions",
-        "| alert | severity | field of `INFO raft` |\n|---|---|---|\n" + string.Concat(
-            from row in Conditions.All
-            select $"| [`{row.Name}`]({row.Runbook}) | {row.Severity} "
-                + $"| {(row.Field is null ? "none" : $"`{row.Field}`")} |\n"));
+    public void TheListOfConditions_MatchesTheRows() => AssertTable("conditions",
+        string.Concat(Conditions.All.Select(row => $"- [`{row.Name}`]({row.Runbook})\n")));
 
     [Test]
     public void TheTablesOfInfoRaft_HaveEveryField()
@@ -53,7 +50,7 @@ internal sealed partial class MetricReferenceTests
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 2 });
         IEnumerable<string> replied = Names(RepliedField(), cluster.Leader.Call("INFO raft"));
 
-        // A healthy node omits some fields, so the sources are searched as well. The warnings have their own table.
+        // A healthy node omits some fields, so the sources are searched as well. The warnings have their own list.
         IEnumerable<string> written = Directory
             .GetFiles(SourceTree.PathOf("Redis.Server"), "*.cs", SearchOption.AllDirectories)
             .SelectMany(file => Names(
