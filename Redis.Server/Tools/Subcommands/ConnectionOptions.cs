@@ -6,9 +6,13 @@ namespace Redis.Server.Tools.Subcommands;
 /// <param name="IsOn">Whether --tls was given.</param>
 /// <param name="Arguments">The options as they were given.</param>
 /// <param name="Paths">The files and directories that they name.</param>
-/// <param name="Load">Reads those, and throws if one is missing or invalid. It returns null without --tls.</param>
+/// <param name="LoadFiles">Reads those, and throws if one is missing or invalid.</param>
 internal sealed record TlsArguments(bool IsOn, IReadOnlyList<string> Arguments, IReadOnlyList<string> Paths,
-    Func<Func<string, SslClientAuthenticationOptions>?> Load);
+    Func<Func<string, SslClientAuthenticationOptions>> LoadFiles)
+{
+    /// <summary>Like <see cref="LoadFiles"/>, but returns null without --tls.</summary>
+    public Func<string, SslClientAuthenticationOptions>? Load() => IsOn ? LoadFiles() : null;
+}
 
 /// <summary>
 /// The options with which a subcommand connects and authenticates to nodes. The names are redis-cli's.
@@ -29,13 +33,16 @@ internal static class ConnectionOptions
     /// Declares the options on a subcommand. Read the result after the command line has been parsed; reading it throws
     /// if a TLS file is missing or invalid.
     /// </summary>
-    public static Lazy<NodeAccess> Connection(this SubcommandSyntax syntax)
+    public static Lazy<NodeAccess> Connection(this SubcommandSyntax syntax) => syntax.ConnectionAndTls().Access;
+
+    /// <summary>Like <see cref="Connection"/>, for a tool that uses the TLS files for other servers too.</summary>
+    public static (Lazy<NodeAccess> Access, Lazy<TlsArguments> Tls) ConnectionAndTls(this SubcommandSyntax syntax)
     {
         Lazy<string?> user = syntax.Text("--user", "user", "Authenticate as this user.");
         Lazy<string?> password = syntax.Text("--password", "password",
             "Default: the variable REDISCLI_AUTH, then REQUIREPASS_FILE or REQUIREPASS.");
         Lazy<TlsArguments> tls = syntax.Tls();
-        return new(() =>
+        Lazy<NodeAccess> access = new(() =>
         {
             string secret = password.Value ?? DefaultPassword(user.Value, Environment.GetEnvironmentVariable);
             return new NodeAccess(user.Value ?? "", secret, tls.Value.Load())
@@ -44,6 +51,7 @@ internal static class ConnectionOptions
                 Arguments = ["--user", user.Value ?? "", "--password", secret, .. tls.Value.Arguments],
             };
         });
+        return (access, tls);
     }
 
     /// <summary>Declares only the options for TLS.</summary>
@@ -76,7 +84,7 @@ internal static class ConnectionOptions
             return new TlsArguments(tls.Value, arguments, [.. paths.Select(path => path.Value).OfType<string>()], Load);
         });
 
-        Func<string, SslClientAuthenticationOptions>? Load()
+        Func<string, SslClientAuthenticationOptions> Load()
         {
             try
             {
@@ -87,7 +95,7 @@ internal static class ConnectionOptions
                         options.Table.Find(Files[i].ServerOption)!.Set([path]);
                 }
 
-                return tls.Value ? TlsSettings.ForTool(options, insecure.Value, serverNames.Value, shared) : null;
+                return TlsSettings.ForTool(options, insecure.Value, serverNames.Value, shared);
             }
             catch (FormatException exception)
             {

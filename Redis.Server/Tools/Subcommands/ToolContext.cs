@@ -51,9 +51,20 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
         void OnSignal(PosixSignalContext context)
         {
             bool isFirst = Interlocked.Increment(ref signals) == 1;
-            context.Cancel = isFirst; // suppresses the signal's default action, which ends the process
+            context.Cancel |= isFirst; // suppresses the signal's default action, which ends the process
             stop.Cancel();
         }
+    }
+
+    /// <summary>Runs short work that not even a second signal, or the loss of the terminal, may end half-way.</summary>
+    public static T RunToEnd<T>(Func<T> work)
+    {
+        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Ignore);
+        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Ignore);
+        using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, Ignore);
+        return work();
+
+        static void Ignore(PosixSignalContext context) => context.Cancel = true;
     }
 
     /// <summary>Writes a line and flushes it, so that progress is visible through a pipe.</summary>
