@@ -14,9 +14,10 @@ namespace Redis.Server.Tests.Documents;
 internal sealed partial class CommandLineExampleTests
 {
     private static readonly string[] Tools = ["local-cluster", "status", "reshard", "rebalance", "recover", "backup", "restore",
-        "log", "skip", "proxy", "--check-config", "--version", "--help"];
+        "log", "skip", "proxy", "migrate", "--check-config", "--version", "--help"];
     private static readonly string[] OptionsOfTools = ["nodes", "groups", "watch", "json", "password", "yes", "to", "from", "keep",
-        "can-stop", "replace", "until", "before", "command", "limit", "dry-run", "back"];
+        "can-stop", "replace", "until", "before", "command", "limit", "dry-run", "back", "sentinel", "master-name",
+        "finish"];
     private static readonly string[] CliOptionsWithValue = ["-h", "-p", "-a", "-n", "--cert", "--key", "--cacert",
         "--user", "--pass", "--rdb", "-r", "-i"];
 

@@ -12,8 +12,8 @@ internal static partial class SubcommandReference
 
         <!-- Generated from --help: run the tests with REWRITE_DOCS=1. -->
         Each subcommand prints all its options with `--help`. The procedures that use the subcommands are in
-        [Operations](operations.md), [Backups](backups.md), [Restore](restore.md), [Sharding](sharding.md) and
-        [Troubleshooting](troubleshooting.md), which also lists the [exit codes](troubleshooting.md#exit-codes).
+        [Operations](operations.md), [Backups](backups.md), [Restore](restore.md), [Sharding](sharding.md),
+        [Migration](migration.md) and [Troubleshooting](troubleshooting.md), which also lists the [exit codes](troubleshooting.md#exit-codes).
 
         """;
 

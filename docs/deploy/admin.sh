@@ -15,7 +15,9 @@ redis-cli() {
 redis-raft-server() {
     case "$* " in
         'backup list '* | 'backup log '*) ;;
-        'status '* | 'backup '* | 'restore '* | 'reshard '* | 'rebalance '*) set -- "$@" "${admin_tls[@]}" ;;
+        'status '* | 'backup '* | 'restore '* | 'reshard '* | 'rebalance '* | 'migrate '*)
+            set -- "$@" "${admin_tls[@]}"
+            ;;
     esac
     command redis-raft-server "$@"
 }

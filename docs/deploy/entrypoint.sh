@@ -125,7 +125,7 @@ esac
 file=
 # shellcheck disable=SC2086
 case "${1:-}" in
-    status | backup | restore | reshard | rebalance) exec redis-raft-server "$@" ${REDISCLI_ARGS:-} ;;
+    status | backup | restore | reshard | rebalance | migrate) exec redis-raft-server "$@" ${REDISCLI_ARGS:-} ;;
     proxy) SKIP_FIX_PERMS=1; run_server "$@" ${REDISCLI_ARGS:-} ;;
     recover | skip) run_server "$@" ;;
     log | local-cluster) exec redis-raft-server "$@" ;;

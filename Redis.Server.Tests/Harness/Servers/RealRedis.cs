@@ -20,14 +20,18 @@ internal sealed class RealRedis : IDisposable
 
     private readonly ClientProfile _profile;
 
-    private RealRedis(string executable, int port, ClientProfile profile, string[] options)
+    private RealRedis(string executable, int port, ClientProfile profile, string[] options, string[]? file)
     {
         (Port, _profile) = (port, profile);
+        if (file is not null)
+            File.WriteAllLines(ConfigurationFile, file);
+
         ProcessStartInfo start = new(
             executable,
-            [.. profile.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"], $"{port}", "--bind",
-                "127.0.0.1", "--dir", _directory, "--save", "", "--logfile", "redis.log", "--repl-backlog-size",
-                "64mb", "--repl-diskless-sync-delay", "0", .. options])
+            [.. file is null ? (string[])[] : [ConfigurationFile],
+                .. profile.Authority is null ? (string[])["--port"] : ["--port", "0", "--tls-port"], $"{port}",
+                "--bind", "127.0.0.1", "--dir", _directory, "--save", "", "--logfile", "redis.log",
+                "--repl-backlog-size", "64mb", "--repl-diskless-sync-delay", "0", .. options])
         {
             RedirectStandardOutput = true,
         };
@@ -35,6 +39,11 @@ internal sealed class RealRedis : IDisposable
     }
 
     public int Port { get; }
+
+    public string Address => $"127.0.0.1:{Port}";
+
+    /// <summary>It exists only after <see cref="StartWithFileAsync"/>.</summary>
+    public string ConfigurationFile => Path.Combine(_directory, "redis.conf");
 
     /// <summary>Its working directory.</summary>
     public string Directory => _directory;
@@ -67,14 +76,19 @@ internal sealed class RealRedis : IDisposable
         StartAsync(RedisServer, profile, options);
 
     /// <summary>Starts a compatible server such as <see cref="Valkey"/>.</summary>
-    public static async Task<RealRedis> StartAsync(string program, ClientProfile profile, params string[] options)
+    public static Task<RealRedis> StartAsync(string program, ClientProfile profile, params string[] options) =>
+        StartWithFileAsync(program, profile, file: null, options);
+
+    /// <summary>Starts a server whose configuration file has these lines.</summary>
+    public static async Task<RealRedis> StartWithFileAsync(
+        string program, ClientProfile profile, string[]? file, params string[] options)
     {
         string? executable = program == RedisServer ? await RequireOnPathAsync()
             : InstalledProgram.Find(Environment.GetEnvironmentVariable(program) ?? program);
         if (executable is null)
             Assert.Ignore($"{program} is not installed");
 
-        RealRedis redis = new(executable!, LoopbackPorts.Next(), profile, options);
+        RealRedis redis = new(executable!, LoopbackPorts.Next(), profile, options, file);
         await Eventually.TrueAsync("redis-server", async () =>
         {
             try
@@ -133,6 +147,12 @@ internal sealed class RealRedis : IDisposable
 
         return true;
     });
+
+    public void Kill()
+    {
+        _process.Kill();
+        _process.WaitForExit();
+    }
 
     public void Dispose()
     {

@@ -1,12 +1,16 @@
 using Microsoft.Extensions.Logging;
+using Redis.Server.Modules.RedisReplication.Migration;
+using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
 /// Replicates from an upstream Redis (REPLICAOF) and to Redis replicas (PSYNC), and imports append-only files.
 /// </summary>
-internal sealed class RedisReplicationModule : ServerModule
+internal sealed class RedisReplicationModule : ServerModule, ISubcommandSource
 {
+    public IEnumerable<Subcommand> Subcommands => [MigrateCommand.Subcommand];
+
     public override IEnumerable<Command> Commands => [.. ReplicaOfCommands.Rows, .. ReplicaCommands.Rows];
 
     public override void AddOptions(ServerOptions options)

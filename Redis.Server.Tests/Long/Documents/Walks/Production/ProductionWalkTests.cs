@@ -57,10 +57,11 @@ internal sealed class ProductionWalkTests
         _cluster = null;
     }
 
+    /// <summary>The old servers have no TLS, so migrate leaves the cut-over to the operator.</summary>
     [Test]
     public async Task ARedisWithSentinels_IsMigrated()
     {
-        const string section = "From a running Redis";
+        const string section = "Cut over by hand";
         Page page = Page.ReadAll("migration.md");
         Ledger.WriteOffSince(0); // the copy replaces the cluster's data
         await StartRedisAsync("old", "--port 6379 --repl-diskless-sync-delay 0");
@@ -71,7 +72,10 @@ internal sealed class ProductionWalkTests
             """);
         await Ledger.StartAsync("redis = Sentinel([('old.example', 26379)]).master_for('mymaster')");
 
-        await Cluster.FollowAsync(page.Find(section, "redis-cli -h node1.example REPLICAOF old"));
+        string migrate = page.Find("From a running Redis", "redis-raft-server migrate").Command;
+        Assert.That(await Cluster.RunAsync($"{migrate} --replace || echo \"code $?\""),
+            Does.Contain("only one side has TLS").And.Contain("SENTINEL REMOVE mymaster").And.EndWith("code 6\n"));
+        Assert.That(page.NotFollowed("From a running Redis"), Is.Empty);
         int leader = await Cluster.LeaderAsync();
         Assert.That(
             await Cluster.ExpectAsync($"redis-cli -h node{leader}.example INFO replication", "master_link_status:up"),

@@ -1,0 +1,123 @@
+using Redis.Server.Tools;
+using Redis.Server.Tools.Subcommands;
+
+namespace Redis.Server.Modules.RedisReplication.Migration;
+
+/// <summary>The cluster into which a Redis moves. It is reached through its leader, which may change.</summary>
+internal sealed class TargetCluster(string node, NodeAccess access) : IDisposable
+{
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly RemoteServer _given = new(node, access);
+    private readonly LeaderLink _link = new(access, [node]) { ReplyTimeout = TimeSpan.FromSeconds(5) };
+
+    // The node ids that unknown addresses have reported; null for a server that is no member.
+    private readonly Dictionary<string, string?> _probed = [];
+    private RaftInfo? _latest;
+
+    /// <summary>The leader's INFO, as of the last <see cref="Refresh"/>.</summary>
+    public RaftInfo Latest => _latest ?? Refresh();
+
+    public bool UsesTls => access.Tls is not null;
+
+    public NodeAccess Access => access;
+
+    /// <summary>A single node is reached as the user has named it, whatever address it advertises.</summary>
+    public RemoteServer Leader => Latest.Members.Count == 0 ? _given : _given.At(Latest.Field("raft_address"));
+
+    /// <summary>Finds the leader, and returns its INFO once it has applied all that is committed.</summary>
+    public RaftInfo Refresh()
+    {
+        if (_latest is null)
+            Learn(QueryGivenNode());
+
+        _latest = _link.Find<RaftInfo>(minAttempts: 1, connection =>
+        {
+            // INFO does not wait for the log, but a read does.
+            RespReply read = connection.Call("DBSIZE");
+            RaftInfo info = new(connection.Call("INFO", "raft", "replication", "keyspace", "memory").Text);
+            string? leader = info.Members.FirstOrDefault(member => member.Id == $"{info.LeaderId}")?.Address;
+            string failure = read.IsError ? $"{_link.Address} answers: {read.Text}" : $"{_link.Address} does not lead";
+            return (Result: info.IsLeader && !read.IsError ? info : null, failure, leader);
+        });
+        Learn(_latest);
+        return _latest;
+    }
+
+    /// <summary>The leader, and the members that answer it now.</summary>
+    public IReadOnlyList<RemoteServer> FindNodes()
+    {
+        IEnumerable<RaftMember> others = Refresh().Members.Where(member => member.Answers);
+        return [Leader, .. others.Select(member => _given.At(member.Address))];
+    }
+
+    public int CountGroups() => ClusterMap.Discover(access, _link.Addresses).Count;
+
+    /// <summary>Sends an idempotent request to the leader, and throws if the reply is an error.</summary>
+    public RespReply Require(params IReadOnlyList<string> words)
+    {
+        RespReply reply = _link.Call(words);
+        return reply.IsError ? throw new IOException($"the cluster refuses {words[0]}: {reply.Text}") : reply;
+    }
+
+    public string Option(string name) => Require("CONFIG", "GET", name).Items is [_, var value] ? value.Text : "";
+
+    /// <summary>Sets whether the Sentinels may promote a node, and send readers to the nodes.</summary>
+    public void SetEligible(bool isEligible) => Require(
+        "CONFIG", "SET", "replica-priority", isEligible ? "1" : "0", "replica-announced", isEligible ? "yes" : "no");
+
+    /// <summary>INFO raft of the node that led last, or of the given one. It does not search for a leader.</summary>
+    public RaftInfo? Peek(TimeSpan timeout)
+    {
+        (string host, int port) = HostPort.Parse(_latest is null ? node : Leader.Address);
+        return RaftInfo.Query(host, port, timeout, access);
+    }
+
+    public bool Includes(string address) => IdAt(address) is not null;
+
+    public bool IsLeaderAt(string address) => IdAt(address) == $"{Latest.NodeId}";
+
+    public void Dispose() => _link.Dispose();
+
+    /// <summary>Fails at once for a wrong address or login, which the search for a leader would retry.</summary>
+    private RaftInfo QueryGivenNode()
+    {
+        RaftInfo info = _given.Info("raft");
+        if (info.State.Length == 0)
+            throw new NotANodeException(node);
+
+        return info.IsUninitialized ? throw new IOException($"{node} is not a member of a cluster yet") : info;
+    }
+
+    private void Learn(RaftInfo info) =>
+        _link.Addresses = [.. MembersIn(info).Select(member => member.Address).Prepend(node).Distinct()];
+
+    private static IEnumerable<(string Id, string Address)> MembersIn(RaftInfo info) => info.Members
+        .Select(member => (member.Id, member.Address)).Prepend(($"{info.NodeId}", info.Field("raft_address")));
+
+    /// <summary>Redis and its Sentinels know a node by the IP address from which it has connected.</summary>
+    private string? IdAt(string address)
+    {
+        foreach ((string id, string advertised) in MembersIn(Latest))
+        {
+            if (RemoteServer.AreSame(advertised, address))
+                return id;
+        }
+
+        if (!_probed.TryGetValue(address, out string? probed))
+            _probed[address] = probed = Probe(address);
+
+        return probed;
+    }
+
+    private string? Probe(string address)
+    {
+        // Only a node gets the cluster's password.
+        if (!access.QueryHealth(address, ProbeTimeout).Answers)
+            return null;
+
+        (string host, int port) = HostPort.Parse(address);
+        RaftInfo? info = RaftInfo.Query(host, port, ProbeTimeout, access);
+        return info?.Field("raft_dbid") == Latest.Field("raft_dbid") ? $"{info.NodeId}" : null;
+    }
+}
