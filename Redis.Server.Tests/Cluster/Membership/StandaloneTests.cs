@@ -99,11 +99,15 @@ public sealed class StandaloneTests
     [Test]
     public void ACleanStop_DuringTheReplayOfTheLog_SavesAllOfIt()
     {
-        using SimulatedCluster cluster = new(Unformed);
+        // The log must exceed the apply queue, because a snapshot includes whatever is queued before it.
+        using SimulatedCluster cluster = new(Unformed with { QueueBytes = 1 << 20 });
         SimulatedNode node = cluster.AddNode();
         node.Start();
         for (int count = 0; count < 40; count++)
+        {
             FirstCall(cluster, node, "INCR n");
+            node.Call($"SET padding {new string('v', 200_000)}");
+        }
 
         node.Crash();
         node.Options = "--raft.log-delay-apply 100000";
