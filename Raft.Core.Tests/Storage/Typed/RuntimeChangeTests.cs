@@ -260,14 +260,27 @@ internal sealed class RuntimeChangeTests
     [Test]
     public void AMemberThatJoinsAfterTheChange_ReplaysNoCommandOfTheSnapshot()
     {
-        Start(1, 11, () => new Account());
+        Start(3, 11, () => new Account());
         Deposit();
-        Node.Call(node => node.TakeSnapshotAsync());
-        Assert.That(Restart(12, () => new Account(fee: 5)), Is.Null);
+        foreach (SimulatedRaftNode<long> node in _cluster.Nodes)
+        {
+            node.Read(() => 0);
+            node.Call(started => started.TakeSnapshotAsync());
+        }
 
+        // The founder stays down, because it sends its snapshot to every new member anyway.
+        Node.Stop();
+        foreach (SimulatedRaftNode<long> node in _cluster.Nodes.Skip(1))
+        {
+            node.ConfigureNode = options => options with { Runtime = 12 };
+            Assert.That(Deploy(_cluster, node, _ => new Account(fee: 5)), Is.Null);
+            Assert.That(node.OpenFiles!.Log!.Base, Is.EqualTo(node.OpenFiles.Snapshots.Id.Last));
+        }
+
+        string leader = _cluster.Leader.Address;
         SimulatedRaftNode<long> joiner = _cluster.AddNode();
-        joiner.CreateStateMachine = Node.CreateStateMachine;
-        joiner.ConfigureNode = options => options with { Runtime = 12, Members = [Node.Address] };
+        joiner.CreateStateMachine = _ => new Account(fee: 5);
+        joiner.ConfigureNode = options => options with { Runtime = 12, Members = [leader] };
         joiner.Start();
         Assert.That(joiner.Call(_ => ((Account)joiner.StateMachine).ReadAsync(balance => balance)), Is.EqualTo(100));
     }
