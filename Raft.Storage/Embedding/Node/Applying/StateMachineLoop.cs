@@ -150,7 +150,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <exception cref="RaftEntryFailedException">It cannot apply an entry.</exception>
     public void CheckDeploy(ReplicaFiles files, RaftSnapshot? snapshot)
     {
-        LogTail tail = new(files, snapshot, _options);
+        ReplayTail tail = new(files, snapshot, _options);
         if (_deploys?.Begin(tail, _durable?.Checkpoint, _applier.Refusals) is { } stopped)
         {
             Snapshots.ReplayedAhead = stopped.Last.Index;

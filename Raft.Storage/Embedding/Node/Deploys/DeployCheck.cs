@@ -48,7 +48,7 @@ internal sealed class DeployCheck<TResult>(
     /// <param name="checkpoint">The last entry in the state machine's database; null without one.</param>
     /// <param name="refusals">The outcomes of the entries in earlier runs; null with a database.</param>
     /// <exception cref="StorageException">A new runtime would replay commands that nothing can check.</exception>
-    public StoppedState? Begin(LogTail tail, EntryId? checkpoint, RefusalRecord? refusals)
+    public StoppedState? Begin(ReplayTail tail, EntryId? checkpoint, RefusalRecord? refusals)
     {
         ReplicaFiles files = tail.Files;
         _savedIndex = 0;
@@ -86,7 +86,8 @@ internal sealed class DeployCheck<TResult>(
     /// <summary>Replays the log up to the saved state, and compares the two.</summary>
     /// <exception cref="StorageException">The states differ.</exception>
     /// <exception cref="RaftEntryFailedException">This build cannot apply an entry.</exception>
-    public void Verify(StoppedState stopped, LogTail tail, Action<IEnumerable<LogEntry>> replay, RefusalRecord refusals)
+    public void Verify(
+        StoppedState stopped, ReplayTail tail, Action<IEnumerable<LogEntry>> replay, RefusalRecord refusals)
     {
         try
         {
@@ -119,7 +120,7 @@ internal sealed class DeployCheck<TResult>(
     }
 
     /// <summary>Called once the start is allowed, and before Raft delivers an entry.</summary>
-    public void Complete(LogTail tail)
+    public void Complete(ReplayTail tail)
     {
         // A member that joins must get the snapshot, or it would replay its commands on the new runtime.
         ReplicaFiles files = tail.Files;
@@ -161,10 +162,10 @@ internal sealed class DeployCheck<TResult>(
         });
     }
 
-    private static bool WasInFlight(LogTail tail, StoppedState? stopped, EntryId? checkpoint) =>
+    private static bool WasInFlight(ReplayTail tail, StoppedState? stopped, EntryId? checkpoint) =>
         stopped is not null ? tail.WasInFlightAt(stopped) : checkpoint is { } last && tail.WasInFlightAt(last);
 
-    private StoppedState? FindSavedState(LogTail tail)
+    private StoppedState? FindSavedState(ReplayTail tail)
     {
         if (judge is null || TryRead(tail.Files) is not { } stopped)
             return null;
@@ -175,7 +176,7 @@ internal sealed class DeployCheck<TResult>(
     }
 
     // What the earlier runs have recorded would refuse this start, or a later one.
-    private void ForgetEarlierRuns(LogTail tail, RefusalRecord? refusals)
+    private void ForgetEarlierRuns(ReplayTail tail, RefusalRecord? refusals)
     {
         logger.LogWarning(
             "The log is replayed without a check although the runtime has changed {Change}, because {Variable} is set",

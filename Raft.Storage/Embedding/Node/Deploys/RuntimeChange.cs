@@ -12,7 +12,7 @@ namespace Raft.Storage.Node;
 /// <param name="tail">The entries that the start would replay.</param>
 /// <param name="options">The node's settings.</param>
 internal sealed class RuntimeChange<TResult>(
-    int from, IStateMachine<TResult> machine, LogTail tail, RaftNodeOptions options)
+    int from, IStateMachine<TResult> machine, ReplayTail tail, RaftNodeOptions options)
 {
     // Release 0.14.0 saves no larger state at a stop.
     private const int MaxUnrecordedStateBytes = 16 * 1024 * 1024;

@@ -12,7 +12,7 @@ namespace Raft.Storage.Node;
 /// <param name="files">The node's files, with an open log.</param>
 /// <param name="snapshot">The snapshot that was loaded, if any.</param>
 /// <param name="options">The node's settings.</param>
-internal sealed class LogTail(ReplicaFiles files, RaftSnapshot? snapshot, RaftNodeOptions options)
+internal sealed class ReplayTail(ReplicaFiles files, RaftSnapshot? snapshot, RaftNodeOptions options)
 {
     private const int EntriesPerSlice = 1024;
     private const int BytesPerSlice = 1024 * 1024;
