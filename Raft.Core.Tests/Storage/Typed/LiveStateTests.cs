@@ -1,5 +1,9 @@
 using System.Collections.Immutable;
+using System.Runtime.CompilerServices;
 using System.Text.Json;
+using System.Text.Json.Serialization;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Mvc;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
@@ -30,6 +34,46 @@ internal sealed class LiveStateTests
         Case("read-only view", shop => shop.Orders.AsReadOnly(), result => result["a"]),
         Case("query", shop => shop.Orders.Values.Where(order => order.Items.Count > 0), result => result.First()),
         Case("inner collection", shop => shop.Orders["a"].Items, result => new Order(result)),
+        Case("web result", shop => Results.Ok(shop.Orders["a"]), ValueOf),
+        Case("web result of a view", shop => TypedResults.Ok(new View(shop.Orders["a"])), ok => ok.Value!.Order),
+        Case("MVC result", shop => new OkObjectResult(shop.Orders["a"]), result => (Order)result.Value!),
+        Case("list of web results", shop => new List<IResult> { Results.Ok(shop.Orders["a"]) }, all => ValueOf(all[0])),
+        Case("sorted query", shop => shop.Orders.Values.OrderBy(order => order.Items.Count), result => result.First()),
+        Case("query as object", shop => (object)shop.Orders.Select(pair => pair.Value),
+            result => ((IEnumerable<Order>)result).First()),
+        Case("sorted query in a copy", shop => new[] { (shop.Orders["a"], shop.Orders.OrderBy(pair => pair.Key)) },
+            result => result[0].Item2.First().Value),
+        Case("queryable", shop => shop.Orders.Values.AsQueryable().Where(order => true), result => result.First()),
+        Case("async stream", shop => shop.Orders.Values.ToAsyncEnumerable(), all => all.ToBlockingEnumerable().First()),
+        Case("task", shop => Task.FromResult(shop.Orders["a"]), result => result.Result),
+        Case("task in a tuple", shop => (1, Task.FromResult(shop.Orders["a"])), result => result.Item2.Result),
+        Case<Func<Order>>("function", shop => () => shop.Orders["a"], result => result()),
+        Case("lazy", shop => new Lazy<Order>(() => shop.Orders["a"]), result => result.Value),
+        Case("deep chain", shop => Enumerable.Range(0, 9).Aggregate(new Link(null, shop.Orders["a"]), Prepend), Last),
+    ];
+
+    private static IEnumerable<TestCaseData> Views =>
+    [
+        ViewCase(books => books.Seen.GetViewBetween(0, 99), result => result.Count),
+        ViewCase(books => (IReadOnlySet<int>)books.Seen.GetViewBetween(0, 99), result => result.Count),
+        ViewCase(books => books.Bytes.AsMemory(), result => result.Span[0]),
+        ViewCase(books => new MemoryStream(books.Bytes), result => result.ToArray()[0]),
+        ViewCase(books => new List<ReadOnlyMemory<byte>> { books.Bytes }, result => result[0].Span[0]),
+        ViewCase(books => books.Ordered.Values, result => result.Count),
+        ViewCase(books => new List<IEnumerable<string>> { books.Seen.Select(n => $"{n}") }, all => all[0].Count()),
+        ViewCase(books => Enumerable.Range(0, 2).OrderBy(books.Seen.Contains), result => result.First()),
+        ViewCase(books => Enumerable.Range(0, 2).OrderBy(n => books.Seen.Contains(n)), result => result.First()),
+        ViewCase(books => CountLater(books.Groups[0]), result => result.ToBlockingEnumerable().First()),
+    ];
+
+    private static IEnumerable<TestCaseData> HoldersOfASubclass =>
+    [
+        Holder("base class", savings => new Dictionary<string, Account> { ["a"] = savings }),
+        Holder("interface", savings => new List<IAccount> { savings }),
+        Holder("object", savings => new List<object> { savings }),
+        Holder("immutable interface", savings => new Box<IImmutableList<Account>>([savings])),
+        Holder("converter", savings => new List<Converted> { new(savings) }),
+        Holder("field of a base class", savings => new Box<Account>(savings)),
     ];
 
     [TestCaseSource(nameof(ReadsOfAnOrder))]
@@ -40,6 +84,97 @@ internal sealed class LiveStateTests
         Assert.That(order.Items, Is.EqualTo([7]).And.Not.SameAs(shop.Orders["a"].Items));
     }
 
+    [TestCaseSource(nameof(Views))]
+    public void AView_DoesNotShowALaterCommand(Func<Books, Func<long>> read)
+    {
+        Books books = new();
+        Func<long> look = read(books);
+        long before = look();
+        books.Change();
+        Assert.That(look(), Is.EqualTo(before));
+    }
+
+    [TestCaseSource(nameof(HoldersOfASubclass))]
+    public void AnObjectThatTheStateHoldsUnderAnotherType_IsCopied(Func<Savings, Savings> read)
+    {
+        Savings held = new() { Balance = 7, Rates = [3] };
+        Savings result = read(held);
+        result.Balance = 99;
+        result.Rates.Clear();
+        Assert.That((held.Balance, held.Rates.Count), Is.EqualTo((7, 1)));
+    }
+
+    [Test]
+    public void AShallowCloneOfASubclass_SharesNothingWithTheStatesField()
+    {
+        Savings held = new() { Rates = [3] };
+        Box<IAccount> state = new(held);
+        Savings clone = new() { Balance = 1, Rates = held.Rates };
+        Assert.That(ResultsOf<Box<IAccount>>().Detach(clone, state).Rates, Is.EqualTo([3]).And.Not.SameAs(held.Rates));
+    }
+
+    [Test]
+    public void ASortedQuery_CanBeSortedFurther()
+    {
+        List<Account> state = [new() { Balance = 3 }, new() { Balance = 2 }, new() { Balance = 1 }, new()];
+        var sorted = ResultsOf<List<Account>>().Detach(state.OrderBy(account => account.Balance % 2), state);
+        state.Clear();
+        Assert.That(sorted.ThenBy(one => one.Balance).Select(one => one.Balance), Is.EqualTo([0, 2, 1, 3]));
+    }
+
+    [Test]
+    public void AStreamThatHasCapturedTheCallersObjects_KeepsThem()
+    {
+        Books books = new();
+        List<int> own = [];
+        IAsyncEnumerable<int> stream = Enumerable.InfiniteSequence(0, 1).ToAsyncEnumerable().Where(own.Contains);
+        Assert.That(ResultsOf<Books>().Detach(stream, books), Is.SameAs(stream));
+    }
+
+    [Test]
+    public void AnUnfinishedTaskThatMayReturnALiveObject_IsRefused()
+    {
+        Shop shop = new();
+        TaskCompletionSource<Order> later = new();
+        ReadResults results = ResultsOf<Shop>();
+        Assert.That(() => (object)results.Detach(ReadLaterAsync(state => state.Orders["a"]), shop),
+            Throws.InvalidOperationException.With.Message.Match("has not finished.*plain data"));
+        foreach (Task harmless in new Task[] { later.Task, ReadLaterAsync(_ => 1) })
+            Assert.That(ReferenceEquals(results.Detach(harmless, shop), harmless));
+
+        async Task<T> ReadLaterAsync<T>(Func<Shop, T> read)
+        {
+            await later.Task;
+            return read(shop);
+        }
+    }
+
+    [Test]
+    public void AResultThatCannotBeCopied_FailsOnlyItsRead()
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => NewJobs());
+        Jobs jobs = (Jobs)cluster[1].StateMachine;
+        cluster[1].Call(_ => jobs.ProposeAsync("mail"));
+        Assert.That(() => cluster[1].Call(_ => jobs.ReadAsync(state => state.Select(job => job[99]))),
+            Throws.InvalidOperationException.With.Message.Contains("cannot be copied"));
+        Assert.That(cluster[1].Call(_ => jobs.ReadAsync(state => state.Count)), Is.EqualTo(1));
+    }
+
+    [Test]
+    public void ASortedQueryThatACommandReturns_IsDetachedToo()
+    {
+        using SimulatedNodes<IOrderedEnumerable<int>> cluster = SimulatedNodes.Start(
+            1, _ => new TypedMachine<List<int>, int, IOrderedEnumerable<int>>([], (self, number) =>
+            {
+                self.Current.Add(number);
+                return self.Current.Order();
+            }));
+        var numbers = (TypedMachine<List<int>, int, IOrderedEnumerable<int>>)cluster[1].StateMachine;
+        IOrderedEnumerable<int> first = cluster[1].Call(_ => numbers.ProposeAsync(2));
+        cluster[1].Call(_ => numbers.ProposeAsync(1));
+        Assert.That(first.ToArray(), Is.EqualTo([2]));
+    }
+
     [Test]
     public void AResultThatSharesNothing_IsNotCopied()
     {
@@ -48,7 +183,9 @@ internal sealed class LiveStateTests
         object[] all =
         [
             shop.Names.ToList(), shop.Names.ToArray(), new { shop.Names.Count }, new Summary { Names = ["b"] },
-            shop.Limits, Tuple.Create(1, "one"), Task.FromResult(1),
+            shop.Limits, Tuple.Create(1, "one"), Task.FromResult(1), Results.Ok(shop.Names.Count), Results.NotFound(),
+            Results.Ok(new Summary { Names = ["b"] }), shop.Limits.OrderBy(pair => pair.Value), new byte[1].AsMemory(),
+            new List<IResult> { Results.Ok(1) }, System.Threading.Channels.Channel.CreateUnbounded<Order>().Reader,
         ];
         foreach (object result in all)
             Assert.That(results.Detach(result, shop), Is.SameAs(result));
@@ -107,6 +244,77 @@ internal sealed class LiveStateTests
     private static TestCaseData Case<T>(string name, Func<Shop, T> read, Func<T, Order> orderIn) =>
         new TestCaseData((Shop shop, ReadResults results) => orderIn(results.Detach(read(shop), shop)))
             .SetArgDisplayNames(name);
+
+    private static TestCaseData ViewCase<T>(
+        Func<Books, T> read, Func<T, long> look, [CallerArgumentExpression(nameof(read))] string name = "") =>
+        new TestCaseData((Books books) =>
+        {
+            T result = ResultsOf<Books>().Detach(read(books), books);
+            return (Func<long>)(() => look(result));
+        }).SetArgDisplayNames(name);
+
+    private static TestCaseData Holder<TState>(string name, Func<Savings, TState> hold) =>
+        new TestCaseData((Savings held) => ResultsOf<TState>().Detach(held, hold(held))).SetArgDisplayNames(name);
+
+    private static Order ValueOf(IResult result) => (Order)((IValueHttpResult)result).Value!;
+
+    private static Link Prepend(Link next, int _) => new(next, null);
+
+    private static Order Last(Link link) => link.Order ?? Last(link.Next!);
+
+    private static async IAsyncEnumerable<int> CountLater(List<int> numbers)
+    {
+        await Task.CompletedTask;
+        yield return numbers.Count;
+    }
+
+    internal interface IAccount;
+
+    internal class Account : IAccount
+    {
+        public int Balance { get; set; }
+    }
+
+    internal sealed class Savings : Account
+    {
+        public List<int> Rates { get; init; } = [];
+    }
+
+    internal sealed class Books
+    {
+        public SortedSet<int> Seen { get; } = [];
+
+        public byte[] Bytes { get; } = [0];
+
+        public OrderedDictionary<int, int> Ordered { get; } = [];
+
+        public List<List<int>> Groups { get; } = [[]];
+
+        public void Change()
+        {
+            Seen.Add(0);
+            Bytes[0]++;
+            Ordered[0] = 0;
+            Groups[0].Add(0);
+        }
+    }
+
+    private sealed record Box<T>(T Content);
+
+    private sealed record Link(Link? Next, Order? Order);
+
+    [JsonConverter(typeof(Converter))]
+    private sealed record Converted(Account Account)
+    {
+        private sealed class Converter : JsonConverter<Converted>
+        {
+            public override Converted Read(ref Utf8JsonReader reader, Type type, JsonSerializerOptions options) =>
+                new(new Account { Balance = reader.GetInt32() });
+
+            public override void Write(Utf8JsonWriter writer, Converted value, JsonSerializerOptions options) =>
+                writer.WriteNumberValue(value.Account.Balance);
+        }
+    }
 
     internal sealed class Shop
     {

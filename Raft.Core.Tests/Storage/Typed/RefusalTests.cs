@@ -90,8 +90,9 @@ public sealed class RefusalTests
             using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new TypedMachine<T, int, int>(
                 before, (self, _) => throw new ArgumentException($"{self.Current = after}")));
             TypedMachine<T, int, int> machine = (TypedMachine<T, int, int>)cluster[1].StateMachine;
+            T initial = machine.Current; // its hash tables have got the library's comparer
             Assert.That(() => cluster[1].Call(_ => machine.ProposeAsync(0)), Throws.ArgumentException);
-            Assert.That(machine.Current, Is.EqualTo(before));
+            Assert.That(machine.Current, Is.EqualTo(initial).And.Not.EqualTo(after));
         }
     }
 

@@ -68,7 +68,7 @@ public sealed class ShapeTests(bool isGenerated)
         where T : IShape, new()
     {
         TypedMachine<T, int, int> saved = Filled<T>();
-        Assert.That(RawGraph.FindDifference(saved.Current, Images.Restore(saved.Current)), Is.Null);
+        Assert.That(RawGraph.FindDifference(saved.Current, Restored<T>(saved.Save()).Current), Is.Null);
         AssertRestores(saved, saved.Save());
     }
 
@@ -114,7 +114,7 @@ public sealed class ShapeTests(bool isGenerated)
             Throws.InvalidOperationException.With.Message.Match(message));
     }
 
-    private void AssertRestores<T>(TypedMachine<T, int, int> saved, byte[] snapshot)
+    private TypedMachine<T, int, int> Restored<T>(byte[] snapshot)
         where T : IShape, new()
     {
         TypedMachine<T, int, int> restored = Create<T>();
@@ -122,6 +122,13 @@ public sealed class ShapeTests(bool isGenerated)
         bound.Reset();
         bound.CheckInitialState();
         ((IStateMachine<int>)restored).Restore(new MemoryStream(snapshot));
+        return restored;
+    }
+
+    private void AssertRestores<T>(TypedMachine<T, int, int> saved, byte[] snapshot)
+        where T : IShape, new()
+    {
+        TypedMachine<T, int, int> restored = Restored<T>(snapshot);
         Assert.That(restored.Current.Show(), Is.EqualTo(saved.Current.Show()));
         saved.Current.Add(4);
         restored.Current.Add(4);

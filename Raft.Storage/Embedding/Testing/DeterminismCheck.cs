@@ -1,5 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Node;
+using Raft.Storage.Typed;
 
 namespace Raft.Storage.Testing;
 
@@ -20,7 +22,8 @@ internal sealed record TestBuild<TResult>(
 /// <remarks>
 /// A difference is a failure, and throws. What could not be checked is a gap. Gaps cause a warning if there was a
 /// deploy, which is the restart of a node with another build. A deploy adds a third check: the newest build restores
-/// snapshots of the nodes' final states, which are compared with its replay.
+/// snapshots of the nodes' final states, which are compared with its replay. A typed state machine also gets a
+/// <see cref="ProbedReplay{TResult}"/>, even if it has no digest.
 /// </remarks>
 internal sealed class DeterminismCheck<TResult>
 {
@@ -35,9 +38,13 @@ internal sealed class DeterminismCheck<TResult>
     // For each stopped node, the instance that still holds its final state. State is the same object as in _states.
     private readonly Dictionary<int, (FinalState<TResult> State, IStateMachine<TResult> Machine)> _stopped = [];
     private readonly SortedSet<string> _gaps = new(StringComparer.Ordinal);
+
+    // For each build of a typed state machine, by its number: the node that has applied the most entries with it.
+    private readonly SortedDictionary<int, TypedRun> _typedRuns = [];
     private ILoggerFactory? _loggers;
     private string? _failure;
     private bool _cannotReplay;
+    private bool _lacksDigest;
     private bool _hasDeploy;
 
     /// <summary>Prepares for a node that is about to start.</summary>
@@ -48,12 +55,22 @@ internal sealed class DeterminismCheck<TResult>
         if (options.Role == MemberRole.Witness)
             return null;
 
-        string? obstacle = FindObstacle(machine, options);
-        if (obstacle is null)
+        if (FindObstacle(machine, options) is { } obstacle)
+        {
+            AbandonReplay(obstacle);
+            return null;
+        }
+
+        if (machine.CaptureOwnOrPublicDigest() is not null)
             return Observer;
 
-        AbandonReplay(obstacle);
-        return null;
+        lock (_lock)
+        {
+            _lacksDigest = true;
+            _gaps.Add($"{machine.GetType().Name} has no digest (override CaptureDigest)");
+        }
+
+        return (machine as INodeBound<TResult>)?.CreateProbe() is null ? null : Observer;
 
         void Observer(LogEntry entry, bool isRefused) =>
             Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0, isRefused);
@@ -80,7 +97,13 @@ internal sealed class DeterminismCheck<TResult>
             }
 
             _failure ??= machine.FindLoss(); // data that a snapshot of this state would lose
-            if (!_cannotReplay && node.HasState && machine.Digest() is { } digest)
+            if (node.HasState && (machine as INodeBound<TResult>)?.CreateProbe() is { } probe
+                && replica.Loop.AppliedIndex > (_typedRuns.GetValueOrDefault(build.Number)?.Index ?? 0))
+            {
+                _typedRuns[build.Number] = new(number, build, options, replica.Loop.AppliedIndex, probe);
+            }
+
+            if (!_cannotReplay && !_lacksDigest && node.HasState && machine.Digest() is { } digest)
             {
                 FinalState<TResult> state = new(
                     number, build, options, replica.Loop.AppliedIndex, node.ActiveVersion, machine.DigestVersion,
@@ -135,8 +158,11 @@ internal sealed class DeterminismCheck<TResult>
         if (isEnabled)
         {
             failure = _failure;
-            if (failure is null && !_cannotReplay && _states.Count > 0)
+            if (failure is null && !_cannotReplay && !_lacksDigest && _states.Count > 0)
                 failure = new ReplayComparison<TResult>(_entries, _gaps).Replay(_states);
+
+            if (!_cannotReplay)
+                failure ??= ProbeNewestBuild();
         }
 
         if (_hasDeploy && failure is null)
@@ -164,9 +190,18 @@ internal sealed class DeterminismCheck<TResult>
             return $"a node has {nameof(options.SkippedEntries)}";
         if (machine is IDurableStateMachine<TResult>)
             return "the state is in a database"; // which the replaying instance would share
-        if (machine.CaptureOwnOrPublicDigest() is null)
-            return $"{machine.GetType().Name} has no digest (override CaptureDigest)";
         return null;
+    }
+
+    /// <summary>Probes the newest build that can apply the log from its first entry.</summary>
+    private string? ProbeNewestBuild()
+    {
+        int firstVersion = _entries.Values.FirstOrDefault().ActiveVersion;
+        if (_typedRuns.Values.LastOrDefault(one => one.Options.OldestApplicationVersion <= firstVersion) is not { } run)
+            return null;
+
+        RecordedEntry[] entries = [.. _entries.Values.TakeWhile(recorded => recorded.Entry.Index <= run.Index)];
+        return new ProbedReplay<TResult>(() => run.Build.Create(run.Node), entries).FindFault(run.Probe);
     }
 
     private void AbandonReplay(string reason)
@@ -211,4 +246,7 @@ internal sealed class DeterminismCheck<TResult>
                 AbandonReplay("a recovery has replaced entries");
         }
     }
+
+    private sealed record TypedRun(
+        int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, IStateProbe<TResult> Probe);
 }

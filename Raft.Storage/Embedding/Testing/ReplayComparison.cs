@@ -47,7 +47,11 @@ internal sealed class ReplayComparison<TResult>(SortedDictionary<long, RecordedE
         long lastRetiredIndex = entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
         bool canApplyAll = lastRetiredIndex == 0;
         if (canApplyAll)
-            return ApplyAndCompare(states, newest, newest.Build.Create(newest.Node), after: 0);
+        {
+            IStateMachine<TResult> replayed = newest.Build.Create(newest.Node);
+            replayed.PrepareForReplay();
+            return ApplyAndCompare(states, newest, replayed, after: 0);
+        }
 
         // The earlier builds check the retired entries. The newest one continues from a state saved after those.
         List<FinalState<TResult>> earlier = states.FindAll(state => state.Options.OldestApplicationVersion < oldest);
@@ -80,7 +84,7 @@ internal sealed class ReplayComparison<TResult>(SortedDictionary<long, RecordedE
             while (pending.Count > 0 && pending.Peek().Entry.Index <= state.Index)
             {
                 (LogEntry entry, int activeVersion, bool isRefused) = pending.Dequeue();
-                SetVersion(replayed, activeVersion);
+                replayed.SetVersion(activeVersion);
                 if (!isRefused)
                     Apply(replayed, entry);
                 else if (RefusalCheck.FindEffect(replayed, entry) is { } effect)
@@ -91,7 +95,7 @@ internal sealed class ReplayComparison<TResult>(SortedDictionary<long, RecordedE
                     return snapshotLoss;
             }
 
-            SetVersion(replayed, state.ActiveVersion);
+            replayed.SetVersion(state.ActiveVersion);
             if (Differs(state, newest, replayed))
                 return $"at entry {state.Index} the state of node {state.Node} differs from a replay of the log";
         }
@@ -175,18 +179,11 @@ internal sealed class ReplayComparison<TResult>(SortedDictionary<long, RecordedE
         }
     }
 
-    /// <summary>Sets the active version. As on a real node, the setter is not called for version 0.</summary>
-    private static void SetVersion(IStateMachine<TResult> machine, int version)
-    {
-        if (version > 0)
-            machine.ActiveVersion = version;
-    }
-
     /// <summary>Restores a snapshot in a new instance of the build that a node has run.</summary>
     private static IStateMachine<TResult> Restore(FinalState<TResult> reader, byte[] snapshot, int version)
     {
         IStateMachine<TResult> restored = reader.Build.Create(reader.Node);
-        SetVersion(restored, version);
+        restored.SetVersion(version);
         using MemoryStream saved = new(snapshot, writable: false);
         restored.Restore(saved);
         return restored;

@@ -1,4 +1,5 @@
 using Raft.Storage.Node;
+using Raft.Storage.Typed;
 
 namespace Raft.Storage.Testing;
 
@@ -34,6 +35,22 @@ internal static class StateMachineInspection
 
     private static string? DescribeLoss(string? loss) =>
         loss is null ? null : $"a snapshot would not restore the state: {loss.TrimEnd('.')}";
+
+    /// <summary>Gives an instance the initial state that it has on a node. Null unless it is new and typed.</summary>
+    public static IStateProbe<TResult>? PrepareForReplay<TResult>(this IStateMachine<TResult> machine)
+    {
+        IStateProbe<TResult>? probe =
+            machine is INodeBound<TResult> { IsUnused: true } typed ? typed.CreateProbe() : null;
+        probe?.Prepare();
+        return probe;
+    }
+
+    /// <summary>Sets the active version. As on a real node, the setter is not called for version 0.</summary>
+    public static void SetVersion<TResult>(this IStateMachine<TResult> machine, int version)
+    {
+        if (version > 0)
+            machine.ActiveVersion = version;
+    }
 
     public static byte[] SaveToArray<TResult>(this IStateMachine<TResult> machine)
     {

@@ -14,6 +14,19 @@ internal static class SerializerExtensions
         return stream.ToArray();
     }
 
+    /// <summary>Null if the serializer fails.</summary>
+    public static byte[]? TryToBytes<T>(this IRaftSerializer serializer, T value)
+    {
+        try
+        {
+            return serializer.ToBytes(value);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            return null;
+        }
+    }
+
     /// <exception cref="SerializationException">The serializer cannot read what it has written.</exception>
     public static void ReadBack<T>(this IRaftSerializer serializer, Stream written, T value)
     {

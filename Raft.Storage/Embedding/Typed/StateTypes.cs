@@ -15,10 +15,16 @@ internal sealed class StateTypes(IRaftSerializer serializer, Type state, Type ow
     public ImageFormat Copier => field ??= new(Json.Describe(state, owner, ImagePurpose.Copy), state, logger);
 
     /// <summary>The state itself, and every field and element within it.</summary>
-    public Place[] Places => field ??= [Copier.Root, .. PlacesWithin(ShapesOf(Copier.Root))];
+    public Place[] Places => field ??= [.. PlacesFrom(Copier.Root)];
 
     /// <summary>The places other than the state itself and its own fields.</summary>
     public Place[] NestedPlaces => field ??= FindNestedPlaces();
+
+    /// <summary>The shapes that a snapshot would have, which leave out caches, locks and the like.</summary>
+    public ShapeCatalog Stored => field ??= Json.Describe(state, owner, ImagePurpose.State);
+
+    /// <summary>A place, and the fields and elements that its value can reach.</summary>
+    public IEnumerable<Place> PlacesFrom(Place place) => PlacesWithin(ShapesOf(place)).Prepend(place);
 
     /// <summary>The fields and elements that a value of one of these shapes can reach.</summary>
     public IEnumerable<Place> PlacesWithin(IEnumerable<Shape> shapes)
@@ -46,20 +52,33 @@ internal sealed class StateTypes(IRaftSerializer serializer, Type state, Type ow
     private static bool IsMutable(Shape shape) =>
         shape is RefusedShape or CodeShape ? shape.Type.IsAssignableTo(typeof(IEnumerable)) : shape.IsMutable;
 
+    private static Shape UsualClassOf(Place place, ShapeCatalog catalog)
+    {
+        try
+        {
+            return Sequences.ClassFor(place, catalog);
+        }
+        catch (NotSupportedException)
+        {
+            return place.Shape; // a native program that never creates this class
+        }
+    }
+
     private Place[] FindNestedPlaces()
     {
         Place[] own = [.. ShapesOf(Copier.Root).SelectMany(shape => shape.Places)];
         return [.. own.Where(place => place is not Slot), .. PlacesWithin(own.SelectMany(ShapesOf))];
     }
 
-    /// <summary>The shape of the declared type, and those of the program's classes that derive from it.</summary>
+    /// <summary>
+    /// The shape of the declared type, and those of the program's classes that derive from it. An interface such as
+    /// IImmutableList adds its usual class, and a converter the fields behind it, because neither shows its contents.
+    /// </summary>
     private IEnumerable<Shape> ShapesOf(Place place)
     {
-        if (place.Type.IsSealed || place.Type.IsFramework())
-            return [place.Shape];
-
         ShapeCatalog catalog = Copier.Catalog;
-        return catalog.Names.ClassesOf(place.Type).Where(type => !type.ContainsGenericParameters)
-            .Select(catalog.Of).Append(place.Shape);
+        IEnumerable<Shape> shapes = catalog.Names.KnownSubclassesOf(place.Type).Select(catalog.Of)
+            .Append(place.Shape).Append(UsualClassOf(place, catalog));
+        return shapes.Union(shapes.OfType<ConvertedShape>().Select(shape => catalog.WithoutConverter(shape.Type)));
     }
 }

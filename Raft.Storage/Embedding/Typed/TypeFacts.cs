@@ -73,6 +73,10 @@ internal static class TypeFacts
     /// <summary>An instance whose fields are all zero, for which no constructor has run.</summary>
     public static object Zero(this Type type) => RuntimeHelpers.GetUninitializedObject(type);
 
+    /// <summary>A new object of the same class, whose fields have the same values.</summary>
+    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = nameof(MemberwiseClone))]
+    public static extern object ShallowClone(this object value);
+
     [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = Trimmed)]
     public static IEnumerable<Type> LoadableTypes(this Assembly assembly)
     {

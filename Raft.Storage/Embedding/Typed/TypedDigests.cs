@@ -41,6 +41,10 @@ internal sealed class TypedDigests<TState, TCommand>(
         writeState(digest);
     };
 
+    /// <summary>For a state that may change despite its declaration. A small one is serialized at once.</summary>
+    public Action<Stream> CaptureDoubtful(TState state) =>
+        states.TryCaptureDigest(state, MaxMutableBytes) ?? CaptureImmutable(state);
+
     /// <summary>Serializes the state at once, before the next command changes it.</summary>
     public Action<Stream>? CaptureMutable(TState state)
     {

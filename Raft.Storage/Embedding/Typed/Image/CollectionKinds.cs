@@ -181,6 +181,9 @@ internal sealed class MutableCollectionShape : CollectionShape
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
 internal sealed class ImmutableCollectionShape : CollectionShape
 {
+    // Records compare their collections by reference, so all formats share one of these for each type, as with Empty.
+    private static readonly ConcurrentDictionary<Type, object> StableEmpties = new();
+
     private readonly MethodInfo? _withComparer;
     private readonly MethodInfo? _toBuilder;
     private readonly MethodInfo? _toImmutable;
@@ -199,6 +202,12 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         _add = AdderOf(_toBuilder?.ReturnType ?? type, ItemsPerElement);
     }
 
+    // The empty collection with the stable substitute for the default comparer, or else Empty.
+    private object StableEmpty => field ??= StableComparer.For(this, comparer: null, count: 0) is { } stable
+        ? StableEmpties.GetOrAdd(Type, _withComparer!.Invoke(Empty, [stable])!) : Empty!;
+
+    public override bool IsSharedEmpty(object collection) => collection == Empty || collection == StableEmpty;
+
     public override object? ComparerOf(object collection) =>
         HasDefaultValueComparer(collection) ? base.ComparerOf(collection)
         : throw new SerializationException("A comparer for the values of a dictionary cannot be stored.");
@@ -210,7 +219,7 @@ internal sealed class ImmutableCollectionShape : CollectionShape
     public override object Build(CollectionContent content)
     {
         IList items = content.Items;
-        object built = content.Comparer is null ? Empty! : _withComparer!.Invoke(Empty, [content.Comparer])!;
+        object built = content.Comparer is null ? Empty! : EmptyWith(content.Comparer);
         if (items.Count == 0)
             return built;
 
@@ -229,6 +238,10 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         EnsureKeysWereDistinct(built, items);
         return built;
     }
+
+    private object EmptyWith(object comparer) =>
+        comparer is StableComparer && comparer == ComparerInUse(StableEmpty)
+            ? StableEmpty : _withComparer!.Invoke(Empty, [comparer])!;
 
     // A stack lists its top first, and is therefore filled in reverse.
     private object? ElementToAdd(IList items, int i) => items[_add.Name == "Push" ? items.Count - 1 - i : i];

@@ -45,6 +45,13 @@ internal abstract class CollectionShape : Shape
         typeof(ImmutableSortedSet<>), typeof(ImmutableDictionary<,>), typeof(ImmutableSortedDictionary<,>),
     ];
 
+    private static readonly HashSet<Type> OrderedByHash =
+    [
+        typeof(ImmutableHashSet<>), typeof(ImmutableHashSet<>.Builder), typeof(ImmutableDictionary<,>),
+        typeof(ImmutableDictionary<,>.Builder), typeof(FrozenSet<>), typeof(FrozenDictionary<,>),
+        typeof(ConcurrentDictionary<,>),
+    ];
+
     private readonly PropertyInfo? _comparerProperty;
     private readonly PropertyInfo? _countProperty;
     private readonly MethodInfo? _containsMethod;
@@ -57,6 +64,7 @@ internal abstract class CollectionShape : Shape
         Value = arguments.Length == 2 ? new Place(catalog, arguments[1], "[]") : null;
         _comparerProperty = type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer");
         Comparer = _comparerProperty is null ? null : new Place(catalog, _comparerProperty.PropertyType, ".Comparer");
+        IsOrderedByHash = OrderedByHash.Contains(type.Definition());
         _countProperty = type.GetProperty("Count");
         _containsMethod = _comparerProperty is null ? null
             : type.GetMethod(Value is null ? "Contains" : "ContainsKey", [arguments[0]]);
@@ -77,6 +85,9 @@ internal abstract class CollectionShape : Shape
     /// <summary>The instance that the framework shares for all empty collections of the type, if any.</summary>
     public object? Empty { get; protected init; }
 
+    /// <summary>Whether hash codes decide its order. They do not in a Dictionary or a HashSet.</summary>
+    public bool IsOrderedByHash { get; }
+
     /// <summary>Whether Build compares keys, which must then be fully read. Also true for F# maps and sets.</summary>
     public virtual bool ComparesKeys => Comparer is not null;
 
@@ -87,11 +98,10 @@ internal abstract class CollectionShape : Shape
 
     public override IEnumerable<Place> Places => Value is null ? [Key] : [Key, Value];
 
-    private FieldInfo[] Fields => field ??= [.. Type.AllFields()];
+    /// <summary>The comparer of a collection that was built without one.</summary>
+    public object? DefaultComparer => field ??= ComparerInUse(Build(new(CreateBuffer(), null, null)));
 
-    // Found by building an empty collection without a comparer.
-    private object? DefaultComparer =>
-        field ??= _comparerProperty?.GetValue(Build(new(CreateBuffer(), null, null)));
+    private FieldInfo[] Fields => field ??= [.. Type.AllFields()];
 
     /// <summary>Null if the type is not one of the known collections.</summary>
     [DynamicDependency(Used, typeof(List<>))]
@@ -135,9 +145,18 @@ internal abstract class CollectionShape : Shape
         : IsFrozen(type) ? new FrozenShape(catalog, type)
         : null;
 
-    /// <summary>Null for the default comparer.</summary>
+    /// <summary>The comparer that the program has chosen; null for the default.</summary>
     public virtual object? ComparerOf(object collection) =>
-        _comparerProperty?.GetValue(collection) is { } comparer && comparer != DefaultComparer ? comparer : null;
+        SubstituteComparer.Unwrap(ComparerInUse(collection)) is { } comparer && comparer != DefaultComparer
+            ? comparer : null;
+
+    /// <summary>The comparer that the collection calls, which may be a <see cref="SubstituteComparer"/>.</summary>
+    public object? ComparerInUse(object collection) => _comparerProperty?.GetValue(collection);
+
+    public int CountOf(object collection) => (int)_countProperty!.GetValue(collection)!;
+
+    /// <summary>Whether this is the instance that stands for all empty collections of the type.</summary>
+    public virtual bool IsSharedEmpty(object collection) => collection == Empty;
 
     /// <summary>
     /// Returns the layout: the numbers that affect the collection's behavior besides its elements, such as an array's
@@ -181,17 +200,22 @@ internal abstract class CollectionShape : Shape
     }
 
     /// <summary>A collection with the same elements, comparer and layout.</summary>
-    public virtual object ShallowCopy(object collection)
+    public virtual object ShallowCopy(object collection) => Rebuild(collection, Entries(collection), comparer: null);
+
+    /// <summary>A collection with the same layout and the given entries. Null keeps the comparer.</summary>
+    public object Rebuild(object collection, IEnumerable<(object? Key, object? Value)> entries, object? comparer)
     {
+        object? chosen = ComparerOf(collection); // throws if a new collection could not get all its comparers
+        comparer ??= ComparerInUse(collection) as SubstituteComparer ?? chosen;
         IList items = CreateBuffer();
-        foreach ((object? key, object? value) in Entries(collection))
+        foreach ((object? key, object? value) in entries)
         {
             items.Add(key);
             if (Value is not null)
                 items.Add(value);
         }
 
-        return Build(new CollectionContent(items, ComparerOf(collection), LayoutOf(collection)));
+        return Build(new CollectionContent(items, comparer, LayoutOf(collection)));
     }
 
     /// <summary>

@@ -84,7 +84,7 @@ internal sealed class DelegateCheck(ImageFormat format)
     }
 
     // The last type argument is a list's element, or a dictionary's value.
-    private static bool MayHoldFunction(Type type)
+    public static bool MayHoldFunction(Type type)
     {
         if (type.IsAssignableTo(typeof(Delegate)))
             return type.GetMethod(nameof(Action.Invoke)) is not { } invoke || ReturnsValue(invoke);

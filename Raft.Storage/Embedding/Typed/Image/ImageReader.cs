@@ -45,6 +45,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     // Counts references to objects that may be incomplete. If it rises while a key is read, the collection is open.
     private int _incompleteReferences;
 
+    private bool _givesStableOrder;
+
     /// <summary>The member at which reading has failed, for the error message.</summary>
     public MemberPath Path { get; } = new();
 
@@ -65,6 +67,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     /// </summary>
     public object? ReadAll(ref JsonCursor json, Place place)
     {
+        // The content of a static instance has another place. It is read to be compared with that instance.
+        _givesStableOrder = format.GivesStableOrder && place == format.Root;
         json.Expect(JsonTokenType.StartArray);
         json.Next();
         object? root = Read(ref json, place);
@@ -406,7 +410,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
                 // The class derives from a collection, whose elements follow the fields.
                 CollectionContent content = ReadHeader(ref json, collection);
                 content = content with { Items = ReadEntries(ref json, collection, out bool isOpen) };
-                items = new(collection, target, content) { IsOpen = isOpen || MayBeIncomplete(content.Comparer) };
+                isOpen |= MayBeIncomplete(content.Comparer);
+                items = new(collection, target, WithStableOrder(collection, content)) { IsOpen = isOpen };
                 continue;
             }
             else
@@ -586,6 +591,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         object? shell = id != 0 && shape.CreateShell(header.Layout) is { } early ? Register(id, early) : null;
         CollectionContent content = header with { Items = ReadEntries(ref json, shape, out bool isOpen) };
         isOpen |= MayBeIncomplete(content.Comparer);
+        content = WithStableOrder(shape, content);
         shell ??= isOpen ? shape.CreateShell(header.Layout) : null;
         if (shell is null)
             return Register(id, shape.Build(content));
@@ -593,6 +599,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         BuildOrDefer(new PendingCollection(shape, shell, content) { IsOpen = isOpen });
         return shell;
     }
+
+    // A table must get its comparer before its keys. Otherwise those in one bucket would lose their stored order.
+    private CollectionContent WithStableOrder(CollectionShape shape, CollectionContent content) =>
+        _givesStableOrder
+        && StableComparer.For(shape, content.Comparer, content.Items.Count / shape.ItemsPerElement) is { } stable
+            ? content with { Comparer = stable } : content;
 
     /// <summary>
     /// Reads a collection's elements, which shape.Key describes. If shape.Value is set, they are pairs, and keys and

@@ -49,6 +49,7 @@ internal static class Lookups
             ILookup<TKey, TElement> lookup = (ILookup<TKey, TElement>)value;
             object? comparer = value is not Lookup<TKey, TElement> ? null // the shared empty one
                 : typeof(Lookup<TKey, TElement>).GetField("_comparer", TypeFacts.Declared)!.GetValue(value);
+            comparer = SubstituteComparer.Unwrap(comparer);
             TKey[] keys = [.. lookup.Select(group => group.Key)];
             return IsSettled(comparer) && ((IEnumerable)keys).Cast<object?>().All(IsSettled)
                 ? [comparer, keys, lookup.Select(group => group.ToArray()).ToArray()]

@@ -69,6 +69,10 @@ internal sealed class TypeNames
     public Type[] ClassesOf(Type declared) => _concreteClasses.GetOrAdd(declared, _ =>
         [.. Classes.SelectMany(named => named).Where(type => !type.IsAbstract && type.IsAssignableTo(declared))]);
 
+    /// <summary>Those classes, unless the type is sealed or belongs to .NET. Generic ones are left out.</summary>
+    public IEnumerable<Type> KnownSubclassesOf(Type declared) => declared.IsSealed || declared.IsFramework()
+        ? [] : ClassesOf(declared).Where(type => !type.ContainsGenericParameters);
+
     /// <exception cref="SerializationException">A reader would not find the type.</exception>
     public string NameOf(Type type, Type declared) => _names.GetOrAdd((type, declared), static (key, self) =>
     {

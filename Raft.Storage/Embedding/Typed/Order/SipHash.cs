@@ -2,7 +2,12 @@ using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 
+// The server compiles this file too, into a project that must not reference Raft.
+#if REDIS_SERVER
 namespace Redis.Server.Engine.Values;
+#else
+namespace Raft.Storage.Typed;
+#endif
 
 /// <summary>
 /// SipHash-1-3 (Aumasson, Bernstein) with a fixed key. Every replica computes the same hashes, so a SCAN cursor stays

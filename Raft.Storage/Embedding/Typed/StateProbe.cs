@@ -1,0 +1,88 @@
+using Raft.Storage.Node;
+
+namespace Raft.Storage.Typed;
+
+/// <summary>Lets the test cluster examine and disturb a typed state machine that no node runs.</summary>
+internal interface IStateProbe<in TResult>
+{
+    /// <summary>Whether the state or a command may hold a hash table.</summary>
+    bool MayDependOnHashOrder { get; }
+
+    /// <summary>Whether the state is declared to be immutable, although its types do not ensure that.</summary>
+    bool MayBreakImmutability { get; }
+
+    /// <inheritdoc cref="HashOrder.HasTriedTable"/>
+    bool HasTriedTable { get; }
+
+    /// <summary>Gives the initial state's tables their order, as a node does.</summary>
+    void Prepare();
+
+    /// <inheritdoc cref="HashOrder.TryOrder"/>
+    void TryOrder(bool reverses, long maxVisits);
+
+    /// <summary>Returns a function that digests the present value of State, even once it is replaced.</summary>
+    Func<long?> PinState();
+
+    /// <summary>A digest of the state and the timers, which ignores only the order of sets and dictionaries.</summary>
+    long? DigestOfState();
+
+    /// <summary>Such a digest of a result.</summary>
+    long? DigestOf(TResult result);
+}
+
+/// <param name="serializer">The program's serializer.</param>
+/// <param name="types">Describes the state.</param>
+/// <param name="order">Gives the hash tables their comparers.</param>
+/// <param name="results">Evaluates the queries in a result.</param>
+/// <param name="timers">The pending timers.</param>
+/// <param name="state">Gets and sets the state.</param>
+/// <param name="isDeclaredImmutable">The value of IsStateImmutable.</param>
+internal sealed class StateProbe<TState, TResult>(
+    IRaftSerializer serializer, StateTypes types, HashOrder order, ResultCodec<TResult> results,
+    ReplicatedTimers timers, (Func<TState> Get, Action<TState> Set) state, bool isDeclaredImmutable)
+    : IStateProbe<TResult>
+{
+    public bool MayDependOnHashOrder => order.MayMatter;
+
+    public bool MayBreakImmutability => isDeclaredImmutable && !types.Copier.Root.Shape.IsDeeplyImmutable;
+
+    public bool HasTriedTable => order.HasTriedTable;
+
+    private DigestRules AllFields => field ??= new(types.Stored);
+
+    private Place Anywhere => field ??= new(types.Stored, typeof(object), "");
+
+    public void Prepare() => state.Set(order.OfInitial(state.Get()));
+
+    public void TryOrder(bool reverses, long maxVisits)
+    {
+        order.TryOrder(reverses, maxVisits);
+        state.Set(state.Get()); // for the tables that the latest command has put into a mutable state
+    }
+
+    // Only a custom serializer knows which fields it leaves out.
+    public Func<long?> PinState()
+    {
+        TState pinned = state.Get();
+        return serializer is JsonRaftSerializer
+            ? () => Digest(pinned) : () => Hash(bytes => bytes.Write(serializer.TryToBytes(pinned)));
+    }
+
+    public long? DigestOfState() => Digest(state.Get()) ^ Hash(timers.Capture(static _ => []));
+
+    public long? DigestOf(TResult result) => Digest(results.Detach(result));
+
+    private static long Hash(Action<Stream> write) => unchecked((long)StateMachineDigests<bool>.Hash(write));
+
+    private long? Digest(object? value)
+    {
+        try
+        {
+            return FieldDigest.Of(value, Anywhere, AllFields).Hash;
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            return null; // a converter or a callback of the program has failed
+        }
+    }
+}
