@@ -47,9 +47,21 @@ public sealed class MessagePackFormat : IRaftSerializer
 public sealed record Delivery([property: Key(0)] string Article, [property: Key(1)] long Count);
 
 [MessagePackObject]
-public sealed record Inventory([property: Key(0)] ImmutableDictionary<string, long> Counts);
+public sealed class Inventory(IReadOnlyDictionary<string, long> stored)
+{
+    public static Inventory Empty => new(new Dictionary<string, long>());
 
-public sealed class Warehouse() : RaftStateMachine<Inventory, Delivery, long>(new([]), new MessagePackFormat())
+    // A collection that is sorted ordinally has the same order on every node. MessagePack stores no comparer, so the
+    // counts are stored as a plain map, and sorted again when they are read.
+    [IgnoreMember]
+    public ImmutableSortedDictionary<string, long> Counts { get; } =
+        stored.ToImmutableSortedDictionary(StringComparer.Ordinal);
+
+    [Key(0)]
+    public IReadOnlyDictionary<string, long> Stored => Counts;
+}
+
+public sealed class Warehouse() : RaftStateMachine<Inventory, Delivery, long>(Inventory.Empty, new MessagePackFormat())
 {
     protected override bool IsStateImmutable => true;
 
