@@ -39,6 +39,8 @@ public sealed class ChangeTests
             Keeps<double, decimal>("double to decimal", 1e-7, "0.0000001"),
             Keeps<double, long>("double to long", 1e18, "1000000000000000000"),
             Keeps<float, double>("an infinite float", float.PositiveInfinity, "Infinity"),
+            Refuses<Empty, Progress>("an empty record becomes a union", new(), "no case of the union"),
+            Refuses<Renamed, Progress>("a record of zeros becomes a union", new(0), "no case of the union"),
             Keeps<object, long>("object to number", 5, "5"),
             Keeps<int, DayOfWeek>("number to enum", 5, "5"),
             Keeps<DayOfWeek[], long[]>("enum to number", [DayOfWeek.Friday, (DayOfWeek)(-9)], "[5,-9]"),
@@ -295,6 +297,10 @@ public sealed class ChangeTests
     private readonly record struct Small(int Count);
 
     private sealed record Renamed(int Count);
+
+    private sealed record Empty;
+
+    private union Progress(Empty, Renamed);
 
     private sealed record Optional(int Count, int Limit = 9);
 

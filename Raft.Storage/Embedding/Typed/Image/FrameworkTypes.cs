@@ -13,7 +13,6 @@ using System.Numerics;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -94,6 +93,12 @@ internal static class FrameworkTypes
         ? !ValidInOneProcess.Contains(type.Definition())
         : IsPlainClass(type);
 
+    /// <summary>
+    /// Whether a value stays valid if another version of .NET has more fields in its type, and those are zero. Any
+    /// other class may rely on its constructor.
+    /// </summary>
+    public static bool MayGainFields(Type type) => type.IsValueType || type.IsAssignableTo(typeof(Exception));
+
     /// <summary>The instances that the framework shares, by the names of their public members.</summary>
     [DynamicDependency(Used, typeof(Comparer<>))]
     [DynamicDependency(Used, typeof(EqualityComparer<>))]
@@ -150,15 +155,14 @@ internal static class FrameworkTypes
                     "This culture can be changed. Use CultureInfo.GetCultureInfo."),
                 CultureInfo.GetCultureInfo)
             ?? TextIfType<CompareInfo>(order => order.Name, CompareInfo.GetCompareInfo)
-            ?? TextIfType<TimeZoneInfo>(FormatZone, ParseZone)
+            ?? TextIfType<TimeZoneInfo>(StoredZones.Format, StoredZones.Parse)
             ?? TextIfType<Type>(named => catalog.Names.NameOf(named, typeof(object)),
                 name => catalog.Names.Resolve(name, typeof(object)))
             ?? TextIfType<JsonElement>(json => json.ValueKind == JsonValueKind.Undefined ? "" : json.GetRawText(),
                 text => text.Length == 0 ? default : JsonElement.Parse(text, AnyDepth))
             ?? TextIfType<JsonDocument>(
                 json => json.RootElement.GetRawText(), text => JsonDocument.Parse(text, AnyDepth))
-            ?? PartsIfType<Uri>([typeof(string), typeof(bool)], uri => [uri.OriginalString, uri.IsAbsoluteUri],
-                parts => new Uri((string)parts[0]!, parts[1] is true ? UriKind.Absolute : UriKind.Relative))
+            ?? PartsIfType<Uri>([typeof(string), typeof(bool)], StoredUris.Split, StoredUris.Join)
             ?? PartsIfType<Regex>([typeof(string), typeof(RegexOptions), typeof(TimeSpan)],
                 regex => [regex.ToString(), regex.Options, regex.MatchTimeout],
                 parts => new Regex((string)parts[0]!, (RegexOptions)parts[1]!, (TimeSpan)parts[2]!))
@@ -327,27 +331,6 @@ internal static class FrameworkTypes
     private static bool IsPlainBindingList(Type type) =>
         type.Definition().FullName == "System.ComponentModel.BindingList`1"
         && !type.GenericTypeArguments[0].IsAssignableTo(typeof(INotifyPropertyChanged));
-
-    // The text is parsed once as a test, so that no zone is stored that cannot be restored.
-    private static string FormatZone(TimeZoneInfo zone) => zone.ToSerializedString() is var text
-        && TryParseZone(text) is not null ? text : throw new NotSupportedException(
-            $".NET cannot read back the rules of the time zone {zone.Id}. Store its Id, or give it a JsonConverter.");
-
-    // Release 0.5.0 has stored zones that cannot be parsed. The text begins with the id.
-    private static TimeZoneInfo ParseZone(string text) =>
-        TryParseZone(text) ?? TimeZoneInfo.FindSystemTimeZoneById(text.Split(';')[0]);
-
-    private static TimeZoneInfo? TryParseZone(string text)
-    {
-        try
-        {
-            return TimeZoneInfo.FromSerializedString(text);
-        }
-        catch (SerializationException)
-        {
-            return null;
-        }
-    }
 
     private static MemoryStream StreamOf(byte[] bytes, long position)
     {

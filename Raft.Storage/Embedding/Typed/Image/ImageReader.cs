@@ -34,6 +34,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private HashSet<int>? _awaited; // referred to, but written after the root
     private Dictionary<int, byte[]>? _inRemovedFields; // the JSON of shared objects in fields that this build lacks
     private HashSet<object>? _sharedOrIncomplete; // a constructor gets these only if they are immutable
+    private List<(object Exception, ObjectShape Shape)>? _withFieldsInData;
     private GraphCompletion? _completion;
     private ChangeCheck? _changes; // signs of changed types, which are judged by the writer's notes at the end
     private JsonElement? _notes;
@@ -86,6 +87,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
         Path.Start = null; // the path of an error begins at the root again
         _changes?.Verify(_notes, IsAdapted);
+        _withFieldsInData?.ForEach(static one => AddedFields.TakeFromData(one.Exception, one.Shape));
         _completion?.Run();
         return root;
     }
@@ -447,6 +449,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (shape.Collection is not null)
             BuildOrDefer(items ?? throw Mismatch(shape.Collection));
 
+        if (shape.StoredInData.Length > 0)
+            (_withFieldsInData ??= []).Add((target, shape));
+
         // A struct is copied into its holder, so its callback cannot wait.
         if (shape.Callbacks?.OnDeserialized is not null)
         {
@@ -502,8 +507,11 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     // name is a slot's name in another convention, such as Total for _total.
     private bool NeedsAdapter(ObjectShape shape, string name) =>
         name.StartsWith('$')
-        || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
+        || (shape.Type.IsFramework() && !MayHaveHadMoreFields(shape.Type))
         || (!IsAdapted && shape.FindRespelled(name) is not null);
+
+    private bool MayHaveHadMoreFields(Type type) =>
+        type.IsAssignableTo(typeof(ITuple)) || (IsAdapted && FrameworkTypes.MayGainFields(type));
 
     private static void MarkStoredOnce(bool[] isStored, int index, ObjectShape shape, string name) =>
         isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);

@@ -67,11 +67,18 @@ internal sealed class Initializers
     {
         Slot[] slots = _shape.Slots;
 
-        // A tuple may have gained items. Any other class of the framework needs all its fields.
         if (_shape.Type.IsFramework() && isStored.Contains(false))
         {
-            return _shape.Type.IsAssignableTo(typeof(ITuple)) ? ValuesOf(target) : throw new SerializationException(
+            return MayLackFields(isStored) ? ValuesOf(target) : throw new SerializationException(
                 $"This version of .NET has other fields in {_shape.Type.DisplayName()}.");
+        }
+
+        // The data would name its case, and is not to be taken for a union that holds null.
+        if (!isStored.Contains(true) && isStored.Length > 0 && _shape.Type.IsDefined(typeof(UnionAttribute)))
+        {
+            throw new SerializationException(
+                $"The data is no case of the union {_shape.Type.DisplayName()}. If the member's type has changed, "
+                + "change it back, or give the member a [JsonConverter] that also reads the earlier form.");
         }
 
         // A constructor may change its arguments, so it gets no mutable value that is shared or still being restored.
@@ -176,6 +183,10 @@ internal sealed class Initializers
 
     private static bool IsNullOrZero(FieldInfo field, object target) => field.GetValue(target) is not { } value
         || (field.FieldType == value.GetType() && field.FieldType.IsValueType && value.Equals(field.FieldType.Zero()));
+
+    // A tuple may have gained items. Data that has none of a type's fields is that of another type.
+    private bool MayLackFields(bool[] isStored) => _shape.Type.IsAssignableTo(typeof(ITuple))
+        || (FrameworkTypes.MayGainFields(_shape.Type) && isStored.Contains(true));
 
     private bool TryConstructWithDefaults(Candidate[] constructors, object target)
     {
