@@ -139,7 +139,8 @@ public sealed class SimpleServerTests
         RaftStatus status = host.Raft.Status();
         Assert.That(write.Single(), Is.EqualTo(hasSnapshots ? Succeeded : Rejected));
         Assert.That(status.Warnings, Has.Exactly(hasSnapshots ? 0 : 1).EqualTo(host.Raft.OutcomeReason));
-        Assert.That(host.Stored, Has.Count.LessThan(2200), "the limit, one more write, and the record that seals it");
+        Assert.That(host.Stored, Has.Count.LessThan(hasSnapshots ? 2200 : 2200 + 4096),
+            "the limit, one more write, and the record that seals it, with its padding");
         Assert.That(status.LastEntry.Index - status.LogBase.Index, Is.LessThan(30));
     }
 

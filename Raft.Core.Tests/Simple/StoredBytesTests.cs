@@ -9,6 +9,8 @@ namespace Raft.Core.Tests.Simple;
 /// <summary>What a <see cref="SimpleRaftServer"/> makes of torn, damaged and old bytes.</summary>
 public sealed class StoredBytesTests
 {
+    private static readonly byte[] Padding = new byte[4096];
+
     [Test]
     public void ATornAppend_IsDropped_AlsoAfterFurtherAppends([Values(0, 200)] int zeros)
     {
@@ -107,9 +109,11 @@ public sealed class StoredBytesTests
         cluster.Run(200);
         foreach ((ListHost host, int end) in cluster.Hosts.Zip(written))
         {
+            byte[] stored = [.. host.Stored];
             for (int at = 0; at < end; at++)
             {
-                byte[] damaged = [.. host.Stored];
+                at += stored.AsSpan(at).StartsWith(Padding) ? Padding.Length : 0; // it holds nothing
+                byte[] damaged = [.. stored];
                 damaged[at] ^= 1;
                 Assert.Throws<InvalidDataException>(() => _ = new SimpleRaftServer(host.Id, host, damaged, new(1)));
             }
@@ -129,6 +133,66 @@ public sealed class StoredBytesTests
         Assert.That(host.Persists, Is.EqualTo(persists + 1));
         for (int length = written; length <= host.Stored.Count; length++)
             Assert.That(StateIn([.. host.Stored[..length]]), Is.EqualTo("a"));
+    }
+
+    [Test]
+    public void AZeroedLastSector_LosesNothing_OnceTheNodeHasBeenIdle([Values] bool hasSnapshot)
+    {
+        ListHost host = hasSnapshot ? new SnapshotListHost(1, new Random(1)) : new ListHost(1, new Random(1));
+        Idle(host.Found("a", "b"), seconds: 3);
+        foreach (int sector in (int[])[512, 4096])
+        {
+            ListHost damaged = new SnapshotListHost(1, new Random(2));
+            damaged.Stored.AddRange(WithZeroedEnd(host, sector));
+            damaged.Start().Step();
+            damaged.Propose("c");
+            damaged.Step();
+            Assert.That(StateIn([.. damaged.Stored]), Is.EqualTo("a,b,c"));
+        }
+    }
+
+    [Test]
+    public void AFollowerThatRestartsBeforeItsSeal_SealsAfterwards()
+    {
+        SimpleCluster cluster = new(hasSnapshots: false, size: 3);
+        cluster.Await(done => cluster[1].Raft.Propose("a"u8, done));
+        ListHost follower = cluster[2];
+        EntryId last = follower.Raft.Status().LastEntry;
+        Idle(follower.Start(), seconds: 3);
+
+        SimpleRaftServer damaged = new(2, follower, WithZeroedEnd(follower, 4096), new Random(1));
+        Assert.That(damaged.Status().LastEntry, Is.EqualTo(last));
+    }
+
+    [Test]
+    public void ThePaddingOfRareCommands_IsDroppedBySnapshots()
+    {
+        ListHost host = new ReleasedHost(1).Found();
+        for (int i = 0; i < 600; i++)
+        {
+            host.Propose("a");
+            Idle(host, seconds: 3);
+            Assert.That(host.Stored, Has.Count.LessThan(1_200_000));
+        }
+    }
+
+    [Test]
+    [LongInGate]
+    public void WithoutSnapshots_MuchPadding_MakesTheNextWaitForALongPause()
+    {
+        ListHost host = new ListHost(1, new Random(1)).Found("a");
+        host.Stored.AddRange(new byte[64 << 20]);
+        host.Start().Step();
+        int before = host.Stored.Count;
+        host.Propose("b");
+        Idle(host, seconds: 590);
+        Assert.That(host.Stored.Count - before, Is.InRange(2 * 63, 200), "the command, and its seal");
+
+        Idle(host, seconds: 20);
+        int persists = host.Persists;
+        Assert.That(StateIn(WithZeroedEnd(host, 4096)), Is.EqualTo("a,b"));
+        Idle(host, seconds: 1000);
+        Assert.That(host.Persists, Is.EqualTo(persists));
     }
 
     [Test]
@@ -277,6 +341,19 @@ public sealed class StoredBytesTests
             entry.DataStream?.ReadExactly(files[Path.GetFileName(entry.Name)] = new byte[entry.Length]);
 
         return files;
+    }
+
+    private static void Idle(ListHost host, int seconds)
+    {
+        for (int step = 0; step < 2 * seconds; step++)
+            host.Step(500);
+    }
+
+    private static byte[] WithZeroedEnd(ListHost host, int length)
+    {
+        byte[] stored = [.. host.Stored];
+        stored.AsSpan(Math.Max(0, stored.Length - length)).Clear();
+        return stored;
     }
 
     private static ListHost Open(byte[] stored)

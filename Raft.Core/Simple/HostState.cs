@@ -59,7 +59,10 @@ internal sealed class HostState(ISimpleRaftHost host, RaftServer server, StoredS
     public bool TryTakeSnapshot(bool isStorageFull)
     {
         long dueAt = Math.Clamp(stored.Image.Length, Math.Min(server.Options.KeptBytes, MinLogBytes), MaxLogBytes);
-        if (_snapshotHost is null || _bytesSinceSnapshot <= dueAt)
+
+        // If commands are rare, the padding of their seals is most of the log.
+        bool isMostlyPadding = _bytesSinceSnapshot > 0 && stored.Padding > Math.Max(dueAt, MinLogBytes);
+        if (_snapshotHost is null || (_bytesSinceSnapshot <= dueAt && !isMostlyPadding))
             return false;
 
         // The entries after the snapshot are written again, so a backlog must drain first.

@@ -28,6 +28,9 @@ internal sealed class RecordChain
 
     public BatchBuffer Buffer { get; } = new();
 
+    /// <summary>How many of the stored bytes are zeros that follow a record.</summary>
+    public long Padding { get; set; }
+
     private static ReadOnlySpan<byte> Magic => [0xD2, (byte)'A', (byte)'F', (byte)'T'];
 
     /// <summary>Begins a record, whose body the caller adds to the buffer. Returns the record's offset.</summary>
@@ -35,6 +38,13 @@ internal sealed class RecordChain
     {
         Buffer.Reserve(HeaderSize);
         return Buffer.Written.Length - HeaderSize;
+    }
+
+    /// <summary>Puts zeros before the next record. Every release skips them, as it skips a torn append.</summary>
+    public void Pad(int length)
+    {
+        Buffer.Reserve(length).Clear();
+        Padding += length;
     }
 
     public void End(int offset, bool hasSnapshot)
@@ -52,7 +62,9 @@ internal sealed class RecordChain
         body = default;
         hasSnapshot = false;
         int lastMagic = -FirstRecordSize;
-        for (int at = end; at < stored.Length; at++)
+        int zeros = StoreId == 0 ? 0 : stored.Length - end - stored[end..].TrimStart((byte)0).Length;
+        Padding += zeros;
+        for (int at = end + zeros; at < stored.Length; at++)
         {
             ReadOnlySpan<byte> rest = stored[at..];
             hasSnapshot = rest.StartsWith(Magic) && rest[Magic.Length..] is [_, 1, ..];

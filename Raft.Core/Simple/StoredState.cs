@@ -11,6 +11,14 @@ internal sealed class StoredState
     /// <summary>Node id, cluster id, term, vote, and the index of the first entry.</summary>
     public const int MinBodySize = 4 + 8 + 8 + 4 + 8;
 
+    // The largest sector of a disk.
+    private const int SectorSize = 4096;
+
+    // Without snapshots, padding counts against the limit of the stored bytes for good. So beyond this much, it waits
+    // for a long pause, and a command every few seconds does not fill the storage with it.
+    private const long MaxPromptPadding = 64 << 20;
+    private static readonly TimeSpan LongPause = TimeSpan.FromMinutes(10);
+
     private readonly RecordChain _records = new();
     private (long ClusterId, long Term, int VotedFor) _persisted;
     private RaftSnapshot? _restored;
@@ -21,6 +29,9 @@ internal sealed class StoredState
     // Damage in the last record looks like a torn append. So an idle node seals its latest changes with a record that
     // has none. That takes a call of its own, because a crash may tear any part of one append.
     private TimeSpan _sealAt = TimeSpan.MaxValue;
+
+    // A damaged sector would destroy the seal together with the changes. So a sector of zeros precedes a seal.
+    private TimeSpan _padAt = TimeSpan.MaxValue;
 
     public StoredState(int nodeId, ReadOnlySpan<byte> stored, Random random)
     {
@@ -47,6 +58,9 @@ internal sealed class StoredState
 
     /// <summary>How many bytes the host has stored.</summary>
     public long Length { get; private set; }
+
+    /// <summary>How many of those bytes only keep seals apart from the records before them.</summary>
+    public long Padding => _records.Padding;
 
     public RaftRestart Restart { get; }
 
@@ -75,21 +89,44 @@ internal sealed class StoredState
         if (_hasPersisted && !hasChanged && state.Now < _sealAt)
             return;
 
-        bool needsSeal = hasChanged && !hasNewSnapshot;
-        _sealAt = needsSeal ? state.Now + sealDelay : TimeSpan.MaxValue;
         _persisted = current;
         if (hasNewSnapshot)
         {
             Write(ImageId.Last.Index + 1, state.Snapshot);
             firstChanged = Log.Last.Index + 1; // with a record after it, a damaged snapshot never looks like a torn end
             Length = 0;
+            _records.Padding = 0;
         }
+
+        // The last run may have ended before it sealed its changes.
+        if (hasChanged || (!_hasPersisted && ClusterId != 0))
+            ScheduleSeal(state.Now, sealDelay);
+        else
+            PrepareSeal(state.Now);
 
         Write(firstChanged, snapshot: null);
         host.Persist(_records.Buffer.Written, replace: hasNewSnapshot);
         Length += _records.Buffer.Written.Length;
         _records.Buffer.Clear();
         _hasPersisted = true;
+    }
+
+    private void ScheduleSeal(TimeSpan now, TimeSpan delay)
+    {
+        _sealAt = now + delay;
+        _padAt = Padding < MaxPromptPadding ? _sealAt : _sealAt + LongPause;
+    }
+
+    // A seal without padding is followed by a second one.
+    private void PrepareSeal(TimeSpan now)
+    {
+        if (now >= _padAt)
+        {
+            _records.Pad(SectorSize);
+            _padAt = TimeSpan.MaxValue;
+        }
+
+        _sealAt = _padAt;
     }
 
     private void Write(long first, RaftSnapshot? snapshot)
