@@ -15,6 +15,7 @@ internal sealed class EntryLedger
     // The token of each call that has one, and the place of each call, or of the first call with its token.
     private readonly Dictionary<long, Guid> _tokens = [];
     private readonly Dictionary<Guid, long> _places = [];
+    private readonly Dictionary<long, int> _lengths = [];
 
     // The values of one run of a node share their millions, and ascend in the order of the calls.
     private readonly Dictionary<long, long> _lastOfRun = [];
@@ -35,12 +36,17 @@ internal sealed class EntryLedger
     /// <summary>A token that no call has used, if each value is given only once.</summary>
     public static Guid NewToken(long value) => new(ListMachine.Entry(value, 16));
 
-    /// <summary>Records a call's token. A retry has a value of its own, which shows which of the calls won.</summary>
-    public void Propose(long value, Guid token)
+    /// <summary>Records a call's token. Calls with one token have different values, which shows which won.</summary>
+    public void Propose(long value, int length, Guid token)
     {
+        _lengths.Add(value, length);
         _tokens.Add(value, token);
         Tokens.Add(token);
     }
+
+    /// <summary>The command that has taken effect with a token; null if none has.</summary>
+    public (long Value, int Length)? FindApplied(Guid token) =>
+        _places.TryGetValue(token, out long place) ? (At(place).Value, _lengths[At(place).Value]) : null;
 
     /// <summary>Checks that every node is given the same entry at this index.</summary>
     public void Apply(int node, in LogEntry entry, long value)
@@ -108,6 +114,20 @@ internal sealed class EntryLedger
         Refuse(value);
         if (value != refusedValue)
             RememberRefusal(KeyOf(value));
+    }
+
+    /// <summary>Checks that a call was rightly told the fate of another command with its token.</summary>
+    public void RefuseForOther(long value, bool hasOtherTakenEffect)
+    {
+        Refuse(value);
+        if (!hasOtherTakenEffect)
+        {
+            RememberRefusal(KeyOf(value));
+            return;
+        }
+
+        Rule.Holds(_places.TryGetValue(KeyOf(value), out long place), $"the token of {value} has not taken effect");
+        Acknowledged = Math.Max(Acknowledged, place);
     }
 
     /// <summary>Records that the nodes remember a refusal, so that no call with its token may take effect.</summary>

@@ -30,7 +30,11 @@ internal sealed class SimulatedCallers(NodeWorld world, CheckedNode node)
         Guid? token = !world.Settings.HasTokens || world.Chance(200) ? null
             : used.Count == 0 || world.Chance(850) ? EntryLedger.NewToken(value)
             : used[^world.Random.Next(1, 1 + Math.Min(used.Count, world.Chance(500) ? 10 : int.MaxValue))];
-        Write(value, length, token, world.Chance(30) ? CancelSoon() : default);
+        CancellationToken cancellation = world.Chance(30) ? CancelSoon() : default;
+        if (token is { } given && value % 2 == 0 && world.Ledger.FindApplied(given) is { } first)
+            Repeat(first.Value, first.Length, given, cancellation);
+        else
+            Write(value, length, token, cancellation);
     }
 
     /// <summary>Proposes a unique value that is never refused, in an entry short enough to be batched.</summary>
@@ -87,10 +91,18 @@ internal sealed class SimulatedCallers(NodeWorld world, CheckedNode node)
     {
         world.Trace($"n{node.Id} is asked for {value}, {length} bytes, token {token}");
         if (token is { } given)
-            world.Ledger.Propose(value, given);
+            world.Ledger.Propose(value, length, given);
 
         Task<long> result = node.Machine.AppendAsync(node.Node, value, length, token, cancellation);
         _calls.Add(new Call(result, value, world.Now, world.Ledger.Acknowledged, token is not null, cancellation));
+    });
+
+    // Proposes the very command that has taken effect with the token. It must get the first result, whenever that was.
+    private void Repeat(long value, int length, Guid token, CancellationToken cancellation) => node.Run(() =>
+    {
+        world.Trace($"n{node.Id} is asked again for {value}");
+        Task<long> result = node.Machine.AppendAsync(node.Node, value, length, token, cancellation);
+        _calls.Add(new Call(result, value, world.Now, Required: 0, HasToken: true, cancellation) { IsRepeated = true });
     });
 
     private void Read(Func<Task<long>> read) =>
@@ -115,7 +127,12 @@ internal sealed class SimulatedCallers(NodeWorld world, CheckedNode node)
                 break;
             case RaftUnavailableException:
                 Rule.Holds(hasEnded, $"n{node.Id} gives up {call.Value} before its deadline: {failure.Message}");
-                world.Ledger.Refuse(call.Value);
+                if (!call.IsRepeated)
+                    world.Ledger.Refuse(call.Value);
+
+                break;
+            case ArgumentException { ParamName: "token" }:
+                world.Ledger.RefuseForOther(call.Value, failure.Message.Contains("has taken effect"));
                 break;
             case RaftOutcomeUnknownException:
                 bool isStored = call.HasToken && world.Ledger.Contains(call.Value);
@@ -138,5 +155,9 @@ internal sealed class SimulatedCallers(NodeWorld world, CheckedNode node)
     /// <param name="HasToken">Whether the proposal has an idempotency token.</param>
     /// <param name="Cancellation">That of the call.</param>
     private sealed record Call(Task<long> Result, long Value, TimeSpan Began, long Required, bool HasToken = false,
-        CancellationToken Cancellation = default);
+        CancellationToken Cancellation = default)
+    {
+        /// <summary>Whether an earlier call with the same value has taken effect.</summary>
+        public bool IsRepeated { get; init; }
+    }
 }

@@ -21,6 +21,9 @@ internal static class StateCopies
         {
             (Guid token, _, int length) = (new Guid(reader.ReadBytes(16)), reader.ReadInt64(), reader.ReadInt32());
             reader.ReadBytes(length < 0 ? ~length : length);
+            if (has >= NodeSnapshotContent.WithFingerprints)
+                Fingerprint.Read(reader);
+
             if (length < 0)
                 world.Ledger.RememberRefusal(token);
             else

@@ -16,8 +16,10 @@ public sealed class CallOutcomeTests
         Guid token = Guid.NewGuid();
         Assert.That(() => cluster[2].Call(node => node.ProposeAsync(new byte[] { 5 }, token, default)),
             Throws.InstanceOf<RaftOutcomeUnknownException>());
+        Assert.That(() => cluster[1].Call(node => node.ProposeAsync(new byte[] { 6 }, token, default)),
+            Throws.ArgumentException.With.Message.Contains("has taken effect"));
         Assert.That(
-            cluster[1].Call(node => node.ProposeAsync(new byte[] { 6 }, token, default)), Is.EqualTo(new byte[] { 5 }));
+            cluster[1].Call(node => node.ProposeAsync(new byte[] { 5 }, token, default)), Is.EqualTo(new byte[] { 5 }));
     }
 
     [Test]

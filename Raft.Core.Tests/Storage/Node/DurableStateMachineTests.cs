@@ -107,7 +107,13 @@ public sealed class DurableStateMachineTests
 
         Assert.That(await cluster[0].ProposeAsync(Entry("1"), first, default), Is.EqualTo(1));
         Assert.That(await cluster[0].ProposeAsync(Entry("2"), second, default), Is.EqualTo(3));
-        Assert.That(() => cluster[0].ProposeAsync(Entry("4"), refused, default), Throws.InstanceOf<FormatException>());
+        Assert.That(() => cluster[0].ProposeAsync(Entry("x"), refused, default), Throws.InstanceOf<FormatException>());
+        foreach (Guid token in (Guid[])[first, refused, second])
+        {
+            Assert.That(() => cluster[0].ProposeAsync(Entry("4"), token, default),
+                Throws.ArgumentException.With.Message.Contains(token == refused ? "was refused" : "has taken effect"));
+        }
+
         Assert.That(_machines[0].Applied, Is.Zero);
     }
 

@@ -59,13 +59,13 @@ internal sealed class TokenResultsTests
                     break;
                 default:
                     (byte[]? bytes, Stored[] saved) = snapshots[number % snapshots.Count];
-                    results.Restore(bytes is null ? null : new MemoryStream(bytes));
+                    results.Restore(bytes is null ? null : new MemoryStream(bytes), hasFingerprints: true);
                     model = [.. saved];
                     break;
             }
 
             TokenResults<long> fresh = new(new TestCounters());
-            model.ForEach(stored => fresh.Add(stored.Token, stored.Time, fresh.Encode(stored.Result)));
+            model.ForEach(stored => fresh.Add(stored.Token, stored.Time, OutcomeOf(fresh, stored.Result)));
             Assert.That(results.HasResults, Is.EqualTo(model.Count > 0));
             Assert.That(Convert.ToHexString(Save(results)), Is.EqualTo(Convert.ToHexString(Save(fresh))));
         }
@@ -77,16 +77,19 @@ internal sealed class TokenResultsTests
             Assert.That(found, Is.EqualTo(model.Find(stored => stored.Token == token)?.Result));
             if (found is null)
             {
-                results.Add(token, now, results.Encode(++applied));
+                results.Add(token, now, OutcomeOf(results, ++applied));
                 model.Add(new Stored(token, now, applied));
             }
         }
     }
 
+    private static TokenOutcome OutcomeOf(TokenResults<long> results, long result) =>
+        results.Encode(result) with { Command = new(result, result % 2 == 0 ? [7, result] : null) };
+
     private static byte[] Save(TokenResults<long> results)
     {
         using MemoryStream snapshot = new();
-        results.Capture()(snapshot);
+        results.Capture(withFingerprints: true)(snapshot);
         return snapshot.ToArray();
     }
 

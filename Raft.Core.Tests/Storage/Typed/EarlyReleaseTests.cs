@@ -75,8 +75,8 @@ public sealed class EarlyTimerTests(string archive) : StoredRelease(archive)
             // The count includes the two refused commands, which those releases did not undo.
             Assert.That(await diary.ReadAsync(page => page.Commands), Is.EqualTo(72));
             Assert.That(diary.Notes, Is.EqualTo(["early-now/0", "late-now/0", "early-due/7", "late-due/7"]));
-            Assert.That(await diary.ProposeAsync(new("", null), Token(1)), Is.EqualTo(1));
-            Assert.That(await diary.ProposeAsync(new("", null), Token(2)), Is.EqualTo(66));
+            Assert.That(await diary.ProposeAsync(new("early-due", 120), Token(1)), Is.EqualTo(1));
+            Assert.That(await diary.ProposeAsync(new("late-due", 120), Token(2)), Is.EqualTo(66));
         }
 
         await cluster[0].TakeSnapshotAsync();

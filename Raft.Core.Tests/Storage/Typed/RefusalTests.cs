@@ -163,12 +163,13 @@ public sealed class RefusalTests
 
     [Test]
     [Category("Threads")]
-    public async Task ABackupWithARefusal_KeepsIt_AndRequiresItsProtocol()
+    public async Task ABackupWithARefusal_KeepsIt_AndRequiresItsProtocol([Values] bool wasHeld)
     {
         using TemporaryDirectory directory = new();
         using MemoryStream backup = new();
         Script script = null!;
-        await using (RaftTestCluster<long> old = await RaftTestCluster.StartAsync(1, _ => script = new Script()))
+        await using (RaftTestCluster<long> old = await RaftTestCluster.StartAsync(
+            1, _ => script = new Script(), options => options with { AllowDowngrade = wasHeld }))
         {
             Assert.That(() => script.ProposeAsync("need add", Token), Throws.TypeOf<ShortageException>());
             await script.ProposeAsync("add");
@@ -184,7 +185,8 @@ public sealed class RefusalTests
         await RaftNode.RestoreAsync(options, backup);
         await using RaftNode<long> node = await RaftNode.StartAsync(options, script = new Script());
         Assert.That(() => script.ProposeAsync("need add", Token), Throws.TypeOf<ShortageException>());
-        Assert.That(node.Member.Protocol.Required, Is.EqualTo(NodeCodec.OldestProtocol));
+        Assert.That(node.Member.Protocol.Required,
+            Is.EqualTo(wasHeld ? NodeCodec.OldestProtocol : NodeCodec.FingerprintProtocol));
     }
 
     [Test]

@@ -38,7 +38,7 @@ public sealed class Release060Tests() : StoredRelease(Released.V060)
             Assert.That(await yard.ReadAsync(stock => stock.Describe()), Is.EqualTo(plain.Describe()));
             foreach (int n in (int[])[5, 45])
             {
-                Assert.That($"{await yard.ProposeAsync(new Forget(0), Token(n))}",
+                Assert.That($"{await yard.ProposeAsync(new Accept(new Crate(n)), Token(n))}",
                     Is.EqualTo($"{new Receipt(n, new Crate(n))}"));
             }
         }
@@ -64,8 +64,8 @@ public sealed class Release060Tests() : StoredRelease(Released.V060)
     {
         Tally tally = new();
         await using RaftTestCluster<long> cluster = await OpenAsync("tally", 23991, _ => tally, nodes: 1);
-        Assert.That(await tally.ProposeAsync(1, Token(3)), Is.EqualTo(3));
-        Assert.That(await tally.ProposeAsync(1, Token(4)), Is.EqualTo(7));
+        Assert.That(await tally.ProposeAsync(3, Token(3)), Is.EqualTo(3));
+        Assert.That(await tally.ProposeAsync(4, Token(4)), Is.EqualTo(7));
         Assert.That(await tally.ReadAsync(sum => sum), Is.EqualTo(7));
     }
 

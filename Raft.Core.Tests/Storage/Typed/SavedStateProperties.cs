@@ -154,9 +154,11 @@ internal sealed class SavedStateProperties
     private static void ProposeAny(SimulatedRaftNode<int> node, Random random)
     {
         Jobs jobs = (Jobs)node.StateMachine;
-        Job job = new($"j\u00f6b{random.Next(12)}", random.Next(5) - 1, Cancels: random.Next(6) == 0);
-        Guid token = new(random.Next(1, 40), 0, 0, new byte[8]);
+        int number = random.Next(1, 40);
+        Guid token = new(number, 0, 0, new byte[8]);
         bool hasToken = random.Next(3) > 0;
+        Random source = hasToken ? new Random(number) : random; // a token belongs to its command
+        Job job = new($"j\u00f6b{source.Next(12)}", source.Next(5) - 1, Cancels: source.Next(6) == 0);
         node.Call(_ => hasToken ? jobs.ProposeAsync(job, token) : jobs.ProposeAsync(job));
     }
 

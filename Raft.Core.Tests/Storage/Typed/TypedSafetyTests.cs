@@ -39,7 +39,7 @@ public sealed class TypedSafetyTests
         await using RaftNode<(string, int)> node = await StartAsync(echo);
         Guid token = Guid.NewGuid();
         Assert.That(await echo.ProposeAsync(("a", 1), token), Is.EqualTo(("a", 1)));
-        Assert.That(await echo.ProposeAsync(("b", 2), token), Is.EqualTo(("a", 1)));
+        Assert.That(await echo.ProposeAsync(("a", 1), token), Is.EqualTo(("a", 1)));
     }
 
     [Test]

@@ -17,7 +17,7 @@ public sealed partial class TypedStateMachineTests
         Assert.That(cluster[1].Call(_ => NotesOf(cluster[1]).ProposeAsync(new Note("ä\n\"\0"), token)), Is.EqualTo(1));
         Assert.That(Propose(cluster[1], new Note("b")), Is.EqualTo(2));
         RestartFromSnapshot(cluster[1]);
-        Assert.That(cluster[1].Call(_ => NotesOf(cluster[1]).ProposeAsync(new Note("again"), token)), Is.EqualTo(1));
+        Assert.That(cluster[1].Call(_ => NotesOf(cluster[1]).ProposeAsync(new Note("ä\n\"\0"), token)), Is.EqualTo(1));
         Assert.That(Read(cluster[1]), Is.EqualTo(new[] { "ä\n\"\0", "b" }));
     }
 

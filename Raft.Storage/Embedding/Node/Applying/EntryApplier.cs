@@ -94,10 +94,12 @@ internal sealed class EntryApplier<TResult>(
         bool hasToken = TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload);
         if (hasToken && results.Find(token, entry.Time) is { } first)
         {
-            AnswerRetry(entry, first, waiter);
+            bool isOther = waiter is not null && first.Command.DiffersFrom(results.FingerprintOf(payload));
+            AnswerRetry(entry, first, waiter, isOther ? first.ToExceptionForOther(token) : null);
             return;
         }
 
+        Fingerprint command = hasToken ? results.FingerprintOf(payload) : default;
         LogEntry unwrapped = entry with { Payload = payload };
         try
         {
@@ -110,7 +112,7 @@ internal sealed class EntryApplier<TResult>(
             if (hasToken)
             {
                 bool isRemembered = TokenEntry.RemembersRefusal(entry.Payload.Span);
-                Remember(entry, token, isRemembered ? TokenOutcome.Of(exception) : null);
+                Remember(entry, token, command, isRemembered ? TokenOutcome.Of(exception) : null);
             }
 
             loop.MarkApplied(entry);
@@ -121,7 +123,7 @@ internal sealed class EntryApplier<TResult>(
         observer?.Invoke(unwrapped, false);
         Refusals?.OnAccepted(entry.Index);
         if (hasToken)
-            Remember(entry, token, results.Encode(result));
+            Remember(entry, token, command, results.Encode(result));
 
         loop.MarkApplied(entry);
         if (watchers.Count > 0)
@@ -130,7 +132,8 @@ internal sealed class EntryApplier<TResult>(
         waiter?.Complete(Detach(result));
     }
 
-    private void AnswerRetry(in LogEntry entry, TokenOutcome first, Request<TResult>? waiter)
+    // misuse is the caller's answer if the entry has another command than the first one with its token.
+    private void AnswerRetry(in LogEntry entry, TokenOutcome first, Request<TResult>? waiter, Exception? misuse)
     {
         if (first.IsRefusal)
         {
@@ -138,7 +141,14 @@ internal sealed class EntryApplier<TResult>(
             Exception refusal = first.ToException();
             Refusals?.OnRefused(entry.Index, refusal, loop.MaySaveRefusals);
             loop.MarkApplied(entry);
-            waiter?.Fail(refusal);
+            waiter?.Fail(misuse ?? refusal);
+            return;
+        }
+
+        if (misuse is not null)
+        {
+            loop.MarkApplied(entry);
+            waiter?.Fail(misuse);
             return;
         }
 
@@ -148,10 +158,10 @@ internal sealed class EntryApplier<TResult>(
     }
 
     /// <summary>Stores what a retry gets. Null makes the retry a new attempt.</summary>
-    private void Remember(in LogEntry entry, Guid token, TokenOutcome? outcome)
+    private void Remember(in LogEntry entry, Guid token, Fingerprint command, TokenOutcome? outcome)
     {
         if (outcome is { } known)
-            results.Add(token, entry.Time, known);
+            results.Add(token, entry.Time, known with { Command = command });
 
         durable?.AddResult(entry.Index, outcome);
     }

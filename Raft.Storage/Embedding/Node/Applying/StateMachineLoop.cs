@@ -120,7 +120,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Version.Open(files);
         _durable?.Open(files);
         HasFoundedAfterLoss = new SurvivorRepair(files, _logger).CompleteAtStart(_options, RecoveryOf(files));
-        _results.Restore(written: null); // a repair may have loaded them, and the start does so again
+        _results.Restore(written: null, hasFingerprints: false); // a repair may have loaded them, as the start will
         HasKeptState = _durable?.CheckpointIndex > 0;
     }
 

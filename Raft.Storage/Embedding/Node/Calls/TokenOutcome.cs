@@ -14,6 +14,9 @@ internal readonly record struct TokenOutcome(byte[] Bytes, bool IsRefusal = fals
     private const int MaxMessageLength = 4096;
     private const string EndOfTypes = "\n\n";
 
+    /// <summary>Identifies that entry's command.</summary>
+    public Fingerprint Command { get; init; }
+
     /// <summary>The exception itself, if this run of the node has applied the entry.</summary>
     private Exception? Original { get; init; }
 
@@ -42,6 +45,12 @@ internal readonly record struct TokenOutcome(byte[] Bytes, bool IsRefusal = fals
         return parts[0].Split('\n').Select(type => TryCreate(type, message)).FirstOrDefault(one => one is not null)
             ?? new ArgumentException(message);
     }
+
+    /// <summary>The exception for another command with the same token.</summary>
+    public ArgumentException ToExceptionForOther(Guid token) => new(
+        $"Another command with the token {token} {(IsRefusal ? "was refused" : "has taken effect")}, and this one was "
+        + "not applied. Give each command a token of its own, and change nothing in a retry, not even a timestamp.",
+        nameof(token));
 
     [UnconditionalSuppressMessage("Trimming", "IL2057", Justification = "A base type stands in for a trimmed one.")]
     private static Exception? TryCreate(string typeName, string message)

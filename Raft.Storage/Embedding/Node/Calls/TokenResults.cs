@@ -23,6 +23,10 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
         return _results.TryGetValue(token, out TokenOutcome outcome) ? outcome : null;
     }
 
+    /// <summary>Identifies the command of an entry, whose header has been removed.</summary>
+    public Fingerprint FingerprintOf(ReadOnlyMemory<byte> payload) =>
+        format is INodeBound<TResult> typed ? typed.FingerprintOf(payload) : Fingerprint.Of(payload.Span);
+
     public TResult? Decode(TokenOutcome result) => format is null ? default : format.Read(result.Bytes);
 
     /// <summary>Drops the results that have expired by an entry's timestamp, and the capacity that they took.</summary>
@@ -64,7 +68,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
     /// <summary>
     /// Returns a function that writes the results, as they are now, to a snapshot. The function may run on any thread.
     /// </summary>
-    public Action<Stream> Capture()
+    public Action<Stream> Capture(bool withFingerprints)
     {
         (Guid Token, long Until, TokenOutcome Outcome)[] all =
             [.. _order.Select(one => (one.Token, one.Until, _results[one.Token]))];
@@ -78,6 +82,8 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
                 writer.Write(until);
                 writer.Write(outcome.IsRefusal ? ~outcome.Bytes.Length : outcome.Bytes.Length);
                 writer.Write(outcome.Bytes);
+                if (withFingerprints)
+                    outcome.Command.Write(writer);
             }
         };
     }
@@ -85,7 +91,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
     /// <summary>
     /// Replaces the results with those read from a verified snapshot. Pass null if the snapshot has no results.
     /// </summary>
-    public void Restore(Stream? written)
+    public void Restore(Stream? written, bool hasFingerprints)
     {
         _results.Clear();
         _order.Clear();
@@ -93,15 +99,16 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
             return;
 
         using BinaryReader reader = new(written, System.Text.Encoding.UTF8, leaveOpen: true);
-        // Each item is the token (16 bytes), its expiry time, the outcome's length and the outcome. The length of
-        // a refusal has its bits inverted.
+        // Each item is the token (16 bytes), its expiry time, the outcome's length, the outcome and any
+        // fingerprint. The length of a refusal has its bits inverted.
         for (int left = reader.ReadInt32(); left > 0; left--)
         {
             Guid token = new(reader.ReadBytes(16));
             _order.Enqueue((token, reader.ReadInt64()));
             int length = reader.ReadInt32();
             bool isRefusal = length < 0;
-            _results.Add(token, new TokenOutcome(reader.ReadBytes(isRefusal ? ~length : length), isRefusal));
+            TokenOutcome outcome = new(reader.ReadBytes(isRefusal ? ~length : length), isRefusal);
+            _results.Add(token, hasFingerprints ? outcome with { Command = Fingerprint.Read(reader) } : outcome);
         }
     }
 }

@@ -96,7 +96,7 @@ internal sealed class DurableState<TResult>(
 
     public bool TryRestoreResult(in LogEntry entry, TokenResults<TResult> results)
     {
-        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out _))
+        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out ReadOnlyMemory<byte> payload))
             return true;
 
         results.Expire(entry.Time);
@@ -108,7 +108,7 @@ internal sealed class DurableState<TResult>(
             return false;
 
         if (result is { } outcome)
-            results.Add(token, entry.Time, outcome);
+            results.Add(token, entry.Time, outcome with { Command = results.FingerprintOf(payload) });
 
         return true;
     }

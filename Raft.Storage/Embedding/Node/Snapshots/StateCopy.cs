@@ -31,4 +31,7 @@ internal enum NodeSnapshotContent
 
     /// <summary>The same, with any version, and with refusals among the results. Since protocol 9.</summary>
     WithRefusals,
+
+    /// <summary>The same, with a <see cref="Fingerprint"/> after each result. Since protocol 10.</summary>
+    WithFingerprints,
 }

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Typed;
@@ -9,7 +10,7 @@ internal sealed class ValueCodecs(IRaftSerializer serializer, Func<ILogger> logg
 {
     private readonly ConcurrentDictionary<Type, object> _ofTables = new();
     private readonly ConcurrentDictionary<Type, object> _ofResults = new();
-    private readonly ConcurrentDictionary<Type, RequestHash> _ofRequests = new();
+    private readonly ConcurrentDictionary<Type, ShapeCatalog> _ofRequests = new();
 
     /// <summary>The format of a dictionary with values of this type.</summary>
     /// <exception cref="ArgumentException">The JSON options have no metadata for the type.</exception>
@@ -22,9 +23,17 @@ internal sealed class ValueCodecs(IRaftSerializer serializer, Func<ILogger> logg
 
     /// <summary>Hashes the fields of a request, also with a custom serializer, which need not know its type.</summary>
     /// <inheritdoc cref="RequestHash.Of" path="/exception"/>
-    public byte[] HashOf(object? request) => request is null
-        ? new byte[RequestHash.Size]
-        : _ofRequests.GetOrAdd(request.GetType(), static (type, self) => self.CreateHash(type), this).Of(request);
+    public byte[] HashOf(object? request)
+    {
+        byte[] hash = new byte[RequestHash.Size];
+        if (request is null)
+            return hash;
+
+        ShapeCatalog catalog =
+            _ofRequests.GetOrAdd(request.GetType(), static (type, self) => self.Describe(type), this);
+        BinaryPrimitives.WriteUInt128LittleEndian(hash, new RequestHash(catalog).Of(request));
+        return hash;
+    }
 
     private ValueCodec<T> CreateChecked<T>()
     {
@@ -36,10 +45,6 @@ internal sealed class ValueCodecs(IRaftSerializer serializer, Func<ILogger> logg
 
     private ValueCodec<T> Create<T>() => new(serializer, typeof(RaftDictionary<T>), logger);
 
-    private RequestHash CreateHash(Type type)
-    {
-        StateTypes types = new(serializer, type, owner: type, logger);
-        ImageFormat format = new(types.Json.Describe(type, owner: type, ImagePurpose.Value), type, logger);
-        return new RequestHash(type, types, format);
-    }
+    private ShapeCatalog Describe(Type type) =>
+        new StateTypes(serializer, type, owner: type, logger).Json.Describe(type, owner: type, ImagePurpose.Value);
 }

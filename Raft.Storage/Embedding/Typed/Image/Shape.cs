@@ -1,3 +1,7 @@
+using System.Collections;
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
@@ -13,7 +17,14 @@ internal abstract class Shape(Type type)
 {
     private const int MaxDepth = 16;
 
+    private static readonly Type[] SetsAndMaps =
+    [
+        typeof(IDictionary), typeof(IDictionary<,>), typeof(IReadOnlyDictionary<,>), typeof(ISet<>),
+        typeof(IReadOnlySet<>), typeof(IImmutableSet<>), typeof(ConcurrentBag<>),
+    ];
+
     private bool? _isDeeplyImmutable;
+    private bool? _isUnordered;
 
     public Type Type { get; } = type;
 
@@ -32,11 +43,20 @@ internal abstract class Shape(Type type)
     /// <summary>Whether the type alone shows that nothing in a value can change. Such values have no cycles.</summary>
     public bool IsDeeplyImmutable => _isDeeplyImmutable ??= IsImmutableWithin([]);
 
+    /// <summary>Whether it is a set or a dictionary, whose order does not tell equal values apart.</summary>
+    public bool IsUnordered => _isUnordered ??= IsSetOrMap(Type);
+
     /// <summary>Where a value holds other values.</summary>
     public virtual IEnumerable<Place> Places => [];
 
     /// <summary>The places whose values decide whether this one can change.</summary>
     public virtual IEnumerable<Place> Contents => Places;
+
+    // An OrderedDictionary is a list too.
+    [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A hash of the order is the stricter one.")]
+    private static bool IsSetOrMap(Type type) =>
+        type.GetInterfaces().Append(type).Select(TypeFacts.Definition).ToArray() is var kinds
+        && kinds.Any(SetsAndMaps.Contains) && !kinds.Contains(typeof(IList));
 
     private bool IsImmutableWithin(HashSet<Shape> enclosing)
     {

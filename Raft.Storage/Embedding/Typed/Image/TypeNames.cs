@@ -40,6 +40,7 @@ internal sealed class TypeNames
     private readonly JsonSerializerOptions _json;
     private readonly Dictionary<Type, int> _instantiations = [];
     private readonly ConcurrentDictionary<(Type, Type), string> _names = new();
+    private readonly ConcurrentDictionary<(Type, Type), string> _shortNames = new();
     private readonly ConcurrentDictionary<(string Name, Type Declared), Type> _types = new();
     private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changedTypes = new();
     private readonly ConcurrentDictionary<Type, Type[]> _concreteClasses = new();
@@ -82,6 +83,21 @@ internal sealed class TypeNames
             : throw new SerializationException(
                 $"{type.DisplayName()} is not in an assembly that the declared types reach. Declare the member with "
                 + $"its own type, or add [JsonDerivedType(typeof({type.DisplayName()}))] to a base type.");
+    }, this);
+
+    /// <summary>
+    /// A name that tells a class from the others that fit a declared type, and stays the same if it moves to another
+    /// namespace, or is renamed and keeps its old full name as its discriminator.
+    /// </summary>
+    public string ShortNameOf(Type type, Type declared) => _shortNames.GetOrAdd((type, declared), static (key, self) =>
+    {
+        (Type type, Type declared) = key;
+        string name = self.DiscriminatorOf(type, declared) ?? type.ToString();
+        string last = type.IsGenericType ? name : name.Split('.', '+')[^1];
+        bool isAmbiguous = self.Classes[last].Any(other => other != type && other.IsAssignableTo(declared))
+            || self.JsonDerivedTypesOf(declared).Any(other => other.DerivedType != type
+                && other.TypeDiscriminator?.ToString()?.Split('.', '+')[^1] == last);
+        return isAmbiguous ? name : last;
     }, this);
 
     /// <exception cref="SerializationException">This build has no such type.</exception>
