@@ -89,6 +89,8 @@ internal static class Advice
             site.Report("Whatever generates the Sentinels' files needs this line instead of the old one:");
             site.Report($"  sentinel monitor {site.Sentinels!.Name} {string.Join(' ', RemoteServer.Words(view.Named))} "
                 + view.Master.Field("quorum"));
+            site.Report("The nodes' files need this line, which lets the Sentinels replace a failed node:");
+            site.Report("  replica-priority 1");
         }
 
         site.Report("Once you need no way back, stop the old servers, and repeat this command with --finish.");

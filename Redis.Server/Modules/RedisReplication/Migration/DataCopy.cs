@@ -26,12 +26,25 @@ internal sealed class DataCopy(MigrationSite site, ReplicaLogin login)
         // Sentinels must neither promote a cluster that lacks the data, nor send readers to it.
         bool hasData = follows && survey.Leader.IsLinkUp;
         if (site.Sentinels is not null && !hasData)
+        {
             Cluster.SetEligible(false);
+            Cluster.SetAnnounced(false);
+        }
 
         if (!follows || survey.Leader.Field("master_refusal").Length > 0)
             Cluster.Require(["REPLICAOF", .. RemoteServer.Words(site.Source.Address)]);
 
         site.Report($"the cluster follows {site.Source}");
+    }
+
+    /// <summary>Waits for the copy that <see cref="Start"/> has begun.</summary>
+    public void Complete()
+    {
+        CatchUp();
+        if (site.Sentinels is not null)
+            Cluster.SetAnnounced(true);
+
+        site.Report($"the cluster has copied the data, and gets every write (keys: {Survey.KeysOf(Cluster.Latest)})");
     }
 
     /// <summary>Returns once the cluster lags by less than <see cref="MaxLag"/>, or follows no more.</summary>

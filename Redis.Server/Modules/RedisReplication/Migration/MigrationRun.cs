@@ -61,8 +61,7 @@ internal sealed class MigrationRun(MigrationSite site)
         Users.Run();
         DataCopy copy = new(site, plan.NodeLogin);
         copy.Start(survey);
-        copy.CatchUp();
-        site.Report($"the cluster has copied the data, and gets every write (keys: {Survey.KeysOf(Cluster.Latest)})");
+        copy.Complete();
         if (plan.ManualReason is not null)
             throw new IOException($"{plan.ManualReason}. {Advice.StepsByHand(site)}");
 

@@ -62,9 +62,12 @@ internal sealed class TargetCluster(string node, NodeAccess access) : IDisposabl
 
     public string Option(string name) => Require("CONFIG", "GET", name).Items is [_, var value] ? value.Text : "";
 
-    /// <summary>Sets whether the Sentinels may promote a node, and send readers to the nodes.</summary>
-    public void SetEligible(bool isEligible) => Require(
-        "CONFIG", "SET", "replica-priority", isEligible ? "1" : "0", "replica-announced", isEligible ? "yes" : "no");
+    /// <summary>Sets whether the Sentinels may promote a node.</summary>
+    public void SetEligible(bool isEligible) => Require("CONFIG", "SET", "replica-priority", isEligible ? "1" : "0");
+
+    /// <summary>Sets whether the Sentinels list the nodes as replicas, and so send readers to them.</summary>
+    public void SetAnnounced(bool isAnnounced) =>
+        Require("CONFIG", "SET", "replica-announced", isAnnounced ? "yes" : "no");
 
     /// <summary>INFO raft of the node that led last, or of the given one. It does not search for a leader.</summary>
     public RaftInfo? Peek(TimeSpan timeout)

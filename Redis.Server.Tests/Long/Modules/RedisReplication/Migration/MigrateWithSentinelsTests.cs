@@ -85,7 +85,8 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
             .RunAsync(ExitCode.CommandFailed), Does.Contain("add --sentinel"));
         Assert.That(await tool.RunAsync(ExitCode.CommandFailed, "--finish"), Does.Contain("without --finish"));
 
-        await tool.RunAsync(ExitCode.Success);
+        Assert.That(await tool.RunAsync(ExitCode.Success),
+            Does.Contain("  sentinel monitor mymaster 127.0.0.1 ").And.Contain("  replica-priority 1"));
 
         await AssertMovedAsync();
         Assert.That(_writers.Select(writer => writer.LongestPause), Is.All.LessThan(MaxPause));
