@@ -234,6 +234,19 @@ internal sealed class RecoveryTests : ProxySimulation
     }
 
     [Test]
+    public void AClientsToken_CoversACommandForOperators_WithoutAnotherWrite([Values] bool isTokenFirst)
+    {
+        string[] queued = isTokenFirst ? ["RAFT.ONCE t", "ACL SETUSER app on"] : ["ACL SETUSER app on", "RAFT.ONCE t"];
+        SimulatedClient client = Connect(["MULTI", .. queued]);
+        SendUnanswered(client, "EXEC");
+        Assert.That(Cluster.Leader.Call("ACL DELUSER app"), Is.EqualTo("1"));
+        Node.Crash();
+
+        Assert.That(client.Read(), Is.EqualTo("[OK, OK]"));
+        Assert.That(client.Call("ACL USERS"), Is.EqualTo("[default]"));
+    }
+
+    [Test]
     public void AChangeOfAWatchedKey_AbortsTheTransaction_AtTheNextNode([Values] bool isInOtherDatabase)
     {
         SimulatedClient client = Connect("WATCH n", isInOtherDatabase ? "SELECT 1" : "PING", "WATCH m");

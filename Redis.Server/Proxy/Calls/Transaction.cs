@@ -41,7 +41,11 @@ internal sealed class Transaction
         if (call.Kind == CallKind.Write || (call.Kind > Kind && Kind != CallKind.Write))
             Kind = call.Kind;
 
+        // Nodes log a transaction with the client's token even if it changes no key, so that token covers them too.
         Flags |= call.Flags;
+        if (Kind == CallKind.Unrepeatable && (Flags & CallFlags.OwnToken) != 0)
+            Kind = CallKind.Write;
+
         if (ConnectionSettings.IsSetBy(call.Verb) || call.Verb == Verb.Subscription)
             Flags |= CallFlags.ChangesConnection;
     }
