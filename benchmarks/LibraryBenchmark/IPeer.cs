@@ -15,6 +15,7 @@ internal interface IPeer
     {
         ["raft"] = () => new RaftPeer(usesLeases: false),
         ["raft-typed"] = () => new RaftPeer(usesLeases: false, new TypedCounter()),
+        [$"typed-{Baseline.Suffix}"] = () => new RaftPeer(usesLeases: false, new TypedCounter()),
         ["raft-lease"] = () => new RaftPeer(usesLeases: true),
         ["raft-allocating"] = () => new RaftPeer(usesLeases: false, allocates: true),
         [Baseline.Name] = () => new RaftPeer(usesLeases: false, allocates: true),
