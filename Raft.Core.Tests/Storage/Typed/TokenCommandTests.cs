@@ -110,6 +110,23 @@ public sealed class TokenCommandTests
         AssertSame(new Box<IReadOnlyList<Payment>>([payment, payment]),
             new Box<IReadOnlyList<Payment>>(new List<Payment> { payment, new("ann", 1) }));
         AssertSame(new Box<decimal>(1.50m), new Box<decimal>(1.5m));
+        AssertSame(new Box<decimal>(0m), new Box<decimal>(decimal.Negate(0.0m)));
+        AssertSame(new Box<double>(0.0), new Box<double>(-0.0));
+        AssertSame(new Box<float>(0f), new Box<float>(-0f));
+        AssertSame(new Box<DateTime>(DateTime.UnixEpoch), new Box<DateTime>(new(1970, 1, 1)));
+        AssertSame(new Box<DateTimeOffset>(DateTimeOffset.UnixEpoch),
+            new Box<DateTimeOffset>(DateTimeOffset.UnixEpoch.ToOffset(TimeSpan.FromHours(1))));
+        AssertSame(new Box<JsonElement>(JsonElement.Parse("""{"a":1,"b":2}""")),
+            new Box<JsonElement>(JsonElement.Parse("""{"b":2.0,"a":1}""")));
+    }
+
+    [Test]
+    public void ACacheThatAReadHasFilled_DoesNotCount()
+    {
+        Ticket logged = new("A", 1);
+        Assert.That((logged.Key, logged.Length), Is.EqualTo(("A1", 2)));
+        AssertSame(new Ticket("A", 1), logged);
+        AssertSame(new Box<Ticket[]>([new("A", 1)]), new Box<Ticket[]>([logged]));
     }
 
     /// <summary>A comparer stands in for the other hash codes of another process.</summary>
@@ -167,6 +184,12 @@ public sealed class TokenCommandTests
         AssertOther(new PriorityQueue<int, int>([(1, 2)]), new PriorityQueue<int, int>([(2, 1)]));
         AssertOther(new Uri("http://a/"), new Uri("http://b/"));
         AssertOther(Door.Open, Door.Closed);
+        AssertOther(DateTime.UnixEpoch, DateTime.UnixEpoch.AddTicks(1));
+        AssertOther(DateTimeOffset.UnixEpoch, new DateTimeOffset(1970, 1, 1, 0, 0, 0, TimeSpan.FromHours(1)));
+        AssertOther(JsonElement.Parse("[1,2]"), JsonElement.Parse("[2,1]"));
+        AssertOther(new Ticket("A", 1), new Ticket("A", 2));
+        AssertOther(new Ticket("A", 1), new Ticket("A", 1) { Note = "aisle" });
+        AssertOther(new Ticket("A", 1), new Ticket("A", 1) { Guests = { "ann" } });
         AssertOther(new NameValueCollection { ["a"] = "1" }, new NameValueCollection { ["a"] = "2" });
         AssertOther(Link.Ring(1, 2), Link.Ring(1, 3));
         AssertOther(Link.Ring([.. new int[999], 1]), Link.Ring([.. new int[999], 2]));
@@ -229,6 +252,20 @@ public sealed class TokenCommandTests
     private sealed record LaterPayment(long Amount, [property: JsonPropertyName("To")] string Payee, int Priority = 3);
 
     private sealed record Box<T>(T Content);
+
+    private sealed record Ticket(string Row, int Number)
+    {
+        private int? _length;
+
+        public string Key => field ??= $"{Row}{Number}";
+
+        public int Length => _length ??= Key.Length;
+
+        // Their getters fill these two as well, but they hold data.
+        public string Note { get => field ??= ""; init; }
+
+        public List<string> Guests => field ??= [];
+    }
 
     private abstract record Order;
 

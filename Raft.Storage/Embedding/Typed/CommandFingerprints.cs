@@ -36,7 +36,7 @@ internal sealed class CommandFingerprints(ShapeCatalog catalog, Type command)
         shape.Callbacks?.OnSerializing?.Invoke(value);
         foreach (Slot slot in shape.Slots)
         {
-            if (slot.Field != shape.StoredHashCode)
+            if (!slot.IsDerived)
                 AddMember(slot.StoredName, slot.Field.GetValue(value), slot);
         }
 

@@ -14,8 +14,8 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// The hash covers the stored fields by name, the elements of collections, and the program's classes where the declared
 /// type leaves them open. It leaves out the classes and comparers of collections, the order in sets and dictionaries,
-/// and which objects are shared. It also leaves out members that are null, 0 or false, since a later build may have
-/// added them. Hashes are stored, so these rules are frozen.
+/// caches, and which objects are shared. It also leaves out members that are null, 0 or false, since a later build may
+/// have added them. Hashes are stored, so these rules are frozen.
 /// </remarks>
 internal sealed class RequestHash(ShapeCatalog catalog)
 {
@@ -114,6 +114,17 @@ internal sealed class RequestHash(ShapeCatalog catalog)
         return BinaryPrimitives.ReadUInt128LittleEndian(hash);
     }
 
+    // Equals ignores the kind and the offset of a time, and the sign of a zero. A database may change them all.
+    private static object Normalized(object scalar) => scalar switch
+    {
+        DateTime { Kind: not DateTimeKind.Utc } time => DateTime.SpecifyKind(time, DateTimeKind.Utc),
+        DateTimeOffset { TotalOffsetMinutes: not 0 } time => time.ToUniversalTime(),
+        0m => 0m,
+        0d => 0d,
+        0f => 0f,
+        _ => scalar,
+    };
+
     // 1.50 is the same amount as 1.5.
     private static ReadOnlySpan<byte> WithoutTrailingZeros(ReadOnlySpan<byte> json) =>
         json is [not (byte)'"', ..] && json.Contains((byte)'.') && !json.Contains((byte)'E')
@@ -158,7 +169,7 @@ internal sealed class RequestHash(ShapeCatalog catalog)
 
     private UInt128 HashScalar(object value, ScalarShape shape)
     {
-        shape.Write(RestartJson(), value);
+        shape.Write(RestartJson(), Normalized(value));
         Json.Flush();
         return OfBytes(WithoutTrailingZeros(_scalar.WrittenSpan));
     }
@@ -198,6 +209,7 @@ internal sealed class RequestHash(ShapeCatalog catalog)
         _ when NameOfConstant(value, shape) is { } name => OfText(name),
         CodeShape => 0,
         PartsShape { IsCode: { } isCode } when isCode(value) => 0,
+        PartsShape when value is JsonElement json => (ulong)ValueHash.OfJson(json, keepsOrder: true),
         PartsShape parts when !shape.IsUnordered => HashParts(value, parts, place),
         ObjectShape fields when !IsWrapper(value, fields) => HashFields(value, fields),
         CollectionShape { Value: { } second } queue when value is not IEnumerable => HashPairs(value, queue, second),
@@ -230,7 +242,7 @@ internal sealed class RequestHash(ShapeCatalog catalog)
         {
             object? part = slot.Field.GetValue(value);
             bool isUnset = part is null || (!slot.AllowsNull && InitialValue.IsZero(part));
-            if (!isUnset && slot.Field != shape.StoredHashCode)
+            if (!isUnset && !slot.IsDerived)
                 _parts.Add(new Part(OfBytes(slot.Utf8Name), Hash(part, slot)));
         }
 
