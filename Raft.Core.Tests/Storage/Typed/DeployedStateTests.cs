@@ -1,5 +1,7 @@
 using System.Collections.Immutable;
 using System.Collections.ObjectModel;
+using System.Globalization;
+using System.Numerics;
 using System.Security.Claims;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -60,6 +62,9 @@ internal sealed class DeployedStateTests
         yield return Case<int[][], int[][]>("nesting", () => [[1], []], () => [[], [1]]);
         yield return Case("null and empty", () => new Box<List<int>?>(null), () => new Box<List<int>?>([]));
         yield return Case("last digit", () => 1.33m, () => 1.3300000000000000055511151231m);
+        yield return Case("last digit of Decimal128", () => Number<Decimal128>("1"),
+            () => Number<Decimal128>("1.000000000000000000000000000000001"));
+        yield return Case("BFloat16", () => BFloat16.One, () => BFloat16.BitIncrement(BFloat16.One));
         yield return Case("sign", () => 1.5, () => -1.5);
         yield return Case("magnitude", () => 10m, () => 100m);
         yield return Case("fraction", () => 0.1m, () => 0.01m);
@@ -82,6 +87,11 @@ internal sealed class DeployedStateTests
         yield return Case("scale", () => 100.00m, () => 100m);
         yield return Case("negative zero", () => 0.0, () => -0.0);
         yield return Case("negative decimal zero", () => 0m, () => -0.00m);
+        yield return Case("scale of Decimal32", () => Number<Decimal32>("19.90"), () => Number<Decimal32>("19.9"));
+        yield return Case("scale of Decimal64", () => Number<Decimal64>("100.00"), () => Number<Decimal64>("1E+2"));
+        yield return Case("zero of Decimal128", () => Number<Decimal128>("0"), () => Number<Decimal128>("-0.00"));
+        yield return Case("scale of Decimal128", () => Number<Decimal128>("1E-40"), () => Number<Decimal128>("10E-41"));
+        yield return Case("zero of BFloat16", () => BFloat16.Zero, () => BFloat16.NegativeZero);
         yield return Case("not a number", () => double.NaN, () => -double.NaN);
         yield return Case("scale in a key", () => Map(1.0m, 5), () => Map(1.00m, 5));
         yield return Case("scale in a converter", () => new Money(5.0m), () => new Money(5m));
@@ -208,6 +218,9 @@ internal sealed class DeployedStateTests
             () => new Build<Second, (string[], RenamedOrder)>(() => (documents, new(total))));
         Assert.That(failure, total == 5 ? Is.Null : Does.Contain(Rewrites).And.Contain("RenamedOrder.Sum"));
     }
+
+    private static T Number<T>(string text)
+        where T : INumber<T> => T.Parse(text, NumberStyles.Float, CultureInfo.InvariantCulture);
 
     /// <summary>Returns why the new build does not start. If it starts, it must have compared everything.</summary>
     private static string? TryDeploy(
