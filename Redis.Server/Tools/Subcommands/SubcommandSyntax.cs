@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.RegularExpressions;
 using Cli = System.CommandLine;
 
 namespace Redis.Server.Tools.Subcommands;
@@ -275,7 +276,10 @@ internal sealed class SubcommandSyntax
         {
             string path = string.Join(' ', Result!.Tokens
                 .Where(token => token.Type == Cli.Parsing.TokenType.Command).Select(token => token.Value));
-            return new($"{ProgramName} {path}", $"{reason}\nSee '{ProgramName} {path} --help'.");
+
+            // The reason may quote one argument, and people who expect a URL to work put their password into it.
+            string safeReason = Regex.Replace(reason, @":\S*@", ":***@");
+            return new($"{ProgramName} {path}", $"{safeReason}\nSee '{ProgramName} {path} --help'.");
         }
     }
 }
