@@ -54,6 +54,14 @@ internal sealed class MigrationCheckTests
     public void AMaxMemory_ThatWouldRefuseWrites_IsAProblem(string fields, bool isProblem) =>
         Assert.That(SourceChecks.FindLimitBelow(Info(fields), 100) is not null, Is.EqualTo(isProblem));
 
+    [TestCase("master_replid:a master_replid2:0 second_repl_offset:-1", true)]
+    [TestCase("master_replid:b master_replid2:a second_repl_offset:101", true)]
+    [TestCase("master_replid:b master_replid2:a second_repl_offset:100", false)]
+    [TestCase("master_replid:b master_replid2:0 second_repl_offset:-1", false)]
+    public void AnOldMaster_HasAllThatWasCopied_OnlyIfItsHistorySaysSo(string fields, bool hasAll) => Assert.That(
+        SourceChecks.HasAllThatWasCopied(Info(fields), Info("raft_promoted_replid:a raft_promoted_offset:100")),
+        Is.EqualTo(hasAll));
+
     [Test]
     public void ReplicasAndKeys_AreReadFromInfo()
     {

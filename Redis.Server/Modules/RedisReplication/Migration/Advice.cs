@@ -54,7 +54,7 @@ internal static class Advice
         string named = string.Join(" and ", survey.Sentinels.Select(view => view.Named).Distinct());
         throw new IOException(survey.Stage switch
         {
-            MigrationStage.TwoMasters => TwoMasters(site, survey.Leader, named),
+            MigrationStage.TwoMasters => TwoMasters(site, survey, named),
             MigrationStage.NoMaster => $"{site.Source} and the cluster follow each other, so neither accepts writes. "
                 + "Send REPLICAOF NO ONE to the one whose data shall count, and run this command again",
             MigrationStage.SourceIsReplica => $"{site.Source} is a replica of {survey.Source.Master}, and the cluster "
@@ -98,10 +98,13 @@ internal static class Advice
 
     private static string Nodes(MigrationSite site) => string.Join(", ", site.Cluster.FindNodes());
 
-    private static string TwoMasters(MigrationSite site, RaftInfo leader, string named)
+    private static string TwoMasters(MigrationSite site, Survey survey, string named)
     {
-        string writes = leader.Field("raft_promoted_writes") switch
+        string writes = survey.Leader.Field("raft_promoted_writes") switch
         {
+            // Otherwise the old data would seem to be the safe choice, although a restart may have emptied it.
+            "0" when !SourceChecks.HasAllThatWasCopied(survey.Source, survey.Leader) =>
+                $"{site.Source} may have lost data that the cluster has, for example in a restart.",
             "0" => "The cluster has accepted no write since its promotion.",
             "1" => "The cluster has accepted writes since its promotion.",
             _ => "The cluster may have accepted writes.",

@@ -60,6 +60,17 @@ internal static class SourceChecks
                 + $"{InfoText.HumanBytes(limit)} the cluster would refuse writes";
     }
 
+    /// <summary>Whether the old master's history includes all that the cluster had at its promotion.</summary>
+    public static bool HasAllThatWasCopied(RaftInfo source, RaftInfo leader)
+    {
+        string id = leader.Field("raft_promoted_replid");
+        long offset = leader.Number("raft_promoted_offset");
+
+        // A restart from a snapshot, or a promotion, keeps the former id with the first offset that it lacks.
+        return source.Field("master_replid") == id
+            || (source.Field("master_replid2") == id && source.Number("second_repl_offset") > offset);
+    }
+
     private static bool IsSupported(string name, CommandTable commands)
     {
         string[] words = name.Split('|');

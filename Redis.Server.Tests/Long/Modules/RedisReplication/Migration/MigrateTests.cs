@@ -65,6 +65,17 @@ internal sealed class MigrateTests() : FreshCluster(1)
     }
 
     [Test]
+    public async Task AnOldMaster_ThatReturnsEmpty_IsNotPresentedAsTheSafeChoice()
+    {
+        using RealRedis old = await StartOldAsync();
+        await Tool(old).RunAsync(ExitCode.Success);
+        using RealRedis restarted = await RealRedis.StartAsync(RealRedis.Redis8, ClientProfile.Plain);
+
+        Assert.That(await Tool(restarted).RunAsync(Failed), Does.Contain("both masters")
+            .And.Contain("may have lost data that the cluster has").And.Not.Contain("accepted no write"));
+    }
+
+    [Test]
     public async Task AnOldMaster_WhoseLoginTheClusterRefuses_GetsOneOfItsOwn()
     {
         using RealRedis old = await StartOldAsync("masterauth wrong-secret");
