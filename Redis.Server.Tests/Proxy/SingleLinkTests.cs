@@ -40,6 +40,26 @@ internal sealed class SingleLinkTests : ProxySimulation
         Assert.That(Node, Is.SameAs(node));
     }
 
+    /// <summary>The probe's request waits in the same growing queue of the network as the large values.</summary>
+    [Test]
+    public void AQueueOfLargeValues_CausesNoMove([Values] bool isUpload)
+    {
+        const int calls = 150;
+        string value = new('x', 4000);
+        SimulatedClient client = Connect($"SET k {value}");
+        SimulatedNode node = Node;
+        (int from, int to) = isUpload ? (Proxy.Machine.Id, node.Id) : (node.Id, Proxy.Machine.Id);
+        for (int i = 0; i < calls; i++)
+        {
+            Cluster.Network.Delay(from, to, TimeSpan.FromMilliseconds(Math.Min(50 * i, 2500)));
+            client.Send(isUpload ? $"SET k {value}" : "GET k");
+            Cluster.RunFor(50);
+        }
+
+        Assert.That(Proxy.MovesOf(client), Is.Empty);
+        Assert.That(Read(client, calls), Is.All.EqualTo(isUpload ? "OK" : value));
+    }
+
     /// <summary>The calls pile up during a pause. Each of their replies fits the limit.</summary>
     [TestCase("SUBSCRIBE a", "UNSUBSCRIBE b", "[unsubscribe, b, 1]")]
     [TestCase("SET k v", "ECHO 0123456789", "0123456789")]

@@ -41,6 +41,7 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
     private ClientLink? _link;
     private long _progressAt = core.Now;
     private long _seenDeliveries;
+    private long _answeredInput; // how far the input was answered when a node last sent something
     private long _pausedAt; // since when calls have waited for a new link
     private bool _hadLink;
     private bool _hasInputEnded;
@@ -217,7 +218,13 @@ internal sealed class ProxiedClient(ProxyCore core, ILink client) : ILinkHandler
 
     void INodeLinkOwner.OnProgress(int receivedBytes)
     {
-        _link?.Probe?.OnHeard(receivedBytes);
+        if (receivedBytes > 0)
+        {
+            // A reply proves that the link has carried its request too, which may be much larger.
+            _link?.Probe?.OnHeard(receivedBytes + (Calls.Input.Start - _answeredInput));
+            _answeredInput = Calls.Input.Start;
+        }
+
         _progressAt = core.Now;
         Advance();
     }
