@@ -15,6 +15,7 @@ namespace Raft.Core.Tests.Storage.Typed;
 internal sealed class ProbedReplayTests
 {
     private const string OrderFault = "depends on the order of a hash table";
+    private const string IdentityFault = "result at entry .* differs at a node that has loaded a snapshot";
 
     private static readonly string[] Jobs = [.. Enumerable.Range(0, 40).Select(number => $"job-{number}")];
 
@@ -95,15 +96,27 @@ internal sealed class ProbedReplayTests
         OrderFault);
 
     [Test]
-    public void AComparisonWithTheEmptyTable_IsNotBlamedOnTheOrder() => AssertFault(
+    public void AComparisonWithTheEmptyTable_Fails_ButIsNotBlamedOnTheOrder() => AssertFault(
         () => RunAsync(() => new Desk([], []), (desk, _) => (new Desk([], []), desk.Waiting == Names.Empty)),
-        pattern: null);
+        IdentityFault);
 
     [Test]
     public void ALookupBySpan_Passes() => AssertFault(
         () => RunAsync(() => new ConcurrentDictionary<string, int> { ["a"] = 1 },
             (all, _) => (all, all.GetAlternateLookup<ReadOnlySpan<char>>()["a"])),
         pattern: null);
+
+    [Test]
+    public void AComparisonWithAnEmptyRecord_Fails_ButNotIsEmpty([Values] bool usesEquality) => AssertFault(
+        () => RunAsync(() => ImmutableList<Cart>.Empty, (carts, step) =>
+        {
+            if (step == 0)
+                return (carts.Add(new Cart(Cart.Empty.Items.Add("tea", 1))), false);
+
+            Cart emptied = new(carts[0].Items.Remove("tea"));
+            return (carts, usesEquality ? emptied == Cart.Empty : emptied.Items.IsEmpty);
+        }),
+        usesEquality ? IdentityFault : null);
 
     [Test]
     public void APrivateTimestamp_IsNotBlamedOnTheOrder() => AssertFault(
@@ -155,6 +168,11 @@ internal sealed class ProbedReplayTests
     }
 
     private sealed record Desk(Names Waiting, IReadOnlyCollection<string> Done);
+
+    private sealed record Cart(ImmutableDictionary<string, int> Items)
+    {
+        public static readonly Cart Empty = new([]);
+    }
 
     private sealed record Stamped(Names Waiting)
     {

@@ -3,9 +3,9 @@ using Raft.Storage.Typed;
 namespace Raft.Storage.Testing;
 
 /// <summary>
-/// Replays a test cluster's log in new instances of a typed state machine, to find two faults that nodes in one process
-/// do not show: a dependence on the order of a hash table, and a change of a state that is declared to be immutable. It
-/// needs no digest of the program's.
+/// Replays a test cluster's log in new instances of a typed state machine, to find faults that nodes in one process do
+/// not show: a dependence on the order or the identity of a hash table, and a change of a state that is declared to be
+/// immutable. It needs no digest of the program's.
 /// </summary>
 /// <param name="create">Creates an instance of the state machine.</param>
 /// <param name="entries">All entries from the first on.</param>
@@ -23,7 +23,7 @@ internal sealed class ProbedReplay<TResult>(Func<IStateMachine<TResult>> create,
     /// <param name="sample">An instance of the same build, whose types show what needs to be checked.</param>
     public string? FindFault(IStateProbe<TResult> sample) =>
         (sample.MayBreakImmutability ? FindChangeOfFormerState() : null)
-        ?? (sample.MayDependOnHashOrder ? FindDependenceOnOrder() : null);
+        ?? (sample.MayDependOnHashOrder ? FindDependenceOnOrder() ?? FindDependenceOnIdentity() : null);
 
     private static (TResult? Result, Exception? Exception) Apply(IStateMachine<TResult> machine, RecordedEntry recorded)
     {
@@ -71,32 +71,50 @@ internal sealed class ProbedReplay<TResult>(Func<IStateMachine<TResult>> create,
 
     private string? FindDependenceOnOrder()
     {
-        if (Observe(reverses: true) is not { } reversed || Observe(reverses: false) is not { } usual)
+        Observation? first = FindDifference(
+            static (probe, maxVisits) => probe.TryOrder(reverses: false, maxVisits),
+            static (probe, maxVisits) => probe.TryOrder(reverses: true, maxVisits));
+        return first is not var (index, subject, _, _) ? null
+            : $"the {subject} at entry {index} depends on the order of a hash table, which differs between processes. "
+                + "Sort the keys, or use a sorted collection with StringComparer.Ordinal";
+    }
+
+    // A table that loses its last key becomes the instance Empty only while it has the default comparer.
+    private string? FindDependenceOnIdentity()
+    {
+        Observation? first =
+            FindDifference(static (_, _) => { }, static (probe, maxVisits) => probe.TryLoadedTables(maxVisits));
+        return first is not var (index, subject, _, _) ? null
+            : $"the {subject} at entry {index} differs at a node that has loaded a snapshot, where a hash table is "
+                + "another instance. Use IsEmpty, and not == on the table or on a record that holds it";
+    }
+
+    /// <summary>The first observation that a disturbance changes. Each action runs before each entry.</summary>
+    private Observation? FindDifference(
+        Action<IStateProbe<TResult>, long> usually, Action<IStateProbe<TResult>, long> disturb)
+    {
+        if (Observe(disturb) is not ({ } disturbed, HasTriedTable: true) || Observe(usually).Seen is not { } usual)
             return null;
 
-        int first = FirstDifference(usual, reversed);
+        int first = FirstDifference(usual, disturbed);
         if (first == usual.Count)
             return null;
 
-        // What differs even in the same order, such as a private timestamp, is left to the comparison of the digests.
-        if (Observe(reverses: false) is not { } again || FirstDifference(usual, again) <= first)
-            return null;
-
-        return $"the {usual[first].Subject} at entry {usual[first].Index} depends on the order of a hash table, which "
-            + "differs between processes. Sort the keys, or use a sorted collection with StringComparer.Ordinal";
+        // What differs even undisturbed, such as a private timestamp, is left to the comparison of the digests.
+        return Observe(usually).Seen is { } again && FirstDifference(usual, again) > first ? usual[first] : null;
     }
 
-    /// <summary>Digests each result, and the state at each checkpoint. Null if there was nothing to reverse.</summary>
-    private List<Observation>? Observe(bool reverses)
+    /// <summary>Digests each result, and the state at each checkpoint.</summary>
+    private (List<Observation>? Seen, bool HasTriedTable) Observe(Action<IStateProbe<TResult>, long> beforeEntry)
     {
         if (Start() is not ({ } machine, { } probe))
-            return null;
+            return (null, false);
 
         List<Observation> seen = [];
         int checkpoint = NextCheckpoint(0);
         foreach ((int position, RecordedEntry recorded) in entries.Index())
         {
-            probe.TryOrder(reverses, FirstVisits + (position * VisitsPerEntry));
+            beforeEntry(probe, FirstVisits + (position * VisitsPerEntry));
             long index = recorded.Entry.Index;
             (TResult? result, Exception? exception) = Apply(machine, recorded);
             seen.Add(new(index, "result", exception is null ? probe.DigestOf(result!) : null, exception?.GetType()));
@@ -107,7 +125,7 @@ internal sealed class ProbedReplay<TResult>(Func<IStateMachine<TResult>> create,
             }
         }
 
-        return probe.HasTriedTable ? seen : null;
+        return (seen, probe.HasTriedTable);
     }
 
     private int NextCheckpoint(int applied) =>

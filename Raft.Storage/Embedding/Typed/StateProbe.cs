@@ -20,6 +20,9 @@ internal interface IStateProbe<in TResult>
     /// <inheritdoc cref="HashOrder.TryOrder"/>
     void TryOrder(bool reverses, long maxVisits);
 
+    /// <inheritdoc cref="HashOrder.TryLoadedTables"/>
+    void TryLoadedTables(long maxVisits);
+
     /// <summary>Returns a function that digests the present value of State, even once it is replaced.</summary>
     Func<long?> PinState();
 
@@ -59,6 +62,8 @@ internal sealed class StateProbe<TState, TResult>(
         order.TryOrder(reverses, maxVisits);
         state.Set(state.Get()); // for the tables that the latest command has put into a mutable state
     }
+
+    public void TryLoadedTables(long maxVisits) => state.Set(order.TryLoadedTables(state.Get(), maxVisits));
 
     // Only a custom serializer knows which fields it leaves out.
     public Func<long?> PinState()

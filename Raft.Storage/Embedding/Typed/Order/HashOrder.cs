@@ -18,13 +18,15 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
     // These are set only in the replays of the test cluster.
     private TableRewriter? _trialOfState;
     private TableRewriter? _trialOfCommands;
+    private TableRewriter? _trialOfLoads;
     private long _maxVisits;
 
     /// <summary>Whether the declared types allow for a hash table in the state or in a command.</summary>
     public bool MayMatter => _ofState.MayFindTables | _ofCommands.MayFindTables;
 
-    /// <summary>Whether a table has got a <see cref="TrialComparer"/>.</summary>
-    public bool HasTriedTable => _trialOfState?.Replacements > 0 || _trialOfCommands?.Replacements > 0;
+    /// <summary>Whether a trial has replaced the comparer of a table.</summary>
+    public bool HasTriedTable =>
+        _trialOfState?.Replacements > 0 || _trialOfCommands?.Replacements > 0 || _trialOfLoads?.Replacements > 0;
 
     private bool HasCustomSerializer => serializer is not JsonRaftSerializer;
 
@@ -38,6 +40,13 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
         _trialOfState ??= CreateTrial(state, trustsStable: !HasCustomSerializer, reverses);
         _trialOfCommands ??= CreateTrial(command, trustsStable: true, reverses);
         _maxVisits = maxVisits;
+    }
+
+    /// <summary>Gives the state's tables the comparers that they would have after a snapshot was loaded.</summary>
+    public T TryLoadedTables<T>(T present, long maxVisits)
+    {
+        _trialOfLoads ??= new TableRewriter(state, ChooseStable);
+        return _isEnabled && _trialOfLoads.Visits < maxVisits ? _trialOfLoads.Rewrite(present) : present;
     }
 
     /// <summary>Called for each value that is assigned to State. On a node, it returns that value.</summary>
