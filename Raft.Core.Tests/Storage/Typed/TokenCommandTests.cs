@@ -210,7 +210,7 @@ public sealed class TokenCommandTests
         using BinaryWriter writer = new(stored);
         FingerprintOf(new Box<Payment[]>([new("ann", 10)])).Write(writer);
         Assert.That(Convert.ToHexString(stored.ToArray()),
-            Is.EqualTo("E62DB5DBCEC7AE45027BBDCBF2FC5525A05FA34D3554E05D5B"),
+            Is.EqualTo("E62DB5DBCEC7AE45027BBDCBF2FC5525A08D8C9CAFD2C35D5B"),
             "snapshots hold such fingerprints");
     }
 

@@ -16,7 +16,7 @@ internal sealed class CommandFingerprints(ShapeCatalog catalog, Type command)
     private const int MaxShapes = 4096;
 
     private readonly Place _root = new(catalog, command, "");
-    private readonly RequestHash _hash = new(catalog);
+    private readonly RequestHash _hash = new(catalog, isShort: true);
     private readonly Dictionary<Shape, long> _layouts = [];
     private readonly List<long> _members = [];
 

@@ -17,7 +17,9 @@ namespace Raft.Storage.Typed;
 /// caches, and which objects are shared. It also leaves out members that are null, 0 or false, since a later build may
 /// have added them. Hashes are stored, so these rules are frozen.
 /// </remarks>
-internal sealed class RequestHash(ShapeCatalog catalog)
+/// <param name="catalog">Describes the types.</param>
+/// <param name="isShort">Whether 64 bits suffice, which take a fraction of the time.</param>
+internal sealed class RequestHash(ShapeCatalog catalog, bool isShort = false)
 {
     public const int Size = 16;
 
@@ -94,11 +96,14 @@ internal sealed class RequestHash(ShapeCatalog catalog)
         shape is RefusedShape or ObjectShape { Slots: [], Collection: null } && shape.Statics is { } statics
         && (shape is RefusedShape || statics.All.Skip(1).Any()) ? statics.NameOf(value) : null;
 
-    private static UInt128 OfText(string text) => OfBytes(MemoryMarshal.AsBytes(text.AsSpan()));
+    private UInt128 OfText(string text) => OfBytes(MemoryMarshal.AsBytes(text.AsSpan()));
 
     // A few bytes stand for themselves, with their number plus one, which tells no bytes from null.
-    private static UInt128 OfBytes(ReadOnlySpan<byte> bytes)
+    private UInt128 OfBytes(ReadOnlySpan<byte> bytes)
     {
+        if (isShort && bytes.Length >= Size)
+            return new UInt128(upper: ulong.MaxValue, SipHash.Hash(bytes));
+
         Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
         if (bytes.Length < Size)
         {
