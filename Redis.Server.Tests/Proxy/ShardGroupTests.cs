@@ -137,6 +137,37 @@ internal sealed class ShardGroupTests
         Assert.That(errors.Distinct(), Has.Exactly(1).Items.And.All.StartWith("-CROSSSLOT"));
     }
 
+    [TestCase("f", false)]
+    [TestCase("d", false)]
+    [TestCase("d", true)]
+    public void AMoveThatBeginsAndEndsWithinAPipeline_FailsNoCall_AndKeepsTheirOrder(string key, bool isDirect)
+    {
+        (int slot, int home) = key == "f" ? (SlotOfB, 0) : (SlotOfA, 1);
+        SimulatedNode node = _proxy.CurrentNode!;
+        using SimulatedClient client = isDirect ? node.Connect() : _proxy.Connect();
+        Assert.That(client.Call($"SET {key} 0"), Is.EqualTo("OK"));
+
+        // The node learns of the move, and gets the replies, only after it has passed on all three calls.
+        foreach (SimulatedNode other in _shards.Groups.SelectMany(group => group.Nodes))
+            _shards.Cluster.Network.Delay(other.Id, node.Id, TimeSpan.FromMilliseconds(400));
+
+        Increment();
+        _shards.Reshard([slot], to: 1 - home, isInterrupted: () => _shards[home].State.IsMigrating);
+        Increment();
+        Assert.That(_shards.Reshard([slot], to: 1 - home), _shards.ToolFailure);
+        Increment();
+        Assert.That(client.Available, Is.Zero);
+        _shards.Cluster.Network.Heal();
+
+        Assert.That(Enumerable.Range(0, 3).Select(_ => client.Read()), Is.EqualTo(["1", "2", "3"]));
+
+        void Increment()
+        {
+            client.Send($"INCR {key}");
+            _shards.Cluster.RunFor(20);
+        }
+    }
+
     [Test]
     public void AScriptLoadThatHasNotRun_IsResent_WhileAnotherGroupIsSilent()
     {

@@ -97,6 +97,9 @@ internal sealed class ShardState : ISnapshotPart
         private set => Volatile.Write(ref field, value);
     }
 
+    /// <summary>The <see cref="Revision"/> at which a stable slot last began to leave this group; else 0.</summary>
+    public long LastDeparture { get; private set; }
+
     /// <summary>Whether any slot is moving from this group to another.</summary>
     public bool IsMigrating => _table?.Own.Ranges.Any(range => range.Role == SlotRole.Migrating) == true;
 
@@ -205,13 +208,15 @@ internal sealed class ShardState : ISnapshotPart
         _imports.Write(writer);
         if (_table is { } table && SupportsSlotVersions)
             writer.Table(table).Byte((byte)Fence);
+        if (LastDeparture != 0)
+            writer.Number(LastDeparture);
 
         extras.Add(SnapshotField, writer.ToArray());
     }
 
     public void Restore(RdbExtras extras)
     {
-        (long revision, ShardTable? table, Fence) = LoadSnapshotField(extras);
+        (long revision, ShardTable? table, Fence, LastDeparture) = LoadSnapshotField(extras);
         InstallTable(table);
         Revision = revision;
     }
@@ -240,9 +245,9 @@ internal sealed class ShardState : ISnapshotPart
     /// Loads the migrating keys and the id of each slot's latest import from an RDB file, and returns the other values
     /// stored there.
     /// </summary>
-    private (long Revision, ShardTable? Table, Fence Fence) LoadSnapshotField(RdbExtras extras)
+    private (long Revision, ShardTable? Table, Fence Fence, long LastDeparture) LoadSnapshotField(RdbExtras extras)
     {
-        (long, ShardTable?, Fence) read = default;
+        (long, ShardTable?, Fence, long) read = default;
         Moving.Clear();
         _imports.Clear();
         ShardReader.Restore(extras, SnapshotField, (ref ShardReader reader) =>
@@ -254,9 +259,9 @@ internal sealed class ShardState : ISnapshotPart
             _imports.Read(ref reader);
             bool isOlderFormat = reader.IsAtEnd;
             if (isOlderFormat)
-                read = (revision, ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null, Fence.None);
+                read = (revision, ownId.Length > 0 ? ShardTable.Restore(ownId, groups) : null, Fence.None, 0);
             else
-                read = (revision, reader.Table(), (Fence)reader.Byte());
+                read = (revision, reader.Table(), (Fence)reader.Byte(), reader.IsAtEnd ? 0 : reader.Number());
         });
         return read;
     }
@@ -471,6 +476,7 @@ internal sealed class ShardState : ISnapshotPart
         if (!concernsOnlyOtherGroups)
             RaiseRevision();
 
+        NoteDeparture(before, next);
         Moving.RetainMigrating(next);
         _imports.RetainImporting(next);
         Coordination.OnTableChanged(before, next, isRemote);
@@ -490,6 +496,17 @@ internal sealed class ShardState : ISnapshotPart
         // The entry's index alone could be too low, because a restored group's log starts again.
         long minimum = SupportsSlotVersions ? Revision + 1 : 0;
         Revision = Math.Max(_context.Step.Entry.Index, minimum);
+    }
+
+    private void NoteDeparture(ShardTable? before, ShardTable next)
+    {
+        if (_table is null)
+            LastDeparture = 0; // snapshots store it only with a table
+        else if (_context.Version >= GroupVersion.FinishedMoves && Enumerable.Range(0, KeySlot.Count).Any(Departs))
+            LastDeparture = Revision;
+
+        bool Departs(int slot) =>
+            (before?.PlaceOf(slot) ?? SlotPlace.Here) == SlotPlace.Here && next.PlaceOf(slot) != SlotPlace.Here;
     }
 
     private string? RefusalOfTable(ShardTable next, bool isRemote)

@@ -36,11 +36,12 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private ShardTable Table => state.Table!;
 
     /// <summary>Whether an earlier request of the same pipeline may have been refused for its slot.</summary>
+    /// <remarks>A move of few keys can end between two requests of a pipeline, so a finished one counts too.</remarks>
     private bool MayOvertakeRefusal => context.Request.Flags.SlotRevision switch
     {
         0 => false,
         RequestFlags.NoSlotRevision => true,
-        long revision => revision != state.Revision && state.IsMigrating,
+        long revision => revision < state.LastDeparture || (revision != state.Revision && state.IsMigrating),
     };
 
     public bool IsMigrating(ReadOnlySpan<byte> key) => Table.PlaceOf(KeySlot.Of(key)) == SlotPlace.Migrating;
