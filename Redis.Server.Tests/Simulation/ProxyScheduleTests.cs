@@ -89,6 +89,12 @@ public sealed class ProxyScheduleTests
         "send g1\tGET n1");
 
     [Test]
+    public void AnOvertakenFunctionThatHasOnlyRead_DoesNotRunItsNewCode() => Check(
+        Load("flags={'no-writes'}, callback=function() return 1 end"), Moment, LoseReplies, "send g1\tFCALL f 1 n1",
+        Moment, Load("callback=function(k) return redis.call('incr', k[1]) end"), Moment, "send g1\tINCRBY n1 2",
+        Moment, "crash 2 Killed", Move, "send g1\tGET n1");
+
+    [Test]
     public void AWaitThatAFrozenNodeResumes_TakesNoSecondJob() => Check("send g1\tBLPOP jobs:all 0", Moment,
         "proxy 2 cut", "pause 2", Move, "send g4\tRPUSH jobs:all <1>\tRPUSH jobs:all <2>", Moment, "heal",
         "proxy 2 cut", Move);

@@ -92,6 +92,9 @@ internal sealed class RunHistory
     /// <summary>The oracle's used_memory after each entry, from index 0.</summary>
     public List<long> UsedBytes { get; } = [];
 
+    /// <summary>Whether the workload's function was declared no-writes after each entry, from index 0.</summary>
+    public List<bool> HasReadingFunction { get; } = [];
+
     /// <summary>The lowest raft.log-max-file-size that any node has had.</summary>
     public long LogLimit { get; set; } = long.MaxValue;
 

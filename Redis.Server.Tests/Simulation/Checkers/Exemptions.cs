@@ -406,7 +406,8 @@ internal static class Exemptions
     /// all keys, code or the clock, a value was large, or the journal has been emptied.
     /// </summary>
     public static bool OvertakenReadAtMove(Operation read, RunHistory history) => Use(MetFailure(read, history)
-        && read.Got("TRYAGAIN the node did not answer, and a later write") && HasLaterWrite(read)
+        && (read.Got("TRYAGAIN the node did not answer, and a later write") || HasBecomeWrite(read, history))
+        && HasLaterWrite(read)
         && ((read.Queued ?? [read]).Any(one => ReadsMoreThanItsKeys.Contains(one.Name))
             || ReadsLargeValue(read, history) || MayReadLongString(read, history)
             || MayHaveForgotten(read.Sent, read, history)));
@@ -546,6 +547,16 @@ internal static class Exemptions
         bool IsReplaced(Operation set) => set.Reply is { Kind: '+' } && sets.Exists(later =>
             later.Reply is { Kind: '+' } && later.Sent.Time > set.EndedAt && later.EndedAt < read.Sent.Time);
     }
+
+    /// <summary>
+    /// Whether an FCALL could run as a read, and its function was then replaced by one that writes. The new node knows
+    /// only the new code, so it takes the call for a write whose refusal was lost.
+    /// </summary>
+    private static bool HasBecomeWrite(Operation call, RunHistory history) =>
+        call is { Name: "fcall", Outcomes: [] }
+        && call.Got("TRYAGAIN the node did not answer, and the request has had no effect")
+        && history.HasReadingFunction[(int)call.Sent.Committed..((int)call.Answered.Committed + 1)]
+            .SkipWhile(isReading => !isReading).Contains(false);
 
     private static bool IsUnstored(Reply? element) =>
         element is not null && element.Raw.AsSpan().StartsWith("-ERR it was done, but its reply was lost"u8);

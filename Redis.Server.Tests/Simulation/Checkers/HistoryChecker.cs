@@ -43,12 +43,18 @@ internal sealed class HistoryChecker
         history.StateRules.Add(_ => waiters.OnApplied());
         history.UsedBytes.Add(engine.Context.Budget.UsedBytes);
         history.StateRules.Add(_ => history.UsedBytes.Add(engine.Context.Budget.UsedBytes));
+        history.HasReadingFunction.Add(HasReadingFunction(engine));
+        history.StateRules.Add(_ => history.HasReadingFunction.Add(HasReadingFunction(engine)));
         SampleSnapshots(history);
         JobChecker jobs = new(history, engine);
         new HistoryChecker(history, engine).Run();
         jobs.Check();
         ServiceChecker.Check(history);
     }
+
+    private static bool HasReadingFunction(OracleEngine engine) =>
+        Scripts.Of(engine.Context).Libraries.FindFunction("f"u8) is { } found
+        && found.Function.Flags.HasFlag(ScriptFlags.NoWrites);
 
     /// <summary>Every snapshot has the state of the committed entry that it names.</summary>
     private static void SampleSnapshots(RunHistory history)
