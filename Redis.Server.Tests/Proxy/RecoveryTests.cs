@@ -257,6 +257,21 @@ internal sealed class RecoveryTests : ProxySimulation
     }
 
     [Test]
+    public void AnAbortedTransaction_GetsNull_IfTheReplyToItsWatchIsLostToo_AndALaterWriteHasRun(
+        [Values(2, 3)] int protocol, [Values("INCR n", Counts)] string write)
+    {
+        SimulatedClient client = Connect($"HELLO {protocol}");
+        SendUnanswered(client, "WATCH n");
+        Cluster.Leader.Call("SET n 5");
+        Cluster.RunFor(60);
+
+        SendAndCrash(client, "MULTI", write, "EXEC", "INCR m");
+
+        Assert.That(Read(client, 5), Is.EqualTo(["OK", "OK", "QUEUED", "nil", "1"]));
+        Assert.That(client.Pipeline("WATCH n", "MULTI", write, "EXEC")[^1], Is.EqualTo("[6]"));
+    }
+
+    [Test]
     public void ARepeatedWatch_KeepsItsFirstPosition_ThroughEachMove(
         [Values("WATCH n", "WATCH n m")] string again, [Values] bool isChanged, [Range(0, 1)] int movesBetween)
     {
