@@ -572,9 +572,14 @@ internal static class Exemptions
         call.Later.Any(one => one.Got("TIMEOUT outcome unknown"))
         || HasMovedToEmptiedNode(call.Client, since.Time, call.EndedAt, history)
         || call.Client.Node.Past.Was(Condition.NewSlots, since.Time, call.EndedAt)
+        || history.Log[(int)since.Committed..(int)call.Answered.Committed].Exists(EndsFullSync)
         || MetChangeOfUser(call.Watches.FirstOrDefault(call), "acl|setuser", history, call.EndedAt)
         || history.Operations.Any(
             one => DisplacesJournal(one) && one.Sent.Time <= call.EndedAt && one.EndedAt >= since.Time);
+
+    /// <summary>The data of the Redis that the cluster follows then replace all keys, as at a flush.</summary>
+    private static bool EndsFullSync(LogEntry entry) => entry.Type == EntryType.Application
+        && entry.Payload.Span is [EntryPayload.Source, (byte)SourceStep.FullSyncCompleted, ..];
 
     private static bool DisplacesJournal(Operation write) => write.Name is "flushall" or "flushdb" or "swapdb"
         || (write is { Name: "eval", Inner.Args: [_, var script, ..] } && Ascii.Equals(script, Workload.FillingScript));
