@@ -279,17 +279,20 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     public Task TheLogOfRelease050_ReplaysToTheSameResults() =>
         AssertReplayAsync(Released.V050, DigestOf050, ReadsOf050, "v6:waiting");
 
-    /// <summary>Below group version 7, the nodes have not announced that option.</summary>
+    /// <summary>
+    /// Below group version 7, the nodes have not announced that option, so a file with fewer databases than the group's
+    /// 16 must not count as an edit.
+    /// </summary>
     [Test]
     public async Task TheRaiseOfRelease050_KeepsTheNumberOfDatabases()
     {
-        await StartUpgradedAsync(Released.V050, "--databases", "32");
+        await StartUpgradedAsync(Released.V050, "--databases", "8");
         await Eventually.TrueAsync("the new version",
             async () => await RollingUpgrade.VersionAsync(Cluster.Nodes[0]) == GroupVersion.Newest);
         await Cluster.Nodes[0].AskAsync("CONFIG", "SET", "timeout", "600"); // follows the announcements in the log
 
         foreach (TestNode node in Cluster.Nodes)
-            Assert.That(await node.AskAsync("COPY", "none", "none", "DB", "31"), Is.EqualTo(":0"));
+            Assert.That(await node.AskAsync("COPY", "none", "none", "DB", "15"), Is.EqualTo(":0"));
     }
 
     /// <summary>
