@@ -18,7 +18,7 @@ internal sealed class SimulatedLink(SimulatedCluster cluster, SimulatedProxy pro
 
     private static readonly SearchValues<string> Refusals = SearchValues.Create(
         ["-NOPERM", "-READONLY", "-OOM", "-MISCONF", "-NOSCRIPT", "-UNBLOCKED force", "-ERR the token",
-            "-TRYAGAIN own", "of: NOPERM"], StringComparison.Ordinal);
+            "-TRYAGAIN own", "of: NOPERM", "of: MISCONF"], StringComparison.Ordinal);
 
     private readonly ArrayBufferWriter<byte> _unflushed = new();
     private readonly Queue<byte[]> _flushed = [];

@@ -27,7 +27,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
     private readonly Dictionary<object, SimulatedSocket> _clientsOfSessions = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At, bool IsAfterError)> _moves = [];
     private readonly List<(SimulatedSocket Client, TimeSpan At)> _refusals = [];
-    private readonly List<(SimulatedSocket Client, string Target, TimeSpan At, SimulatedLink Link)> _dials = [];
+    private readonly List<(SimulatedSocket Client, SimulatedNode? Node, TimeSpan At, SimulatedLink Link)> _dials = [];
     private readonly List<(string Line, TimeSpan At)> _timedLog = [];
     private readonly Dictionary<object, int> _exceededLimits = []; // by session
     private (LinkUnit Unit, int[] Counts) _limits = (default, []);
@@ -111,10 +111,11 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
 
     /// <summary>When it has begun a link to a node for this client.</summary>
     public IEnumerable<TimeSpan> DialsOf(SimulatedClient client, SimulatedNode node) =>
-        _dials.Where(dial => dial.Client == client.Socket && dial.Target == node.Host).Select(dial => dial.At);
+        _dials.Where(dial => dial.Client == client.Socket && dial.Node == node).Select(dial => dial.At);
 
-    /// <summary>The address to which it has begun this client's last link.</summary>
-    public string? LastTargetOf(SimulatedClient client) => _dials.FindLast(dial => dial.Client == client.Socket).Target;
+    /// <summary>The node that had the address of this client's last link, when that was begun.</summary>
+    public SimulatedNode? LastNodeOf(SimulatedClient client) =>
+        _dials.FindLast(dial => dial.Client == client.Socket).Node;
 
     /// <summary>The addresses under which nodes have known this client's links.</summary>
     public IEnumerable<string> AddressesOf(SimulatedClient client) => _dials
@@ -266,7 +267,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         object owner = ((NodeLink)handler).Owner;
         if (_clientsOfSessions.GetValueOrDefault(owner) is { } client)
         {
-            _dials.Add((client, target, _cluster.Now, link));
+            _dials.Add((client, _cluster.Nodes.FirstOrDefault(node => node.Host == target), _cluster.Now, link));
             int exceeded = _exceededLimits.GetValueOrDefault(owner);
             link.Limit = exceeded < _limits.Counts.Length ? new(_limits.Unit, _limits.Counts[exceeded]) : null;
         }

@@ -443,9 +443,9 @@ internal static class Exemptions
     public static bool MessagesForgottenAtMove(ClientHistory client, RunHistory history) =>
         Use(client.Name[0] == Workload.Subscriber && client.WasMoved(TimeSpan.Zero, client.EndedAt)
             && LastPublishedAt(client, history) is var last
-            && history.Nodes.Any(node => node.Host == client.Proxy!.LastTargetOf(client.Connection)
-                && (node.Past.Was(Forgetting, last.Time, client.EndedAt)
-                    || history.RingOverflows.HasDropped(node, last.Committed, client.EndedAt))));
+            && client.Proxy!.LastNodeOf(client.Connection) is { } node
+            && (node.Past.Was(Forgetting, last.Time, client.EndedAt)
+                || history.RingOverflows.HasDropped(node, last.Committed, client.EndedAt)));
 
     /// <summary>Without a valid login, the proxy can neither serve a client nor fetch the reply to its pop.</summary>
     public static bool OldPasswordAtMove(ClientHistory client, RunHistory history) =>
