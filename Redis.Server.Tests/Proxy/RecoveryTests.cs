@@ -257,7 +257,7 @@ internal sealed class RecoveryTests : ProxySimulation
     }
 
     [Test]
-    public void AnAbortedTransaction_GetsNull_IfTheReplyToItsWatchIsLostToo_AndALaterWriteHasRun(
+    public void AnAbortedTransaction_GetsAnError_IfTheReplyToItsWatchIsLostToo_AndALaterWriteHasRun(
         [Values(2, 3)] int protocol, [Values("INCR n", Counts)] string write)
     {
         SimulatedClient client = Connect($"HELLO {protocol}");
@@ -267,7 +267,9 @@ internal sealed class RecoveryTests : ProxySimulation
 
         SendAndCrash(client, "MULTI", write, "EXEC", "INCR m");
 
-        Assert.That(Read(client, 5), Is.EqualTo(["OK", "OK", "QUEUED", "nil", "1"]));
+        string[] replies = [.. Read(client, 5)];
+        Assert.That(replies[3], Does.Contain("TRYAGAIN the node did not answer, and the request has had no effect"));
+        Assert.That(replies[4], Is.EqualTo("1"));
         Assert.That(client.Pipeline("WATCH n", "MULTI", write, "EXEC")[^1], Is.EqualTo("[6]"));
     }
 

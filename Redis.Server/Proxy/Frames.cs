@@ -19,6 +19,8 @@ internal static class Frames
 
     public static readonly byte[] Ok = "+OK\r\n"u8.ToArray();
     public static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
+    public static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
+    public static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
     public static readonly byte[] FlushCache = ">2\r\n$10\r\ninvalidate\r\n_\r\n"u8.ToArray();
 
     public static readonly byte[] OutcomeUnknown =
@@ -42,11 +44,6 @@ internal static class Frames
     public static readonly byte[] NoCluster = Error("ERR This instance has cluster support disabled");
     public static readonly byte[] NoSentinel = Error("ERR unknown command 'SENTINEL', with args beginning with: ");
     public static readonly byte[] TooManyClients = Error("ERR max number of clients reached");
-
-    private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
-    private static readonly byte[] Resp3Null = "_\r\n"u8.ToArray();
-
-    public static byte[] NullArray(int protocol) => protocol == 3 ? Resp3Null : Resp2Null;
 
     public static byte[] Error(string text) => Encoding.Latin1.GetBytes($"-{text}\r\n");
 

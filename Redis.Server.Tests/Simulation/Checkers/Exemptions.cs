@@ -413,15 +413,16 @@ internal static class Exemptions
             || MayHaveForgotten(read.Sent, read, history)));
 
     /// <summary>
-    /// The old node has refused the write, or given it up at its timeout or at a snapshot. The error was lost, and a
-    /// later write has run.
+    /// The old node has refused the write, given it up at its timeout or at a snapshot, or aborted it for a WATCH whose
+    /// reply was lost too. That answer was lost, and a later write has run.
     /// </summary>
     public static bool RefusalLostAtMove(Operation write, RunHistory history) => Use(MetFailure(write, history)
         && write.Got("TRYAGAIN the node did not answer, and the request has had no effect") && HasLaterWrite(write)
         && (write.Outcomes.Count > 0 || write.Client.Name[0] == Workload.Restricted
             || write.Met(Condition.NoMemory | Condition.Busy | Condition.Overloaded | Condition.ReadOnly)
             || LackedDiskSpace(write, history) || MajorityLacksMemory(write, history)
-            || WastefulRequest(write, history) || write.MetSnapshot || WasMovedAtTimeout(write)));
+            || WastefulRequest(write, history) || write.MetSnapshot || WasMovedAtTimeout(write)
+            || write.Watches.Any(watch => watch.WasMoved)));
 
     /// <summary>If its node has refused to tell where the stream ends, a resent XREAD could skip entries.</summary>
     public static bool UnknownEndOfStream(Operation read, RunHistory history) =>

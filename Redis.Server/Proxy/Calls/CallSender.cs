@@ -276,7 +276,7 @@ internal sealed class CallSender(
         else if (call is { Verb: Verb.Exec, State: CallState.New, Transaction.IsRejected: true })
             call.Settle(Frames.NotServed); // it cannot run, so it is never in doubt; the client gets the node's error
         else if (call is { Verb: Verb.Exec, State: CallState.New or CallState.Overtaken } && Link.HasLostWatch)
-            call.Settle(Frames.NullArray(settings.Protocol));
+            call.Settle(settings.Protocol == 3 ? Frames.Resp3Null : Frames.Resp2Null);
         else if (ResendRules.WouldReadLateClock(call))
             call.Settle(Frames.ReadOvertaken);
         else if (call.State == CallState.New && call.Has(CallFlags.Blocks))

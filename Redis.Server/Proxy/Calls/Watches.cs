@@ -13,23 +13,13 @@ internal sealed class Watches
 
     public bool IsEmpty => _confirmed.Count == 0;
 
-    /// <summary>
-    /// Whether the reply to a WATCH was lost, and its copy has watched only from a later write on. The first one may
-    /// have seen a change that the copy has not.
-    /// </summary>
-    public bool HasBegunLate { get; set; }
-
     public static bool AreEndedBy(in Call call) => call.Verb is Verb.Exec or Verb.Discard or Verb.Unwatch or Verb.Reset;
 
     public void Add(ReadOnlySpan<byte> request, byte[] database, ReadOnlySpan<byte> reply) =>
         _confirmed.TryAdd((Latin1.GetString(request), Latin1.GetString(database)),
             Latin1.GetString(reply["+OK".Length..^2]).Trim());
 
-    public void Clear()
-    {
-        _confirmed.Clear();
-        HasBegunLate = false;
-    }
+    public void Clear() => _confirmed.Clear();
 
     /// <summary>Leaves the link in a mode that the caller must end.</summary>
     public void Restore(byte[] presentDatabase, CallQueue calls, ILink node)
