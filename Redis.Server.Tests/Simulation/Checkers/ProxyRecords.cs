@@ -40,10 +40,14 @@ internal sealed class ProxyRecords
         return isUnchanged || IsRewriteOf(call, request) ? call : null;
     }
 
-    /// <summary>The last request that was rewritten to these bytes before an entry was committed.</summary>
+    /// <summary>
+    /// For an entry without a proxy's token: the last request without one that was rewritten to these bytes before the
+    /// entry was committed.
+    /// </summary>
     public Operation? FindRewritten(ReadOnlySpan<byte> request, long index)
     {
         Operation? call = _byRewrite[EntryKeys.OfFrame(request)]
+            .Where(rewrite => !_byToken.ContainsValue(rewrite.Request))
             .LastOrDefault(rewrite => rewrite.At <= _history.CommitTimes[(int)index - 1]).Request;
         return call is not null && IsRewriteOf(call, request) ? call : null;
     }
