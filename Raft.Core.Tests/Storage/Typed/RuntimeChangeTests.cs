@@ -152,6 +152,27 @@ internal sealed class RuntimeChangeTests
     }
 
     [Test]
+    public void ARecordThatTheDiskHasRefused_IsWrittenLater_SoACrashIsNotRefused()
+    {
+        Start(1, 11, () => new Account(), allowsDowngrade: true);
+        Node.Crash();
+        Node.Disk.Put($"/data/{ReplicaFiles.RuntimeMarkerName}", null);
+        Node.Disk.Put($"/data/{ReplicaFiles.RuntimeName}", null);
+        Node.Disk.FailingPath = $"/data/{ReplicaFiles.RuntimeName}";
+        Assert.That(Restart(11), Is.Null);
+        Assert.That(Deposit(), Is.EqualTo(100));
+        Assert.That(Node.Disk.Exists(Node.Disk.FailingPath), Is.False);
+
+        Node.Disk.FailingPath = null;
+        _cluster.RunFor(11_000);
+        Deposit();
+        _cluster.RunFor(100);
+        Node.Crash();
+        Assert.That(Restart(11), Is.Null);
+        Assert.That(Deposit(), Is.EqualTo(300));
+    }
+
+    [Test]
     public void ACommandThatIsNowRefused_NamesTheRuntime_AndCanBeAccepted()
     {
         Start(1, 11, () => new Account());

@@ -29,6 +29,9 @@ internal sealed class FaultyDisk : IDisk
     /// <summary>This step fails; none when it is 0.</summary>
     public int FailAt { get; set; }
 
+    /// <summary>A path to which no file can be renamed; null for none.</summary>
+    public string? FailingPath { get; set; }
+
     /// <summary>The maximum total size of all files.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 
@@ -135,6 +138,9 @@ internal sealed class FaultyDisk : IDisk
 
     public void Rename(string from, string to)
     {
+        if (to == FailingPath)
+            throw new IOException($"Input/output error in rename : '{from}'");
+
         (from, to) = (Key(from), Key(to));
         Step("rename", from);
         FaultyFile file = _names.TryGetValue(from, out FaultyFile? found)

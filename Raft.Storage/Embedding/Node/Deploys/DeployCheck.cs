@@ -26,9 +26,14 @@ namespace Raft.Storage.Node;
 internal sealed class DeployCheck<TResult>(
     IStateMachine<TResult> machine, IReplayJudge? judge, RaftNodeOptions options, ILogger logger)
 {
+    private const long RetryMilliseconds = 10_000;
+
     // The last entry of the saved state, if that fits the log; otherwise 0.
     private long _savedIndex;
     private RuntimeChange<TResult>? _change;
+
+    // When to record the runtime again after the disk has refused that; null if it is recorded.
+    private long? _recordsRuntimeAt;
 
     private long Build => ProgramBuild.Of(machine, options.Runtime);
 
@@ -127,7 +132,7 @@ internal sealed class DeployCheck<TResult>(
         if (RuntimeRecord.ReadRuntime(files) != options.Runtime)
             tail.DiscardEarlierEntries();
 
-        TryWrite("The version of .NET was not recorded", () => RuntimeRecord.WriteRuntime(files, options.Runtime));
+        RecordRuntime(files, retryAfter: 0);
         if (_savedIndex == 0)
             DeleteLastState(files);
     }
@@ -135,6 +140,9 @@ internal sealed class DeployCheck<TResult>(
     /// <summary>Frees the disk space of the saved state once a snapshot has replaced its entries.</summary>
     public void OnApplied(RaftReplica replica)
     {
+        if (_recordsRuntimeAt <= Platform.TickCount)
+            RecordRuntime(replica.Files!, RetryMilliseconds);
+
         if (_savedIndex == 0 || replica.Snapshots.Latest.Last.Index < _savedIndex)
             return;
 
@@ -206,15 +214,25 @@ internal sealed class DeployCheck<TResult>(
         TryWrite("The state of the last stop was not deleted", () => LastStateFile.Delete(files));
 
     // The files are only safeguards, so a failure must disturb neither the node nor its shutdown.
-    private void TryWrite(string failure, Action write)
+    /// <summary>Without the record, a start after a crash would take the runtime for a new one, and refuse.</summary>
+    private void RecordRuntime(ReplicaFiles files, long retryAfter)
+    {
+        bool isRecorded =
+            TryWrite("The version of .NET was not recorded", () => RuntimeRecord.WriteRuntime(files, options.Runtime));
+        _recordsRuntimeAt = isRecorded ? null : Platform.TickCount + retryAfter;
+    }
+
+    private bool TryWrite(string failure, Action write)
     {
         try
         {
             write();
+            return true;
         }
         catch (Exception exception)
         {
             logger.LogWarning("{Failure}: {Reason}", failure, exception.Message);
+            return false;
         }
     }
 
