@@ -150,7 +150,7 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
         List<TestClient> clients = [], served = [];
         try
         {
-            while (clients.Count < 1200)
+            while (clients.Count < 2500)
             {
                 clients.Add(await node.ConnectAsync());
                 string reply = await clients[^1].AskAsync("PING");
@@ -163,7 +163,7 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
             }
 
             TestContext.Out.WriteLine($"{served.Count} clients, {await first.AskAsync("DBSIZE")} keys");
-            Assert.That(served, Has.Count.InRange(least, 1199));
+            Assert.That(served, Has.Count.InRange(least, 2499));
             foreach (TestClient client in served)
                 Assert.That(await client.AskAsync("PING"), Is.EqualTo("+PONG"));
 

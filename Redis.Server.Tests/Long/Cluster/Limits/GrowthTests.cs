@@ -21,11 +21,12 @@ internal sealed class GrowthTests() : FreshSimulation(
 
     // The chunks of PopReplyStore fill up to KeptBytes, which ten times the usual use does not reach. A leader keeps
     // one chunk of the last snapshot that it has sent, and the node's reply writers keep up to 64 KB each. The
-    // journal and the ring of messages fill up to their limits too, which a test of their own reaches.
+    // journal and the ring of messages fill up to their limits too, which a test of their own reaches. The scrubber
+    // allocates its one buffer at its first pass.
     private static readonly string[] FixedBuffers =
     [
         "Generations.<Newer>k__BackingField", "SnapshotStore._chunk", "RespWriter._buffer", "BlockRing._blocks",
-        "BlockRing._newest", "JournalItems._newest", "Chunk.<items>P",
+        "BlockRing._newest", "JournalItems._newest", "Chunk.<items>P", "DiskScrubber._buffer",
     ];
 
     /// <summary>Each request list runs on a connection of its own, with # replaced by a new number.</summary>
