@@ -213,7 +213,6 @@ internal sealed class DeployCheck<TResult>(
     private void DeleteLastState(ReplicaFiles files) =>
         TryWrite("The state of the last stop was not deleted", () => LastStateFile.Delete(files));
 
-    // The files are only safeguards, so a failure must disturb neither the node nor its shutdown.
     /// <summary>Without the record, a start after a crash would take the runtime for a new one, and refuse.</summary>
     private void RecordRuntime(ReplicaFiles files, long retryAfter)
     {
@@ -222,6 +221,7 @@ internal sealed class DeployCheck<TResult>(
         _recordsRuntimeAt = isRecorded ? null : Platform.TickCount + retryAfter;
     }
 
+    // The files are only safeguards, so a failure must disturb neither the node nor its shutdown.
     private bool TryWrite(string failure, Action write)
     {
         try
