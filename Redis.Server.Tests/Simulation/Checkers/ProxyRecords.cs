@@ -22,9 +22,13 @@ internal sealed class ProxyRecords
             .ToDictionary(one => new ProxiedCall(one.Client.Connection.Socket!, one.EndOffset));
         _byToken = proxies.SelectMany(proxy => proxy.CallsOfTokens)
             .ToDictionary(token => token.Key, token => requests.GetValueOrDefault(token.Value));
-        _byRewrite = proxies.SelectMany(proxy => proxy.Rewrites).OrderBy(rewrite => rewrite.Value.At).ToLookup(
-            rewrite => EntryKeys.OfFrame(rewrite.Key),
-            rewrite => (requests.GetValueOrDefault(rewrite.Value.Call), rewrite.Value.At));
+        HashSet<Operation?> withToken = [.. _byToken.Values];
+        _byRewrite = proxies.SelectMany(proxy => proxy.Rewrites)
+            .Where(rewrite => !withToken.Contains(requests.GetValueOrDefault(rewrite.Value.Call)))
+            .OrderBy(rewrite => rewrite.Value.At)
+            .ToLookup(
+                rewrite => EntryKeys.OfFrame(rewrite.Key),
+                rewrite => (requests.GetValueOrDefault(rewrite.Value.Call), rewrite.Value.At));
     }
 
     /// <summary>The request that has got a token; null if the entry has another content.</summary>
@@ -47,7 +51,6 @@ internal sealed class ProxyRecords
     public Operation? FindRewritten(ReadOnlySpan<byte> request, long index)
     {
         Operation? call = _byRewrite[EntryKeys.OfFrame(request)]
-            .Where(rewrite => !_byToken.ContainsValue(rewrite.Request))
             .LastOrDefault(rewrite => rewrite.At <= _history.CommitTimes[(int)index - 1]).Request;
         return call is not null && IsRewriteOf(call, request) ? call : null;
     }
