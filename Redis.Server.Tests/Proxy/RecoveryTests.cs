@@ -268,6 +268,7 @@ internal sealed class RecoveryTests : ProxySimulation
         SendAndCrash(client, "MULTI", write, "EXEC", "INCR m");
 
         string[] replies = [.. Read(client, 5)];
+        Assert.That(replies[..3], Is.EqualTo(["OK", "OK", "QUEUED"]));
         Assert.That(replies[3], Does.Contain("TRYAGAIN the node did not answer, and the request has had no effect"));
         Assert.That(replies[4], Is.EqualTo("1"));
         Assert.That(client.Pipeline("WATCH n", "MULTI", write, "EXEC")[^1], Is.EqualTo("[6]"));
