@@ -137,7 +137,10 @@ internal sealed class DeployCheck<TResult>(
             DeleteLastState(files);
     }
 
-    /// <summary>Frees the disk space of the saved state once a snapshot has replaced its entries.</summary>
+    /// <summary>
+    /// Records the runtime if the disk has refused that so far. Frees the disk space of the saved state once a snapshot
+    /// has replaced its entries.
+    /// </summary>
     public void OnApplied(RaftReplica replica)
     {
         if (_recordsRuntimeAt <= Platform.TickCount)
