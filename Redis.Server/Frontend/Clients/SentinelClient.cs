@@ -16,6 +16,7 @@ internal sealed class SentinelClient
     private const int MaxHelloLength = 4096;
 
     private volatile string _master = "";
+    private volatile string? _demotedTo;
     private volatile bool _hasPromotedNode;
 
     /// <summary>The host:port that it takes for the master; empty until it has named one.</summary>
@@ -25,6 +26,9 @@ internal sealed class SentinelClient
     /// Whether its last SLAVEOF was NO ONE. It names the former master until this node has reported the role master.
     /// </summary>
     public bool HasPromotedNode => _hasPromotedNode;
+
+    /// <summary>Whether it has told this node to follow its present master, which is no member.</summary>
+    public bool ExpectsReplicaOfRedis => _demotedTo == _master;
 
     /// <summary>Recognizes a Sentinel, and reads its hello messages. The command is null if it is unknown.</summary>
     public static void Observe(ClientInfo client, Command? command, CommandArgs args)
@@ -39,12 +43,17 @@ internal sealed class SentinelClient
     }
 
     /// <summary>It has sent SLAVEOF NO ONE.</summary>
-    public void OnPromotion() => _hasPromotedNode = true;
+    public void OnPromotion()
+    {
+        _demotedTo = null;
+        _hasPromotedNode = true;
+    }
 
     /// <summary>It has sent SLAVEOF with this host:port.</summary>
-    public void OnDemotion(string master)
+    public void OnDemotion(string master, bool isMember)
     {
         _master = master;
+        _demotedTo = isMember ? null : master;
         _hasPromotedNode = false;
     }
 

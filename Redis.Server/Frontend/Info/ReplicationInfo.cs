@@ -36,9 +36,12 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
             members = master is null ? view.LiveMembers.Select(member => Describe(member, status, offsets)) : [];
         }
 
-        bool isReplica = master is not null || context.State.IsReplica;
+        (string Host, int Port)? left = FindLeftUpstream(client);
+        bool isReplica = master is not null || left is not null || context.State.IsReplica;
         InfoText.Section(text, "Replication", ("role", isReplica ? "slave" : "master"));
-        if (master is not null)
+        if (left is (string leftHost, int leftPort))
+            WriteLeftUpstream(text, leftHost, leftPort);
+        else if (master is not null)
             WriteMaster(text, master, status, offsets);
         else
             hooks.ExternalReplication?.WriteUpstreamInfo(text);
@@ -112,6 +115,35 @@ internal sealed class ReplicationInfo(CommandContext context, IGroupView group, 
     public static void WriteReplicaSettings(StringBuilder text, (int Priority, bool IsAnnounced) settings) =>
         InfoText.Fields(text, ("slave_priority", settings.Priority), ("slave_read_only", 1),
             ("replica_announced", settings.IsAnnounced ? 1 : 0));
+
+    /// <summary>
+    /// The Redis that the cluster has left, for a Sentinel that still wants the cluster as a replica; otherwise null.
+    /// </summary>
+    /// <remarks>
+    /// A Redis would obey that Sentinel. The cluster refuses, and so lacks the writes of the Sentinel's master. But a
+    /// Sentinel reads the priority only from a replica, and would promote a master by the last one that it has seen.
+    /// </remarks>
+    private (string Host, int Port)? FindLeftUpstream(ClientInfo? client)
+    {
+        if (client?.Sentinel is not { ExpectsReplicaOfRedis: true })
+            return null;
+
+        if (hooks.ExternalReplication?.FormerUpstream is not (string host, int port, bool hasWrites))
+            return null;
+
+        // The followers of a cluster in use get such an order if the Sentinel knows the leader by another address.
+        return group.IsFollower && hasWrites ? null : (host, port);
+    }
+
+    private void WriteLeftUpstream(StringBuilder text, string host, int port)
+    {
+        InfoText.Fields(text, ("master_host", host), ("master_port", port), ("master_link_status", "down"));
+
+        // An operator chooses the cluster's data by making the old master its replica. The Sentinels may then follow.
+        IExternalReplication external = hooks.ExternalReplication!;
+        bool isFollowed = external.Replicas.Any();
+        WriteReplicaSettings(text, isFollowed ? external.ReplicaSettings : (0, false));
+    }
 
     private void WriteMaster(StringBuilder text, string master, RaftStatus? status, ReplicationOffsets offsets)
     {

@@ -65,6 +65,9 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
 
     public (int Priority, bool IsAnnounced) ReplicaSettings => (_options.Priority, _options.IsAnnounced);
 
+    public (string Host, int Port, bool HasWrites)? FormerUpstream =>
+        _state.Source is null && _promotion.From is { } from ? (from.Host, from.Port, _promotion.HasWrites) : null;
+
     public long StreamEnd => _replicas.Backlog.End;
 
     public IReadOnlyList<string> FindReplicasBehind(long offset) =>

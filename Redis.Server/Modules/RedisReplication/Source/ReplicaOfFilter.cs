@@ -41,7 +41,7 @@ internal sealed class ReplicaOfFilter(
         string master = $"{ByteText.Decode(args[1])}:{ByteText.Decode(args[2])}";
         if (sentinel is not null)
         {
-            sentinel.OnDemotion(master);
+            sentinel.OnDemotion(master, IsMember(master));
             return RefuseSentinel(client, master);
         }
 

@@ -206,6 +206,54 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         Assert.That(_writers.Select(writer => writer.LongestPause), Is.All.LessThan(MaxPause));
     }
 
+    [Test]
+    public async Task TheCluster_IsNotPromoted_AfterAKilledRunWasAbandoned()
+    {
+        await AbandonAsync(sentinels: 3);
+        await Old.Replica.AskAsync("CONFIG", "SET", "replica-priority", "100");
+
+        Old.Master.Kill();
+
+        await Old.UntilAllSentinelsAsync("to name the old replica", async sentinel =>
+            (await sentinel.AskAsync("SENTINEL", "GET-MASTER-ADDR-BY-NAME", OldDeployment.Name))
+            .EndsWith($"${Old.Replica.Port}]", StringComparison.Ordinal));
+    }
+
+    [Test]
+    public async Task ASingleSentinel_IsSwitched_IfTheOperatorChoosesTheAbandonedCluster()
+    {
+        await AbandonAsync(sentinels: 1);
+        TestNode leader = await Cluster.LeaderAsync();
+        await Old.Master.AskAsync("REPLICAOF", "127.0.0.1", $"{leader.Port}");
+
+        await new MigrateTool(Arguments).RunAsync(ExitCode.Success);
+
+        Assert.That(await Old.Sentinels[0].AskAsync("SENTINEL", "GET-MASTER-ADDR-BY-NAME", OldDeployment.Name),
+            Does.EndWith($"${leader.Port}]"));
+    }
+
+    /// <summary>Kills a run once the Sentinels would choose the cluster, and waits until they would not.</summary>
+    private async Task AbandonAsync(int sentinels)
+    {
+        await StartAsync(RealRedis.Redis8, sentinels: sentinels);
+        MigrateTool killed = new(Arguments)
+        {
+            OnLine = line => line.Contains(HandsOver, StringComparison.Ordinal)
+                ? throw new InvalidOperationException("killed") : Task.CompletedTask,
+        };
+        Assert.That(() => killed.RunAsync(ExitCode.Success), Throws.InvalidOperationException);
+
+        Assert.That(await Cluster.Nodes[0].AskAsync("REPLICAOF", "NO", "ONE"), Is.EqualTo("+OK"));
+
+        // A Sentinel needs three rounds of ten seconds: to see the role, to object, and to see the priority.
+        foreach (RealRedis sentinel in Old.Sentinels)
+        {
+            await Eventually.TrueAsync("the Sentinel to rule out the cluster", async () =>
+                (await OldDeployment.ListAsync(sentinel, "REPLICAS")).All(one => one["port"] == $"{Old.Replica.Port}"),
+                2 * Eventually.Limit);
+        }
+    }
+
     /// <summary>By default, the nodes have the options of the production configuration that concern Sentinels.</summary>
     private async Task StartAsync(
         string program, TestAuthority? authority = null, int sentinels = 3, string standalone = "member")

@@ -64,6 +64,12 @@ internal interface IExternalReplication
     /// <summary>Writes the master_* fields of INFO, if the cluster replicates from another server.</summary>
     void WriteUpstreamInfo(StringBuilder text);
 
+    /// <summary>
+    /// The server that the cluster followed until it was promoted, and whether the cluster has had a write since. Null
+    /// if it has never followed one, or follows one now.
+    /// </summary>
+    (string Host, int Port, bool HasWrites)? FormerUpstream { get; }
+
     /// <summary>Writes the reply to ROLE, if the cluster replicates from another server.</summary>
     bool TryWriteUpstreamRole(RespWriter reply);
 }
