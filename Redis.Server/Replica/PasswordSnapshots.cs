@@ -13,9 +13,12 @@ internal sealed class PasswordSnapshots
     private readonly UserDirectory _users;
     private readonly Consensus _consensus;
 
-    // The last entry before the latest change of the default user for which no snapshot has been requested.
+    // The last entry before the latest change of passwords for which no snapshot has been requested.
     private long _changedAfter = Never;
     private bool _isTaking;
+
+    // The default user as of its last change; null if the log had no passwords for it.
+    private AclRights? _stored;
 
     public PasswordSnapshots(RaftSection options, UserDirectory users, Consensus consensus)
     {
@@ -24,8 +27,8 @@ internal sealed class PasswordSnapshots
         _consensus = consensus;
         users.Changed += (user, _) =>
         {
-            if (user == users.Default && users.HasReplicatedPasswords(user.Name))
-                _changedAfter = consensus.ApplyLoop.AppliedIndex;
+            if (user == users.Default)
+                OnDefaultUserChanged(users.HasReplicatedPasswords(user.Name) ? user.Rights : null);
         };
     }
 
@@ -39,6 +42,14 @@ internal sealed class PasswordSnapshots
         _changedAfter = Never;
         if (isOutdated && _users.PeerPasswordHash(_options).Length > 0)
             _ = TakeAsync();
+    }
+
+    private void OnDefaultUserChanged(AclRights? stored)
+    {
+        if (stored is not null && _stored?.HasCredentialsOf(stored) != true)
+            _changedAfter = _consensus.ApplyLoop.AppliedIndex;
+
+        _stored = stored;
     }
 
     /// <summary>A snapshot that fails is not repeated, because the next ordinary one has the passwords too.</summary>

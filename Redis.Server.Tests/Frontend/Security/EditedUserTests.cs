@@ -245,6 +245,17 @@ internal sealed class EditedUserTests : FreshSimulation, IDisposable
         Assert.That(Cluster.Nodes.Select(node => node.Call("RAFT.HEALTH")), Is.All.EndsWith(" ready"));
     }
 
+    [TestCase("ACL SETUSER default on >old ~* &* +@all", ExpectedResult = 1)]
+    [TestCase("ACL SETUSER default -debug", ExpectedResult = 1)]
+    [TestCase("ACL SETUSER default >new", ExpectedResult = 2)]
+    public long NodesThatLogInWithRequirePass_TakeASnapshot_OnlyIfTheStoredPasswordsChange(string second)
+    {
+        Start(3, "requirepass old", options: "");
+        Administer("ACL SETUSER default resetpass >old");
+        Administer(second);
+        return Cluster.Nodes.Select(node => node.Server.Host.Snapshots.TakenCount).Distinct().Single();
+    }
+
     [Test]
     public void NodesThatLogInWithRequirePass_KeepServing_IfACommandHasAddedTheNewOne()
     {
