@@ -202,6 +202,49 @@ internal sealed class HashOrderTests
         Assert.That(machine.Current.KeyComparer, Is.SameAs(StringComparer.OrdinalIgnoreCase));
     }
 
+    [Test]
+    public void ASerializer_GetsTheProgramsOwnComparer_AlsoInATableThatWasLoaded()
+    {
+        TypedMachine<Names, int, int> machine = Started<Names>([.. Letters], new ComparerSerializer());
+        Names anyCase = ImmutableHashSet.Create<string>(StringComparer.OrdinalIgnoreCase);
+
+        ((IStateMachine<int>)machine).Restore(new MemoryStream(Started(anyCase, new ComparerSerializer()).Save()));
+
+        Assert.That(machine.Current.KeyComparer, Is.SameAs(StringComparer.OrdinalIgnoreCase));
+    }
+
+    [Test]
+    public void AConverter_GetsTheProgramsOwnComparer_AndItsOtherTablesHaveOneOrder()
+    {
+        Converted initial = new(Letters.ToImmutableHashSet(StringComparer.OrdinalIgnoreCase), [.. Letters]);
+
+        Converted loaded = Loaded(Started(initial).Save(), initial);
+
+        Assert.That(loaded.AnyCase.KeyComparer, Is.SameAs(StringComparer.OrdinalIgnoreCase));
+        Assert.That(string.Concat(loaded.Exact), Is.EqualTo(OrderOfLetters));
+        Assert.That(Started(new Converted([], [])).Current.Exact.KeyComparer, Is.InstanceOf<StableComparer>());
+    }
+
+    [Test]
+    public void AnObjectThatItsConverterLooksUp_KeepsItsIdentity()
+    {
+        Plan gold = Plan.ByName["gold"];
+        TypedMachine<(Plan, Plan), int, int> machine = Started((gold, gold));
+        (Plan, Plan) loaded = Loaded(machine.Save(), (gold, gold));
+
+        Assert.That(new[] { machine.Current.Item1, machine.Current.Item2, loaded.Item1 }, Is.All.SameAs(gold));
+    }
+
+    [Test]
+    public void ASubstitute_LooksUpSpans()
+    {
+        Names names = Started(Letters.ToImmutableHashSet(StringComparer.OrdinalIgnoreCase)).Current;
+
+        var spans = new HashSet<string>(names, names.KeyComparer).GetAlternateLookup<ReadOnlySpan<char>>();
+
+        Assert.That((spans.Contains("A"), spans.Contains("z")), Is.EqualTo((true, false)));
+    }
+
     private static TypedMachine<Names, string, string> NewQueue(bool hasCustomSerializer) => new([], (self, command) =>
     {
         string job = command == "claim" ? self.Current.First() : command;
@@ -297,6 +340,40 @@ internal sealed class HashOrderTests
         public Names Cache { get; private set; } = [];
 
         void IJsonOnDeserialized.OnDeserialized() => Cache = [.. Letters];
+    }
+
+    private sealed record Converted(
+        [property: JsonConverter(typeof(NamesConverter))] Names AnyCase,
+        [property: JsonConverter(typeof(NamesConverter))] Names Exact);
+
+    private sealed class NamesConverter : JsonConverter<Names>
+    {
+        public override Names Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
+        {
+            string[] words = reader.GetString()!.Split(' ');
+            return words[1..].ToImmutableHashSet(bool.Parse(words[0]) ? StringComparer.OrdinalIgnoreCase : null);
+        }
+
+        public override void Write(Utf8JsonWriter writer, Names value, JsonSerializerOptions options)
+        {
+            bool ignoresCase = ReferenceEquals(value.KeyComparer, StringComparer.OrdinalIgnoreCase);
+            writer.WriteStringValue(string.Join(' ', value.Prepend($"{ignoresCase}")));
+        }
+    }
+
+    [JsonConverter(typeof(PlanConverter))]
+    private sealed record Plan(string Name, Names Features)
+    {
+        public static readonly Dictionary<string, Plan> ByName = new() { ["gold"] = new("gold", [.. Letters]) };
+    }
+
+    private sealed class PlanConverter : JsonConverter<Plan>
+    {
+        public override Plan Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+            Plan.ByName[reader.GetString()!];
+
+        public override void Write(Utf8JsonWriter writer, Plan value, JsonSerializerOptions options) =>
+            writer.WriteStringValue(value.Name);
     }
 
     private sealed class ComparerSerializer : IRaftSerializer

@@ -164,6 +164,19 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         return read;
     }
 
+    /// <summary>Whether the converter reads an object back as that very instance, as from a registry.</summary>
+    public bool KeepsIdentity(object value)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(JsonSerializer.SerializeToUtf8Bytes(value, json), json) == value;
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            return false; // the snapshot or the command reports this
+        }
+    }
+
     private bool IsMarkerOrField(string name) => name is "$type" or "$id" or "$ref" or "$static" or "$json"
         || (catalog.WithoutConverter(Type) is ObjectShape fields && fields.TryFind(name, out _));
 }

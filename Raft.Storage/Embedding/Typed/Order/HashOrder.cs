@@ -11,8 +11,8 @@ namespace Raft.Storage.Typed;
 /// </remarks>
 internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, StateTypes command)
 {
-    private readonly TableRewriter _ofState = new(state, ChooseStable);
-    private readonly TableRewriter _ofCommands = new(command, ChooseStable);
+    private readonly TableRewriter _ofState = CreateStable(state, serializer);
+    private readonly TableRewriter _ofCommands = CreateStable(command, serializer);
     private bool _isEnabled = true;
 
     // These are set only in the replays of the test cluster.
@@ -45,7 +45,7 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
     /// <summary>Gives the state's tables the comparers that they would have after a snapshot was loaded.</summary>
     public T TryLoadedTables<T>(T present, long maxVisits)
     {
-        _trialOfLoads ??= new TableRewriter(state, ChooseStable);
+        _trialOfLoads ??= CreateStable(state, serializer);
         return _isEnabled && _trialOfLoads.Visits < maxVisits ? _trialOfLoads.Rewrite(present) : present;
     }
 
@@ -77,12 +77,23 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
     }
 
     private static TableRewriter CreateTrial(StateTypes types, bool trustsStable, bool reverses) =>
-        new(types, (shape, table) => TrialComparer.For(shape, shape.ComparerInUse(table)!, trustsStable, reverses));
+        new(types, (shape, table, _) => TrialComparer.For(shape, shape.ComparerInUse(table)!, trustsStable, reverses));
 
-    // A table that has its substitute gets none, because that is no comparer of .NET.
-    private static StableComparer? ChooseStable(CollectionShape shape, object table) =>
-        StableComparer.For(shape, shape.ComparerInUse(table), shape.CountOf(table));
+    private static TableRewriter CreateStable(StateTypes types, IRaftSerializer serializer) =>
+        new(types, (shape, table, isConverted) =>
+            ChooseStable(shape, table, isStoredByProgram: isConverted || serializer is not JsonRaftSerializer));
 
-    private static object? ChooseOriginal(CollectionShape shape, object table) =>
+    private static StableComparer? ChooseStable(CollectionShape shape, object table, bool isStoredByProgram)
+    {
+        // The program's own code may store which comparer it has chosen, and would not recognize a substitute.
+        object? comparer = shape.ComparerInUse(table);
+        if (isStoredByProgram && comparer != shape.DefaultComparer)
+            return null;
+
+        // A table that has its substitute gets none, because that is no comparer of .NET.
+        return StableComparer.For(shape, comparer, shape.CountOf(table));
+    }
+
+    private static object? ChooseOriginal(CollectionShape shape, object table, bool isConverted) =>
         (shape.ComparerInUse(table) as SubstituteComparer)?.Original;
 }

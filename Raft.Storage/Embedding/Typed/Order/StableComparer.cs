@@ -69,13 +69,21 @@ internal abstract class StableComparer(object original, StableKeyHash? keys) : S
     }
 
     private sealed class OfStrings(IEqualityComparer<string> inner, Func<string, ulong> hash)
-        : StableComparer(inner, keys: null), IEqualityComparer<string>
+        : StableComparer(inner, keys: null), IEqualityComparer<string>,
+            IAlternateEqualityComparer<ReadOnlySpan<char>, string>
     {
         private readonly IEqualityComparer<string> _inner = inner;
 
         public bool Equals(string? x, string? y) => _inner.Equals(x, y);
 
         public int GetHashCode(string obj) => (int)HashOf(obj);
+
+        // A program may pass this comparer on to a Dictionary, and look spans up there.
+        public bool Equals(ReadOnlySpan<char> alternate, string other) => Equals(Create(alternate), other);
+
+        public int GetHashCode(ReadOnlySpan<char> alternate) => GetHashCode(Create(alternate));
+
+        public string Create(ReadOnlySpan<char> alternate) => alternate.ToString();
 
         protected override ulong HashOf(object? key) => key is string text ? hash(text) : 0;
     }

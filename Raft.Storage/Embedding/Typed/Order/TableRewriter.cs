@@ -8,11 +8,13 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// A mutable object is changed in place, because the program may refer to it. An immutable one is copied, because it
 /// may be shared with other threads, or be a key whose hash code must not change. A constant in a static field stays as
-/// it is, because the program may recognize it by its identity.
+/// it is, because the program may recognize it by its identity. So does an object that its converter looks up.
 /// </remarks>
 /// <param name="types">Describes the graph.</param>
-/// <param name="chooseComparer">Gets a table's class and the table. Returns its new comparer, or null.</param>
-internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, object, object?> chooseComparer)
+/// <param name="chooseComparer">
+/// Gets a table's class, the table, and whether a converter stores it. Returns its new comparer, or null.
+/// </param>
+internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, object, bool, object?> chooseComparer)
 {
     // An object below this depth is changed in place and later, so that a long chain does not overflow the stack.
     private const int MaxDepth = 200;
@@ -43,8 +45,11 @@ internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, obje
         Walk walk = _idleWalk ?? new Walk();
         _idleWalk = null;
         object rewritten = Visit(walk.Root = root, types.Copier.Root, walk, depth: 0)!;
-        while (walk.ToChangeInPlace.TryDequeue(out object? next))
-            Change(next, ShapeOf(next), walk, depth: 0, isInPlace: true);
+        while (walk.ToChangeInPlace.TryDequeue(out (object Value, bool IsConverted) next))
+        {
+            walk.IsConverted = next.IsConverted;
+            Change(next.Value, ShapeOf(next.Value), walk, depth: 0, isInPlace: true);
+        }
 
         _idleWalk = walk.TryClear() ? walk : null;
         return (T)rewritten;
@@ -86,6 +91,21 @@ internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, obje
         if (value is null || !MayHoldTable(place))
             return value;
 
+        if ((place.Shape as ConvertedShape ?? Catalog.Of(value.GetType())) is not ConvertedShape converter)
+            return VisitParts(value, walk, depth);
+
+        bool wasConverted = walk.IsConverted;
+        walk.IsConverted = true;
+        object rewritten = VisitParts(value, walk, depth);
+        walk.IsConverted = wasConverted;
+
+        // An empty table is read back as the same instance too, but must pass a comparer on to its successors.
+        bool isCopiedObject = rewritten != value && ShapeOf(value) is ObjectShape { Type.IsValueType: false };
+        return isCopiedObject && converter.KeepsIdentity(value) ? walk.Results[value] = value : rewritten;
+    }
+
+    private object VisitParts(object value, Walk walk, int depth)
+    {
         Shape shape = ShapeOf(value);
         if (shape is not (ObjectShape or CollectionShape or PartsShape))
             return value;
@@ -107,7 +127,7 @@ internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, obje
         if (!shape.IsMutable && (depth < MaxDepth || shape is not ObjectShape))
             return walk.Results[value] = Change(value, shape, walk, depth + 1, isInPlace: false);
 
-        walk.ToChangeInPlace.Enqueue(value);
+        walk.ToChangeInPlace.Enqueue((value, walk.IsConverted));
         return walk.Results[value] = value;
     }
 
@@ -159,7 +179,7 @@ internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, obje
     /// <summary>Returns a new collection if the comparer or an element changes, and otherwise null.</summary>
     private object? TryRebuild(object value, CollectionShape shape, Walk walk, int depth)
     {
-        object? comparer = shape.IsOrderedByHash ? chooseComparer(shape, value) : null;
+        object? comparer = shape.IsOrderedByHash ? chooseComparer(shape, value, walk.IsConverted) : null;
         if (comparer is null && !MayHoldTable(shape.Key) && !(shape.Value is { } values && MayHoldTable(values)))
             return null;
 
@@ -200,7 +220,10 @@ internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, obje
 
         public HashSet<object> InCycles { get; } = new(ReferenceEqualityComparer.Instance);
 
-        public Queue<object> ToChangeInPlace { get; } = new();
+        public Queue<(object Value, bool IsConverted)> ToChangeInPlace { get; } = new();
+
+        /// <summary>Whether a converter stores the value that is being visited, or one that holds it.</summary>
+        public bool IsConverted { get; set; }
 
         public bool TryClear()
         {
@@ -208,6 +231,7 @@ internal sealed class TableRewriter(StateTypes types, Func<CollectionShape, obje
                 return false;
 
             Root = null;
+            IsConverted = false;
             Results.Clear();
             InCycles.Clear();
             return true;
