@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# The parts of .ci/run --release. On two cores, each may take 25 minutes, and all together 150.
+# The parts of .ci/run --release. On two cores, each may take 25 minutes.
 records=$PWD/artifacts/parts
 mapfile -t subjects < <(awk '/^[a-z]/ { print $1 }' .ci/subjects.txt)
-parts=(gate "${subjects[@]}" soaks planted-libraries planted-server load large-machine newcomer)
+parts=(gate "${subjects[@]}" soaks server-soak-{0..2} planted-libraries planted-server load large-machine newcomer)
 
 # The soaks begin far above the seeds that tests use. Those of the server run for SECONDS,SEEDS: until both the
 # time and the number of seeds are reached.
@@ -16,10 +16,14 @@ checks_of_part() {
             check "The soak of Raft" library_harness seeds "$first_seed" 3000
             check "The soak of the library's nodes" library_harness nodes "$first_seed" 300
             check "The soak of the store" library_harness stores "$first_seed" 300
-            check "The soak of the server" server_harness simulate 150,300 "$first_seed"
             check "The soak of snapshots" server_harness generate-logs 180,40 "$first_seed"
             check "The soak of users" server_harness simulate-access 60,300 "$first_seed"
             check "The soak of several groups" server_harness simulate-groups 30,15 "$first_seed" ;;
+        server-soak-*)
+            ensure_built
+            # Profile-guided optimization would take longer than it saves.
+            export DOTNET_TieredPGO=0
+            check "The soak of the server" server_harness simulate 0,100 $((first_seed + 100 * ${part#server-soak-})) ;;
         planted-*)
             ensure_built
             # Each bug starts several short processes, which these settings make cheaper.
