@@ -44,7 +44,7 @@ internal sealed class SentinelGroup(RemoteServer seed, string name)
     /// serves only a Sentinel without peers, or one that refuses the message. SENTINEL REMOVE and MONITOR would reset
     /// the epoch, so that the other Sentinels undo the change.
     /// </remarks>
-    public void Announce(IReadOnlyList<SentinelView> views, string master)
+    public void Announce(IReadOnlyList<SentinelView> views, string master, Func<string, bool> isNode)
     {
         long epoch = views.Max(view => view.Master.Number("config-epoch")) + 1;
         string configuration = $"{name},{string.Join(',', RemoteServer.Words(master))},{epoch}";
@@ -57,8 +57,16 @@ internal sealed class SentinelGroup(RemoteServer seed, string name)
         }
 
         // A refusal means that a failover is under way, or that no node is known to be up yet. The caller repeats.
-        if (!isAccepted)
+        if (!isAccepted && PrefersNode(views[0], isNode))
             TryCall(views[0].Sentinel, "SENTINEL", "FAILOVER", name);
+    }
+
+    /// <summary>Whether a failover would choose a node, by the priorities that the Sentinel has last read.</summary>
+    private static bool PrefersNode(SentinelView view, Func<string, bool> isNode)
+    {
+        IEnumerable<WatchedServer>? best = view.Replicas.Where(one => one.IsUp)
+            .GroupBy(one => one.Number("slave-priority")).Where(rank => rank.Key > 0).MinBy(rank => rank.Key);
+        return best?.All(one => isNode(one.Address)) == true;
     }
 
     private static bool TryCall(RemoteServer sentinel, params IReadOnlyList<string> words)

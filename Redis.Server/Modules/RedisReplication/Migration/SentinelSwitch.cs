@@ -41,8 +41,9 @@ internal sealed class SentinelSwitch(MigrationSite site, SentinelGroup sentinels
         {
             // By default, Sentinels do not resolve names.
             string leader = Cluster.Leader.Address;
-            sentinels.Announce(
-                _views, Cluster.IsLeaderAt(followed) ? followed : RemoteServer.Resolve(leader).FirstOrDefault(leader));
+            string master =
+                Cluster.IsLeaderAt(followed) ? followed : RemoteServer.Resolve(leader).FirstOrDefault(leader);
+            sentinels.Announce(_views, master, Cluster.Includes);
             _views = sentinels.Query();
         }
 

@@ -210,7 +210,6 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
     public async Task TheCluster_IsNotPromoted_AfterAKilledRunWasAbandoned()
     {
         await AbandonAsync(sentinels: 3);
-        await Old.Replica.AskAsync("CONFIG", "SET", "replica-priority", "100");
 
         Old.Master.Kill();
 
@@ -243,6 +242,7 @@ internal sealed class MigrateWithSentinelsTests() : FreshCluster(0)
         };
         Assert.That(() => killed.RunAsync(ExitCode.Success), Throws.InvalidOperationException);
 
+        await Old.Replica.AskAsync("CONFIG", "SET", "replica-priority", "100");
         Assert.That(await Cluster.Nodes[0].AskAsync("REPLICAOF", "NO", "ONE"), Is.EqualTo("+OK"));
 
         // A Sentinel needs three rounds of ten seconds: to see the role, to object, and to see the priority.
