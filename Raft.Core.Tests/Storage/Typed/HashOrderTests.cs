@@ -214,6 +214,11 @@ internal sealed class HashOrderTests
     }
 
     [Test]
+    public void AnOrdinalTable_HasOneOrder_AlsoBehindASerializer() => Assert.That(
+        string.Concat(Started(Letters.ToImmutableHashSet(StringComparer.Ordinal), new PlainJson()).Current),
+        Is.EqualTo(OrderOfLetters));
+
+    [Test]
     public void AConverter_GetsTheProgramsOwnComparer_AndItsOtherTablesHaveOneOrder()
     {
         Converted initial = new(Letters.ToImmutableHashSet(StringComparer.OrdinalIgnoreCase), [.. Letters]);

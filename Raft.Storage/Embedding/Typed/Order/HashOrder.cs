@@ -85,9 +85,10 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
 
     private static StableComparer? ChooseStable(CollectionShape shape, object table, bool isStoredByProgram)
     {
-        // The program's own code may store which comparer it has chosen, and would not recognize a substitute.
+        // The program's own code may store which equality it has chosen, and would not recognize a substitute.
         object? comparer = shape.ComparerInUse(table);
-        if (isStoredByProgram && comparer != shape.DefaultComparer)
+        bool hasDefaultEquality = comparer == shape.DefaultComparer || comparer == StringComparer.Ordinal;
+        if (isStoredByProgram && !hasDefaultEquality)
             return null;
 
         // A table that has its substitute gets none, because that is no comparer of .NET.
