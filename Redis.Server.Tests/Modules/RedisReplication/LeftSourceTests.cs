@@ -8,12 +8,12 @@ internal sealed class LeftSourceTests : FollowingSimulation
 {
     private const string Ineligible = "slave 0 0", Eligible = "slave 100 1", Master = "master";
 
-    private SimulatedSource _source = null!;
+    private string _host = "";
 
     [SetUp]
     public void Leave()
     {
-        _source = Follow();
+        _host = Follow().Host;
         Assert.That(Cluster.Leader.Call("REPLICAOF NO ONE"), Is.EqualTo("OK"));
         Cluster.Converge();
     }
@@ -25,7 +25,7 @@ internal sealed class LeftSourceTests : FollowingSimulation
 
         Assert.That(Describe(sentinel), Is.EqualTo(Ineligible));
         Assert.That(sentinel.Call("INFO"),
-            Does.Contain($"master_host:{_source.Host}\r\n").And.Contain("master_link_status:down"));
+            Does.Contain($"master_host:{_host}\r\n").And.Contain("master_link_status:down"));
         Assert.That(Describe(Sentinel(1)), Is.EqualTo(Master));
         Assert.That(Describe(Cluster[1].Connect()), Is.EqualTo(Master));
     }
@@ -78,7 +78,7 @@ internal sealed class LeftSourceTests : FollowingSimulation
     private SimulatedClient Demote(int node)
     {
         SimulatedClient sentinel = Sentinel(node);
-        Assert.That(sentinel.Call($"SLAVEOF {_source.Host} {SimulatedNode.Port}"),
+        Assert.That(sentinel.Call($"SLAVEOF {_host} {SimulatedNode.Port}"),
             Does.StartWith("-ERR only an operator"));
         return sentinel;
     }
