@@ -32,6 +32,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private long _unread;
     private bool _hasReceivedEnd;
     private bool _isBroken;
+    private bool _wasRefused;
 
     private SimulatedSocket(SimulatedWorld world, SimulatedProcess? process, int port)
     {
@@ -217,9 +218,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
             _inFlight.Dequeue();
             hasArrived = true;
             if (segment.Bytes.Length == 0)
-                Peer._hasReceivedEnd = true;
+                Peer._hasReceivedEnd |= !_wasRefused;
             else if (Peer._isBroken)
-                _world.Scheduler.After(Latency(), null, Break);
+                OnRefused();
             else
                 Peer._received.Enqueue(segment.Bytes);
         }
@@ -271,6 +272,13 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         _retransmitsUntil = lost > TimeSpan.Zero ? _lastArrival : _retransmitsUntil;
         _inFlight.Enqueue((segment, _lastArrival));
         _world.Scheduler.After(_lastArrival - _world.Now, null, _arrive);
+    }
+
+    /// <summary>The other end has discarded a segment, so its reader must get an error instead of the end.</summary>
+    private void OnRefused()
+    {
+        _wasRefused = true;
+        _world.Scheduler.After(Latency(), null, Break);
     }
 
     private void Break()
