@@ -267,7 +267,7 @@ internal sealed class SimulatedProxy : IProxyNetwork, ILogger
         object owner = ((NodeLink)handler).Owner;
         if (_clientsOfSessions.GetValueOrDefault(owner) is { } client)
         {
-            _dials.Add((client, _cluster.Nodes.FirstOrDefault(node => node.Host == target), _cluster.Now, link));
+            _dials.Add((client, _cluster.Nodes.LastOrDefault(node => node.Host == target), _cluster.Now, link));
             int exceeded = _exceededLimits.GetValueOrDefault(owner);
             link.Limit = exceeded < _limits.Counts.Length ? new(_limits.Unit, _limits.Counts[exceeded]) : null;
         }

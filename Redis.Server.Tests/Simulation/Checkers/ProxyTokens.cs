@@ -17,20 +17,24 @@ internal sealed class ProxyTokens
     // Generated clients have shorter tokens.
     private const int Length = 24;
 
+    // A node gives a token to a pop that it sends again after a slot has moved, even if that is to its own group.
+    private const int LengthOfRelay = 28;
+
     private readonly Dictionary<string, Operation> _requests = [];
     private readonly HashSet<string> _released = [];
 
     public IEnumerable<Operation> Unreleased =>
         _requests.Where(pair => !_released.Contains(pair.Key)).Select(pair => pair.Value);
 
-    /// <summary>Removes a proxy's token from a request, and returns it; null if it has none.</summary>
+    /// <summary>Removes the token of a proxy or a relay from a request. Returns that of a proxy, or null.</summary>
     public static byte[]? Take(Envelope envelope, out ReadOnlySpan<byte> request)
     {
         request = envelope.Request;
         if (envelope.Token.Length == Length)
             return envelope.Token.ToArray();
 
-        if (!Begins(request, "RAFT.ONCE", out List<byte[]> words))
+        List<byte[]> words = WordsOf(request);
+        if (words is not [var name, { Length: Length or LengthOfRelay }, ..] || !IsNamed(OnceCommand.Row, name))
             return null;
 
         int start = 2;
@@ -40,7 +44,7 @@ internal sealed class ProxyTokens
         using RespWriter writer = new();
         new Request([.. words[start..]]).WriteTo(writer);
         request = writer.Written.ToArray();
-        return words[1];
+        return words[1].Length == Length ? words[1] : null;
     }
 
     /// <summary>
