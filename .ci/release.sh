@@ -2,7 +2,7 @@
 # The parts of .ci/run --release. On two cores, each may take 25 minutes.
 records=$PWD/artifacts/parts
 mapfile -t subjects < <(awk '/^[a-z]/ { print $1 }' .ci/subjects.txt)
-parts=(gate "${subjects[@]}" soaks server-soak-{0..2} planted-libraries planted-server load large-machine newcomer)
+parts=(gate "${subjects[@]}" soaks server-soak planted-libraries planted-server load large-machine newcomer)
 
 # The soaks begin far above the seeds that tests use. Those of the server run for SECONDS,SEEDS: until both the
 # time and the number of seeds are reached.
@@ -19,11 +19,11 @@ checks_of_part() {
             check "The soak of snapshots" server_harness generate-logs 180,40 "$first_seed"
             check "The soak of users" server_harness simulate-access 60,300 "$first_seed"
             check "The soak of several groups" server_harness simulate-groups 30,15 "$first_seed" ;;
-        server-soak-*)
+        server-soak)
             ensure_built
             # Profile-guided optimization would take longer than it saves.
             export DOTNET_TieredPGO=0
-            check "The soak of the server" server_harness simulate 0,100 $((first_seed + 100 * ${part#server-soak-})) ;;
+            check "The soak of the server" server_harness simulate 150,300 "$first_seed" ;;
         planted-*)
             ensure_built
             # Each bug starts several short processes, which these settings make cheaper.
