@@ -45,9 +45,9 @@ BenchmarkTask("FirstSeconds", "first-seconds", ["quick", "rounds", "server", "ba
 BenchmarkTask("LeaderLoss", "leader-loss", ["quick", "rounds", "server"],
     "Measures the time until a write succeeds after the leader is killed or stopped; --quick, --rounds=N, "
     + "--server=SERVER.");
-BenchmarkTask("Proxy", "proxy", ["quick", "rounds", "server"],
+BenchmarkTask("Proxy", "proxy", ["quick", "rounds", "only", "server"],
     "Compares the proxy's rate, and its pause at the failure of a node, with HAProxy's; --quick, --rounds=N, "
-    + "--server=SERVER.");
+    + "--only=NAME, --server=SERVER.");
 BenchmarkTask("Idle", "idle", ["quick", "server"],
     "Measures the processor time of idle nodes, and of nodes with waiting workers, against redis-server; --quick, "
     + "--server=SERVER.");
