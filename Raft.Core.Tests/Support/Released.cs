@@ -21,9 +21,10 @@ internal static class Released
     public const string V0120 = "6790ae84";
     public const string V0130 = "98704dbc";
     public const string V0140 = "69ccd185";
+    public const string V0150 = "53472b50";
 
-    public const string Previous = V0140;
-    public const int PreviousGroupVersion = 13;
-    public const int PreviousProtocol = 9;
-    public const int PreviousRuntime = 10;
+    public const string Previous = V0150;
+    public const int PreviousGroupVersion = 14;
+    public const int PreviousProtocol = 10;
+    public const int PreviousRuntime = 11;
 }

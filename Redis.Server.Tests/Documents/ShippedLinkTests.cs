@@ -9,7 +9,7 @@ internal sealed partial class ShippedLinkTests
     private static readonly string[] ShippedFolders =
         ["Raft.Core", "Raft.Storage", "Redis.Server", "docs/deploy", "docs/examples"];
 
-    /// <summary>The links of release 0.14.0, which its users still follow.</summary>
+    /// <summary>The links of releases 0.14.0 and 0.15.0, which their users still follow.</summary>
     private static IEnumerable<string> ReleasedLinks =>
         File.ReadAllLines(SourceTree.PathOf("Redis.Server.Tests", "Documents", "shipped-links.txt"));
 
