@@ -83,7 +83,7 @@ spec:
                 matchLabels: {app: redis-raft}
       containers:
         - name: node
-          image: redis-on-raft:0.15.0
+          image: redis-on-raft:0.16.0
           imagePullPolicy: IfNotPresent
           args:
             - --raft.standalone
