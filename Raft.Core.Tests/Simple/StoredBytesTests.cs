@@ -295,10 +295,11 @@ public sealed class StoredBytesTests
     }
 
     /// <summary>The snapshot has the first 54 commands, and the entries after it have eight more.</summary>
-    [Test]
-    public void TheNodeOfRelease0140_Opens_WithItsSnapshotAndTheEntriesAfterIt()
+    [TestCase(Released.V0140)]
+    [TestCase(Released.V0150)] // with zeros before its last record
+    public void TheNodeOfALaterRelease_Opens_WithItsSnapshotAndTheEntriesAfterIt(string commit)
     {
-        Dictionary<int, ListHost> hosts = Start(ReadArchive("simple-69ccd185.tar.gz"), "alone", [1]);
+        Dictionary<int, ListHost> hosts = Start(ReadArchive($"simple-{commit}.tar.gz"), "alone", [1]);
         RaftStatus stored = hosts[1].Raft.Status();
         Assert.That(stored.Snapshot?.Last, Is.EqualTo(new EntryId(2, 56)));
         Assert.That(stored.LastEntry, Is.EqualTo(new EntryId(2, 64)));

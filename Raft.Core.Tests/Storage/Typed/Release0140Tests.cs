@@ -3,7 +3,6 @@ using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
@@ -66,7 +65,7 @@ public sealed class Release0140Tests() : StoredRelease(Released.V0140)
     [Test]
     public async Task ARetry_GetsTheRefusalFromTheSnapshot_OrFromTheLog()
     {
-        RaftNodeOptions options = Copy("till", 24051) with { SkippedEntries = [SkippedEntry] };
+        RaftNodeOptions options = Copy("till", 24051, _copy.Path) with { SkippedEntries = [SkippedEntry] };
         Assert.That(TextOf("raft.snapshot"), Does.StartWith("RFTSNP41").And.Contain("400 cents are missing."));
         Assert.That(TextOf("raft.snapshot"), Does.Not.Contain("200 cents"));
 
@@ -87,7 +86,7 @@ public sealed class Release0140Tests() : StoredRelease(Released.V0140)
     [Test]
     public async Task ARetry_GetsTheRefusalOfAnEntryThatTheDatabaseHas()
     {
-        RaftNodeOptions options = Copy("vault", 24052);
+        RaftNodeOptions options = Copy("vault", 24052, _copy.Path);
         Assert.That(TextOf("raft.results"), Does.Contain("30 cents are missing."));
         Vault vault = new(await File.ReadAllLinesAsync(PathOf("vault.txt")));
         await using RaftNode<long> node = await RaftNode.StartAsync(options, vault);
@@ -101,7 +100,7 @@ public sealed class Release0140Tests() : StoredRelease(Released.V0140)
     [Test]
     public async Task TheStateAtTheStop_RefusesOtherRules_DespiteItsSkip_AndAcceptsTheSame()
     {
-        RaftNodeOptions options = Copy("till", 24051) with { SkippedEntries = [SkippedEntry] };
+        RaftNodeOptions options = Copy("till", 24051, _copy.Path) with { SkippedEntries = [SkippedEntry] };
         Assert.That(() => RaftNode.StartAsync(options, new Till(fee: 1)),
             Throws.InstanceOf<StorageException>().With.Message.Contains("another state than the node had"));
 
@@ -116,7 +115,7 @@ public sealed class Release0140Tests() : StoredRelease(Released.V0140)
     [Test]
     public async Task ADictionary_HasItsItems_AndAWatchResumesAtEveryVersion()
     {
-        RaftNodeOptions options = Copy("shelf", 24053);
+        RaftNodeOptions options = Copy("shelf", 24053, _copy.Path);
         Assert.That(TextOf("raft.snapshot"), Does.Contain("snap/c").And.Not.Contain("log/"));
         RaftDictionary<Jar?> shelf = new(JsonSerializerOptions.Default);
         await using RaftNode<long> node = await RaftNode.StartAsync(options, shelf);
@@ -135,7 +134,7 @@ public sealed class Release0140Tests() : StoredRelease(Released.V0140)
     [Test]
     public async Task ARestoredDictionary_HasItemsFromBeforeItsHistory_AndAWatchCrossesTheJump()
     {
-        RaftNodeOptions options = Copy("moved", 24054);
+        RaftNodeOptions options = Copy("moved", 24054, _copy.Path);
         Assert.That(TextOf("raft.snapshot"), Does.Contain("kept").And.Contain("added").And.Not.Contain("\"log\""));
         RaftDictionary<string?> moved = new();
         await using RaftNode<long> node = await RaftNode.StartAsync(options, moved);
@@ -169,23 +168,6 @@ public sealed class Release0140Tests() : StoredRelease(Released.V0140)
     }
 
     private string TextOf(string file) => Encoding.Latin1.GetString(File.ReadAllBytes(_copy[file]));
-
-    /// <summary>Copies a directory, and returns its options. A RaftTestCluster would ignore raft.stopped.</summary>
-    private RaftNodeOptions Copy(string name, int port)
-    {
-        foreach (string file in Directory.GetFiles(PathOf($"{name}-{port}")))
-            File.Copy(file, _copy[Path.GetFileName(file)]);
-
-        string address = $"127.0.0.1:{port}";
-        return new RaftNodeOptions
-        {
-            ClusterName = name,
-            Directory = _copy.Path,
-            Address = address,
-            Transport = new MemoryNetwork().At(address),
-            TimeProvider = new ShiftedTime(),
-        };
-    }
 
     private sealed record Jar(string Content, int Grams);
 
