@@ -2,6 +2,8 @@
 # Runs README's two commands as a newcomer does: in a copy of the sources without their history, not as root, without
 # CI's variables, and with only dotnet on the PATH. The sockets and the stacks are those of Windows and macOS.
 # The machine is unlike ours in its processors, its limit of open files, its time zone and its temporary folder.
+#   .ci/newcomer.sh              both commands, with 16 processors
+#   .ci/newcomer.sh PROCESSORS   only the tests, with so many processors and the sockets of Linux
 set -euo pipefail
 ulimit -s 1536 -n 1024
 export RAFT_EPOLL=0 TZ=Asia/Kathmandu
@@ -26,12 +28,14 @@ fi
 trap '"${newcomer[@]}" dotnet build-server shutdown >/dev/null || true; rm -rf "$home"' EXIT
 
 cd "$home/sources"
+if [ $# -gt 0 ]; then
+    # The build sees the real processors, so that its time does not depend on the argument.
+    "${newcomer[@]}" dotnet build -c Release
+    RAFT_EPOLL=1 DOTNET_PROCESSOR_COUNT=$1 "${newcomer[@]}" dotnet test -c Release --no-build -m:2
+    exit
+fi
+
 DOTNET_PROCESSOR_COUNT=16 "${newcomer[@]}" dotnet test -c Release
-# These have the sockets of Linux.
-for processors in 1 64; do
-    echo "Processors: $processors"
-    RAFT_EPOLL=1 DOTNET_PROCESSOR_COUNT=$processors "${newcomer[@]}" dotnet test -c Release --no-build -m:2
-done
 
 ask() { # port command; prints the first line of the reply
     (exec 3<>"/dev/tcp/127.0.0.1/$1" && printf '%s\r\n' "$2" >&3 && timeout 15 head -n 1 <&3 | tr -d '\r') 2>/dev/null

@@ -2,7 +2,8 @@
 # The parts of .ci/run --release. On two cores, each may take 25 minutes.
 records=$PWD/artifacts/parts
 mapfile -t subjects < <(awk '/^[a-z]/ { print $1 }' .ci/subjects.txt)
-parts=(gate "${subjects[@]}" soaks server-soak planted-libraries planted-server load large-machine newcomer)
+parts=(gate "${subjects[@]}" soaks server-soak planted-libraries-{1,2,3} planted-server load large-machine
+    newcomer newcomer-small newcomer-large)
 
 # The soaks begin far above the seeds that tests use. Those of the server run for SECONDS,SEEDS: until both the
 # time and the number of seeds are reached.
@@ -24,11 +25,8 @@ checks_of_part() {
             # Profile-guided optimization would take longer than it saves.
             export DOTNET_TieredPGO=0
             check "The soak of the server" server_harness simulate 150,300 "$first_seed" ;;
-        planted-*)
-            ensure_built
-            # Each bug starts several short processes, which these settings make cheaper.
-            export DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcServer=0
-            check "The planted bugs" library_harness planted "${part#planted-}" ;;
+        planted-libraries-*) planted_bugs libraries "${part##*-}/3" ;;
+        planted-server) planted_bugs server ;;
         load)
             prepare_long_tests
             check "Build the library's benchmark" build_library_benchmark
@@ -38,8 +36,17 @@ checks_of_part() {
             prepare_long_tests
             large_machine_tests ;;
         newcomer) check "README's commands on a newcomer's machine" .ci/newcomer.sh ;;
+        newcomer-small) check "README's tests on a newcomer's machine with one processor" .ci/newcomer.sh 1 ;;
+        newcomer-large) check "README's tests on a newcomer's machine with 64 processors" .ci/newcomer.sh 64 ;;
         *) checks_of_subject ;;
     esac
+}
+
+planted_bugs() { # selection...
+    ensure_built
+    # Each bug starts several short processes, which these settings make cheaper.
+    export DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcServer=0
+    check "The planted bugs" library_harness planted "$@"
 }
 
 # The subjects include the tests of the targets PackageCheck and PublishCheck.
@@ -104,12 +111,12 @@ list_parts() {
     local part note
     for part in "${parts[@]}"; do
         if [ ! -e "$records/$part.txt" ]; then
-            printf '%-18s not run\n' "$part"
+            printf '%-20s not run\n' "$part"
             continue
         fi
         note=
         [ "$(recorded "$part" sources)" = "$sources" ] || note=", with other sources"
-        printf '%-18s %-10s %5s min  at %s%s\n' \
+        printf '%-20s %-10s %5s min  at %s%s\n' \
             "$part" "$(recorded "$part" result)" "$(recorded "$part" minutes)" "$(recorded "$part" commit)" "$note"
     done
 }

@@ -54,7 +54,7 @@ internal static class Program
         Console.Error.WriteLine(
             "usage: soak MINUTES | seeds|find-seed FIRST COUNT | nodes|stores FIRST COUNT | node|store|show SEED"
             + " | replay[-nodes] FILE | explore gate|night [NAME…]"
-            + " | planted [searches] [libraries|server|NUMBER…] | planted-list");
+            + " | planted [searches] [libraries|server|NUMBER…] [SHARE/SHARES] | planted-list");
         return 2;
     }
 }

@@ -122,13 +122,17 @@ jobs:
   # README's commands in a new copy. It runs beside the gate, which has no time for a second build.
   newcomer:
     needs: due
+    strategy:
+      fail-fast: false
+      matrix:
+        processors: ['', 1, 64]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
-      - run: .ci/newcomer.sh
+      - run: .ci/newcomer.sh ${{ matrix.processors }}
 
   # README's test command on the other systems.
   test:

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Globalization;
 
 namespace Raft.Core.Tests.Planted;
 
@@ -26,14 +27,18 @@ internal sealed class PlantedBugRunner(IReadOnlyDictionary<string, LibraryCompil
 
     /// <param name="words">
     /// The numbers of the bugs to plant, "libraries" or "server"; none for all. The word "searches" leaves out those
-    /// that no exhaustive search names.
+    /// that no exhaustive search names. A word such as "2/3" selects the second of three shares of the work.
     /// </param>
     public static int Run(IReadOnlyList<string> words)
     {
-        string[] names = [.. words.Except([OnlySearches])];
+        string? share = words.SingleOrDefault(word => word.Contains('/', StringComparison.Ordinal));
+        string[] names = [.. words.Where(word => word != OnlySearches && word != share)];
         List<Batch> batches = [.. Lists.SelectMany(list => BatchesOf(list, names))];
         if (words.Contains(OnlySearches))
             batches.RemoveAll(batch => batch.Search is null);
+
+        if (share is not null)
+            batches = ShareOf(batches, share);
 
         if (batches.Count == 0)
             throw new ArgumentException($"No planted bug matches '{string.Join(' ', words)}'.", nameof(words));
@@ -73,6 +78,13 @@ internal sealed class PlantedBugRunner(IReadOnlyDictionary<string, LibraryCompil
             from bugs in alike.Chunk(BatchSize)
             orderby bugs.Length descending
             select new Batch(list, alike.Key.Search, bugs);
+    }
+
+    // The batches are ordered by their size, so the shares get about as many bugs.
+    private static List<Batch> ShareOf(List<Batch> batches, string share)
+    {
+        int[] numbers = [.. share.Split('/').Select(number => int.Parse(number, CultureInfo.InvariantCulture))];
+        return [.. batches.Where((_, index) => (index % numbers[1]) + 1 == numbers[0])];
     }
 
     private static Func<string?>[] SharedChecksOf(Batch batch, BugChecks checks)
