@@ -86,7 +86,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         string old = await BuildEarlierAsync(release);
         string current = EarlierProgram.WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
-        using CounterProcesses counter = Processes(old, addresses, directory.Path);
+        using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
         int sum = 0;
         for (int node = 0; node < 3; node++)
             counter.Start(node);
@@ -101,8 +101,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         File.Delete(directory["hold"]);
         Restart((0, current), (1, current), (2, current));
 
-        string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
-        await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.NewestProtocol);
+        await TestCluster.UntilAsync(() => RequiredProtocol(directory, addresses[2]) == NodeCodec.NewestProtocol);
         if (protocol < NodeCodec.NewestProtocol)
         {
             counter.Kill(2);
@@ -170,9 +169,39 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         counter.Ask(isFirstOld ? 1 : 0, "runtime", $"{Environment.Version.Major}");
     }
 
-    [TestCase(Released.V0140, true)]
-    [TestCase(Released.V0130, false, Category = "Nightly")]
-    public async Task AClusterAtProtocol8_LeavesOutAnUpgradedNode_UntilTheOthersAreUpgradedToo(
+    [Test]
+    public async Task AClusterThatAllowsADowngradeToProtocol9_IsUpgradedWithoutAStop_OnceItNoLongerDoes()
+    {
+        using TemporaryDirectory directory = new();
+        await File.WriteAllTextAsync(directory["kind"], kind);
+        await File.WriteAllTextAsync(directory["hold"], "");
+        string old = await BuildEarlierAsync(Released.V0150);
+        string current = EarlierProgram.WithCurrentAssemblies(old, directory["current"]);
+        string[] addresses = TestCluster.FreeAddresses(3);
+        using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path);
+        for (int node = 0; node < 3; node++)
+            counter.Start(node);
+
+        counter.Ask(2, "1", "1");
+        Assert.That(RequiredProtocol(directory, addresses[2]), Is.EqualTo(9));
+        File.Delete(directory["hold"]);
+        int sum = 1;
+        foreach (string program in (string[])[old, current])
+        {
+            for (int node = 0; node < 3; node++)
+            {
+                counter.Start(node, program);
+                counter.Ask(node, "", $"{sum}");
+                counter.Ask(node, "1", $"{++sum}");
+            }
+
+            await TestCluster.UntilAsync(() => addresses.All(address => RequiredProtocol(directory, address) >= 10));
+        }
+    }
+
+    [TestCase(Released.V0150, true)]
+    [TestCase(Released.V0140, false)]
+    public async Task AClusterAtProtocol9_LeavesOutAnUpgradedNode_UntilTheOthersAreUpgradedToo(
         string commit, bool allowsDowngrade)
     {
         using TemporaryDirectory directory = new();
@@ -183,7 +212,11 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
         string old = await BuildEarlierAsync(commit);
         string current = EarlierProgram.WithCurrentAssemblies(old, directory["current"]);
         string[] addresses = TestCluster.FreeAddresses(3);
-        using CounterProcesses counter = Processes(old, addresses, directory.Path);
+        using CounterProcesses counter = new("dotnet", [old], addresses, directory.Path)
+        {
+            // The nodes are killed, so nothing can check a typed state's replay on another runtime.
+            AcceptsRuntime = kind == "typed" && commit == Released.V0140,
+        };
         for (int node = 0; node < 3; node++)
             counter.Start(node);
 
@@ -205,7 +238,7 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
                 AcceptedRuntime = $"{Environment.Version.Major}",
             };
             await using RaftNode<byte[]> upgraded = await RaftNode.StartAsync(options, new ScriptedMachine());
-            await log.SeenAsync("it speaks protocol 8, and this cluster requires protocol 9. Restart it with this");
+            await log.SeenAsync("it speaks protocol 9, and this cluster requires protocol 10. Restart it with this");
             counter.Ask(0, "1", "6");
             Assert.That(upgraded.Status!.Leader, Is.Zero);
         }
@@ -222,19 +255,16 @@ public sealed class PackageUpgradeTests(string kind, string release, int protoco
     }
 
     /// <summary>Reads a copy, because the running node has locked its directory.</summary>
-    private static int RequiredProtocol(string metadata)
+    private static int RequiredProtocol(TemporaryDirectory directory, string address)
     {
         using TemporaryDirectory copy = new();
+        string metadata = Path.Combine(directory[$"node-{address.Split(':')[1]}"], MetadataFile.FileName);
         File.Copy(metadata, copy[MetadataFile.FileName]);
         using ReplicaFiles files = new RaftNodeOptions { Directory = copy.Path, Address = "node:1" }.OpenFiles();
         return files.Identity.RequiredProtocol;
     }
 
     private static Task<string> BuildEarlierAsync(string commit) => EarlierProgram.BuildAsync(commit, TypedProgram);
-
-    // The nodes are killed, so nothing can check a typed state's replay on another runtime.
-    private CounterProcesses Processes(string old, string[] addresses, string directory) =>
-        new("dotnet", [old], addresses, directory) { AcceptsRuntime = kind == "typed" };
 
     private static Task<(int ExitCode, string Output)> RunAsync(string directory, params string[] command) =>
         ExternalProcess.RunAsync(

@@ -4,7 +4,7 @@ using NUnit.Framework;
 namespace Raft.Core.Tests.Embedding;
 
 /// <summary>
-/// Three processes go from release 0.14.0 on .NET 10 to today's assemblies and runtime, by the steps of the manual.
+/// Three processes go from release 0.14.0 on .NET 10 to today's assemblies and runtime, with a stop of all nodes.
 /// Each command pays 655.925, which version 1 of the program rounds to 655.93 only on .NET 10.
 /// </summary>
 [Category("Long")]
@@ -139,7 +139,7 @@ public sealed class RuntimeUpgradeTests
     }
 
     [Test]
-    public void AProgramThatRounds_IsUpgradedUnderWrites_AfterItHasRetiredThatVersion()
+    public void AProgramThatRounds_IsUpgraded_AfterItHasRetiredThatVersion()
     {
         StartAll("typed", "1");
         AskAll("load");
@@ -148,7 +148,7 @@ public sealed class RuntimeUpgradeTests
         _nodes.Start(2, _old, "typed", "1");
         RollOut(_old, "typed", "2");
         _nodes.Ask(0, "retire", Average);
-        RollOut(_current, "typed", "2");
+        UpgradeAll("typed", "2");
         AssertAllAgree();
     }
 
@@ -162,14 +162,11 @@ public sealed class RuntimeUpgradeTests
         _nodes.Start(2, _old, "typed", "1");
         AskAll("read");
         AskAll("snapshot");
-        for (int node = 0; node < 3; node++)
-            Assert.That(Replace(node, _current, "typed", "1"), Is.EqualTo(Average));
-
-        AskAll("read");
+        UpgradeAll("typed", "1");
     }
 
-    [TestCase("typed", TestName = "A state above 16 MiB is upgraded under writes once the replay is accepted")]
-    [TestCase("bytes", TestName = "Bytes without a digest are upgraded under writes once the replay is accepted")]
+    [TestCase("typed", TestName = "A state above 16 MiB is upgraded once the replay is accepted")]
+    [TestCase("bytes", TestName = "Bytes without a digest are upgraded once the replay is accepted")]
     public void WhatTheEarlierReleaseCannotCheck(string kind)
     {
         StartAll(kind, "2");
@@ -178,20 +175,11 @@ public sealed class RuntimeUpgradeTests
         Assert.That(Replace(2, _current, kind, "2"),
             Does.Contain(Runtimes).And.Contain("RAFT_ACCEPT_RUNTIME=11").And.Not.Contain("stop it cleanly"));
 
-        _nodes.AcceptsRuntime = true;
-        _nodes.Start(2, _current, kind, "2");
-        _nodes.Ask(2, "load", Average);
-
-        // The earlier release starts beside the new files, and its run outdates the acceptance.
-        _nodes.AcceptsRuntime = false;
-        Assert.That(Replace(2, _old, kind, "2"), Is.EqualTo(Average));
-        _nodes.Ask(2, "pay", Average);
-        _nodes.Start(2, _current, kind, "2");
-        Assert.That(_nodes.Ask(2, "read"), Does.Contain(Runtimes));
-
         _nodes.Start(2, _old, kind, "2");
+        _nodes.Ask(2, "load", Average);
         _nodes.AcceptsRuntime = true;
-        RollOut(_current, kind, "2");
+        UpgradeAll(kind, "2");
+        AskAll("load");
 
         _nodes.AcceptsRuntime = false;
         _nodes.Start(0, _current, kind, "2"); // after a crash under the same runtime
@@ -240,6 +228,17 @@ public sealed class RuntimeUpgradeTests
             Assert.That(Replace(node, build), Is.EqualTo(Average));
             _nodes.Ask(node, "load", Average);
         }
+    }
+
+    private void UpgradeAll(string kind, string version)
+    {
+        for (int node = 2; node >= 0; node--)
+            _nodes.Ask(node, "stop", "0");
+
+        for (int node = 0; node < 3; node++)
+            _nodes.Start(node, _current, kind, version);
+
+        AskAll("read");
     }
 
     /// <summary>Stops a node cleanly, and starts a build. Returns its first read, or its refusal.</summary>

@@ -157,8 +157,6 @@ internal sealed class StoredFileTests
             files => version => VersionState.FileOf(files).Write(version), files => VersionState.FileOf(files).Read()),
         "raft.runtime" => new([11, 12], files => runtime => RuntimeRecord.WriteRuntime(files, runtime),
             files => RuntimeRecord.Read(files)?.Runtime ?? 0),
-        "marker of the runtime" => new([1], files => _ => RuntimeRecord.WriteRuntime(files, 11),
-            files => Count(files, ReplicaFiles.RuntimeMarkerName)),
         "raft.results" => new([1, 2, 3, 4], ResultWriter, LastResult),
         "raft.witness" => new([1, 0], files => value => files.IsWitness = value == 1, files => files.IsWitness ? 1 : 0),
         "raft.accepted" => new([1, 0], files => value => SetMarker(files, name, value), files => Count(files, name)),

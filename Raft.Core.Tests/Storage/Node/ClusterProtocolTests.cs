@@ -6,14 +6,17 @@ using Raft.Storage.Testing;
 namespace Raft.Core.Tests.Storage.Node;
 
 /// <summary>Nodes of an older release take part only while they understand every entry.</summary>
+/// <remarks>Nodes that speak one protocol more than this release stand for the next release.</remarks>
 [Category("Long")]
 public sealed class ClusterProtocolTests
 {
+    private const int Later = NodeCodec.NewestProtocol + 1;
+
     [Test]
     public async Task OlderNodes_AreAccepted_UntilTheLastMemberIsUpgraded()
     {
         await using TestCluster cluster = new(4);
-        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3] };
+        RaftNodeOptions current = cluster.Options with { Members = cluster.Addresses[..3], NewestProtocol = Later };
         cluster.Options = current;
         await cluster.StartAsync(0, 1);
         cluster.Options = current with { AllowDowngrade = true };
@@ -30,10 +33,9 @@ public sealed class ClusterProtocolTests
         cluster.Options = current;
         await cluster.StartAsync(2);
         await TestCluster.UntilAsync(
-            () => Enumerable.Range(0, 3)
-                .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
+            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == Later));
         await cluster.StopAsync(2);
-        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(NodeCodec.NewestProtocol), "0.14.0 refuses it");
+        Assert.That(StoredProtocol(cluster, 2), Is.EqualTo(Later), "the previous release refuses it");
 
         cluster.Options = current with { AllowDowngrade = true };
         await cluster.StartAsync(2);
@@ -41,7 +43,7 @@ public sealed class ClusterProtocolTests
         NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
             new(MembershipChange.Join, cluster.Addresses[3], NodeCodec.OldestProtocol));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain($"requires protocol {NodeCodec.NewestProtocol}"));
+        Assert.That(answer.Text, Does.Contain($"requires protocol {Later}"));
     }
 
     [Test]
@@ -49,12 +51,11 @@ public sealed class ClusterProtocolTests
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
-        cluster.Options = cluster.Options with { LoggerFactory = log };
+        cluster.Options = cluster.Options with { LoggerFactory = log, NewestProtocol = Later };
         await cluster.StartAsync(0, 1, 2);
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
         await TestCluster.UntilAsync(
-            () => Enumerable.Range(0, 3)
-                .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
+            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == Later));
         await cluster.StopAsync(2);
         using (ReplicaFiles files = OpenFiles(cluster, 2))
             files.RequireProtocol(NodeCodec.OldestProtocol);
@@ -69,13 +70,13 @@ public sealed class ClusterProtocolTests
     }
 
     [Test]
-    public async Task ANodeBeforeProtocol9_IsRefused_AlsoWhileADowngradeIsAllowed()
+    public async Task ANodeBeforeProtocol10_IsRefused_AlsoWhileADowngradeIsAllowed()
     {
         await using RaftTestCluster<long> cluster = await RaftTestCluster.StartAsync(
             1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
-        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, "other:1", 8));
+        NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, "other:1", 9));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain("requires protocol 9. Restart it with this release"));
+        Assert.That(answer.Text, Does.Contain("requires protocol 10. Restart it with this release"));
     }
 
     [Test]
@@ -85,7 +86,7 @@ public sealed class ClusterProtocolTests
         using (ReplicaFiles files = options.OpenFiles())
         {
             files.SaveIdentity("cluster", 1, isFounding: true);
-            files.RequireProtocol(NodeCodec.NewestProtocol + 1);
+            files.RequireProtocol(Later);
         }
 
         Assert.That(() => RaftNode.StartAsync(options, new TestCounters()),

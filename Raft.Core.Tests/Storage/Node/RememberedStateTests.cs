@@ -44,10 +44,13 @@ internal sealed class RememberedStateTests
     [Test]
     public void AMemberThatStartsSlowly_LearnsTheProtocol([Values(0, 1500)] int syncMilliseconds)
     {
-        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        const int later = NodeCodec.NewestProtocol + 1;
+        using SimulatedNodes<long> cluster =
+            SimulatedNodes.Start(1, _ => new TestCounters(), options => options with { NewestProtocol = later });
         SimulatedRaftNode<long> joiner = cluster.AddNode();
         joiner.ConfigureNode = options => options with
         {
+            NewestProtocol = later,
             Disk = new SlowLeaseDisk(options.Disk!, syncMilliseconds),
             Raft = options.Raft with { LeaseReads = true },
         };
@@ -55,7 +58,7 @@ internal sealed class RememberedStateTests
         cluster.RunUntil(() => joiner.Node.Member.Replica.IsStarted);
         cluster.RunFor(5000);
 
-        Assert.That(joiner.Node.Member.Protocol.Required, Is.EqualTo(NodeCodec.NewestProtocol));
+        Assert.That(joiner.Node.Member.Protocol.Required, Is.EqualTo(later));
     }
 
     [Test]

@@ -89,7 +89,7 @@ internal sealed class TokenResultsTests
     private static byte[] Save(TokenResults<long> results)
     {
         using MemoryStream snapshot = new();
-        results.Capture(withFingerprints: true)(snapshot);
+        results.Capture()(snapshot);
         return snapshot.ToArray();
     }
 

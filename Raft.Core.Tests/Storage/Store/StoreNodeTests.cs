@@ -24,29 +24,15 @@ internal sealed class StoreNodeTests
     }
 
     [Test]
-    public void AMemberThatHoldsTheProtocol_FailsWritesAtOnce_AndOneThatIsDownDelaysThem()
+    public void ATransaction_Commits_WhileAMemberAllowsADowngrade_AndWhileItIsDown()
     {
         using SimulatedNodes<long> cluster = new(3, _ => new RaftStore());
         cluster[3].ConfigureNode = options => options with { AllowDowngrade = true };
         cluster.Form();
-        TimeSpan began = cluster.Now;
 
-        Assert.That(() => Increment(2), Throws.InstanceOf<RaftUnavailableException>()
-            .With.Message.Contains($"the node at {cluster[3].Address} runs an older release, or sets AllowDowngrade"));
-        Assert.That(() => Increment(3), Throws.Exception.With.Message.Contains("this node sets AllowDowngrade"));
-        Assert.That(cluster.Now - began, Is.LessThan(TimeSpan.FromMilliseconds(10)));
-        Assert.That(cluster[2].Transact(tx => tx.ContainsKey(Numbers, "a")), Is.False, "reads need no protocol");
-
+        Assert.That(cluster[3].Transact(tx => tx.Increment(Numbers, "a")), Is.EqualTo(1));
         cluster[3].Stop();
-        cluster.RunFor(100);
-        Assert.That(() => Increment(2), Throws.Exception.With.Message.Contains("did not reach all members"));
-        Task<int> waiting = cluster[2].BeginTransaction(tx => tx.Increment(Numbers, "a"));
-        cluster.RunFor(2000);
-        cluster[3].ConfigureNode = static same => same;
-        cluster[3].Start();
-        Assert.That(cluster.Await(waiting), Is.EqualTo(1));
-
-        int Increment(int node) => cluster[node].Transact(tx => tx.Increment(Numbers, "a"));
+        Assert.That(cluster[2].Transact(tx => tx.Increment(Numbers, "a")), Is.EqualTo(2));
     }
 
     [Test]

@@ -163,13 +163,12 @@ public sealed class RefusalTests
 
     [Test]
     [Category("Threads")]
-    public async Task ABackupWithARefusal_KeepsIt_AndRequiresItsProtocol([Values] bool wasHeld)
+    public async Task ABackupWithARefusal_KeepsIt_AndRequiresItsProtocol()
     {
         using TemporaryDirectory directory = new();
         using MemoryStream backup = new();
         Script script = null!;
-        await using (RaftTestCluster<long> old = await RaftTestCluster.StartAsync(
-            1, _ => script = new Script(), options => options with { AllowDowngrade = wasHeld }))
+        await using (RaftTestCluster<long> old = await RaftTestCluster.StartAsync(1, _ => script = new Script()))
         {
             Assert.That(() => script.ProposeAsync("need add", Token), Throws.TypeOf<ShortageException>());
             await script.ProposeAsync("add");
@@ -180,13 +179,13 @@ public sealed class RefusalTests
         {
             Directory = directory.Path,
             Address = TestCluster.FreeAddresses(1)[0],
-            AllowDowngrade = true,
         };
         await RaftNode.RestoreAsync(options, backup);
+        using (ReplicaFiles restored = options.OpenFiles())
+            Assert.That(restored.Identity.RequiredProtocol, Is.EqualTo(10), "an older release would misread it");
+
         await using RaftNode<long> node = await RaftNode.StartAsync(options, script = new Script());
         Assert.That(() => script.ProposeAsync("need add", Token), Throws.TypeOf<ShortageException>());
-        Assert.That(node.Member.Protocol.Required,
-            Is.EqualTo(wasHeld ? NodeCodec.OldestProtocol : NodeCodec.FingerprintProtocol));
     }
 
     [Test]

@@ -3,7 +3,6 @@ using System.Text;
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Typed;
 
@@ -85,7 +84,8 @@ public sealed class Release0150Tests() : StoredRelease(Released.V0150)
             await using RaftNode<string> node = await RaftNode.StartAsync(options, raffle);
 
             await AssertWholeAsync(raffle);
-            await TestCluster.UntilAsync(() => node.Member.Protocol.Required == NodeCodec.NewestProtocol);
+            Assert.That(node.Member.Replica.Files!.Identity.RequiredProtocol, Is.GreaterThanOrEqualTo(10));
+            Assert.That(_copy[ReplicaFiles.RuntimeMarkerName], Does.Not.Exist);
             await node.TakeSnapshotAsync();
         }
     }

@@ -139,27 +139,13 @@ internal sealed class RuntimeChangeTests
     }
 
     [Test]
-    public void ARunOfTheEarlierRelease_OutdatesTheRecord()
-    {
-        Start(1, 11, () => new Account(), allowsDowngrade: true);
-        Deposit();
-        Node.Crash(CrashKind.Lost);
-        Assert.That(Restart(11), Is.Null);
-
-        Node.Crash();
-        Node.Disk.Put($"/data/{ReplicaFiles.RuntimeMarkerName}", null); // as release 0.14.0 does at its start
-        Assert.That(Restart(11), Does.Contain("from .NET 10 to .NET 11"));
-    }
-
-    [Test]
     public void ARecordThatTheDiskHasRefused_IsWrittenLater_SoACrashIsNotRefused()
     {
-        Start(1, 11, () => new Account(), allowsDowngrade: true);
+        Start(1, 11, () => new Account());
         Node.Crash();
-        Node.Disk.Put($"/data/{ReplicaFiles.RuntimeMarkerName}", null);
         Node.Disk.Put($"/data/{ReplicaFiles.RuntimeName}", null);
         Node.Disk.FailingPath = $"/data/{ReplicaFiles.RuntimeName}";
-        Assert.That(Restart(11), Is.Null);
+        Assert.That(Restart(12), Is.Null);
         Assert.That(Deposit(), Is.EqualTo(100));
         Assert.That(Node.Disk.Exists(Node.Disk.FailingPath), Is.False);
 
@@ -168,7 +154,7 @@ internal sealed class RuntimeChangeTests
         Deposit();
         _cluster.RunFor(100);
         Node.Crash();
-        Assert.That(Restart(11), Is.Null);
+        Assert.That(Restart(12), Is.Null);
         Assert.That(Deposit(), Is.EqualTo(300));
     }
 
@@ -320,9 +306,8 @@ internal sealed class RuntimeChangeTests
         return bytes;
     }
 
-    private void Start(int nodes, int runtime, Func<IStateMachine<long>> build, bool allowsDowngrade = false) =>
-        _cluster = SimulatedNodes.Start(
-            nodes, _ => build(), options => options with { Runtime = runtime, AllowDowngrade = allowsDowngrade });
+    private void Start(int nodes, int runtime, Func<IStateMachine<long>> build) =>
+        _cluster = SimulatedNodes.Start(nodes, _ => build(), options => options with { Runtime = runtime });
 
     private string? Restart(int runtime, Func<IStateMachine<long>>? build = null, string? accepted = null)
     {

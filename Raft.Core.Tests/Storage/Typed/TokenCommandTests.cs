@@ -80,24 +80,15 @@ public sealed class TokenCommandTests
     }
 
     [Test]
-    public void AHeldCluster_WritesSnapshotsOfTheEarlierRelease_AndKeepsTheirTokens()
+    public void AHeldCluster_KeepsTheCommandsOfItsTokens_InItsSnapshots()
     {
         using SimulatedNodes<int> cluster =
             SimulatedNodes.Start(1, _ => Counter<Payment>(), options => options with { AllowDowngrade = true });
         Propose(cluster[1], new Payment("ann", 10));
-        Assert.That(() => Propose(cluster[1], new Payment("bob", 10)), IsRefusedAsOther);
-
-        using MemoryStream backup = new();
-        cluster[1].Call(node => node.BackupAsync(backup));
-        NodeSnapshot.Read(backup, "", clusterId: null, out _, out NodeSnapshotContent content);
-        Assert.That(content, Is.LessThan(NodeSnapshotContent.WithFingerprints));
-
-        cluster[1].Call(node => node.TakeSnapshotAsync());
-        cluster[1].ConfigureNode = options => options;
-        Restart(cluster[1], hasSnapshot: false);
-        Assert.That(Propose(cluster[1], new Payment("ann", 10)), Is.EqualTo(1));
         Restart(cluster[1], hasSnapshot: true);
+
         Assert.That(Propose(cluster[1], new Payment("ann", 10)), Is.EqualTo(1));
+        Assert.That(() => Propose(cluster[1], new Payment("bob", 10)), IsRefusedAsOther);
     }
 
     [Test]

@@ -37,7 +37,6 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("raft.lease", Durability.Durable),
         new("raft.version", Durability.Durable),
         new("raft.runtime", Durability.Durable),
-        new("marker of the runtime", Durability.Durable, @"raft\.snapshot\.runtime\.taken\.tmp"),
         new("raft.results", Durability.Durable),
         new("raft.witness", Durability.Durable),
         new("raft.accepted", Durability.Durable),
@@ -56,6 +55,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("raft.owner", Durability.Advisory),
         new("raft.lock", Durability.Scratch),
         new("raft.staging", Durability.Scratch),
+        new("marker of the runtime", Durability.Scratch, @"raft\.snapshot\.runtime\.taken\.tmp"), // of 0.15.0
         new("damaged file from before a recovery", Durability.Scratch, @"raft\.(meta|snapshot)\.before-recovery"),
         new("next small file", Durability.Scratch, @"raft\.(meta|held|lease|version|results|runtime)\.tmp"),
         new("next or spare segment", Durability.Scratch, $@"{Segment}\.(tmp|spare)"),

@@ -27,7 +27,7 @@ public sealed class SnapshotStore : IDisposable
     internal const string ReceivedSuffix = ".received.tmp";
     internal const string FormerSuffix = ".former" + TakenSuffix; // older releases clean up this suffix too
 
-    /// <summary>Ends the name of a marker that only older releases delete, which shows that one has run.</summary>
+    /// <summary>Ends the name of a marker of release 0.15.0, which must last until the runtime is recorded.</summary>
     internal const string MarkerSuffix = ".runtime" + TakenSuffix;
 
     private readonly DataDirectory _directory;

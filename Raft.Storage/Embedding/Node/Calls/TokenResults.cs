@@ -63,12 +63,10 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
 
     public bool HasResults => _order.Count > 0;
 
-    public bool HasRefusals => _results.Values.Any(static outcome => outcome.IsRefusal);
-
     /// <summary>
     /// Returns a function that writes the results, as they are now, to a snapshot. The function may run on any thread.
     /// </summary>
-    public Action<Stream> Capture(bool withFingerprints)
+    public Action<Stream> Capture()
     {
         (Guid Token, long Until, TokenOutcome Outcome)[] all =
             [.. _order.Select(one => (one.Token, one.Until, _results[one.Token]))];
@@ -82,8 +80,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
                 writer.Write(until);
                 writer.Write(outcome.IsRefusal ? ~outcome.Bytes.Length : outcome.Bytes.Length);
                 writer.Write(outcome.Bytes);
-                if (withFingerprints)
-                    outcome.Command.Write(writer);
+                outcome.Command.Write(writer);
             }
         };
     }

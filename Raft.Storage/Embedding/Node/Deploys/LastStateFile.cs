@@ -5,7 +5,7 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// The length and the checksum of the file that has the whole state of the last clean stop. It is apart from
-/// <see cref="StoppedState"/>, because release 0.14.0 reads that file into one array, also after a rollback.
+/// <see cref="StoppedState"/>, which is read into one array.
 /// </summary>
 internal readonly record struct LastStateFile(long Length, uint Crc)
 {

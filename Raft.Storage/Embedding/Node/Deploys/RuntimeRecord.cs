@@ -5,12 +5,11 @@ namespace Raft.Storage.Node;
 
 /// <summary>Records the major version of .NET on which a node has last applied its log.</summary>
 /// <remarks>
-/// Release 0.14.0 ran on .NET 10, and neither writes nor deletes the record. After a rollback the record would thus be
-/// outdated. As long as a rollback is possible, it therefore counts only beside a marker, which 0.14.0 deletes at each
-/// start because it takes it for an unfinished snapshot.
+/// Release 0.14.0 ran on .NET 10, and neither writes nor deletes the record. While a rollback to it was possible,
+/// release 0.15.0 wrote a record that counts only beside a marker, which 0.14.0 deletes at each start.
 /// </remarks>
 /// <param name="Runtime">The major version.</param>
-/// <param name="IsFinal">Whether release 0.14.0 could no longer open the directory.</param>
+/// <param name="IsFinal">Whether it counts without the marker.</param>
 internal readonly record struct RuntimeRecord(int Runtime, bool IsFinal)
 {
     /// <summary>The runtime of the releases that keep no record.</summary>
@@ -32,13 +31,11 @@ internal readonly record struct RuntimeRecord(int Runtime, bool IsFinal)
     /// <summary>Durably records a runtime. Writes nothing if that is recorded already.</summary>
     public static void WriteRuntime(ReplicaFiles files, int runtime)
     {
-        RuntimeRecord record = new(runtime, ExcludesRollback(files));
+        RuntimeRecord record = new(runtime, IsFinal: true);
         if (record != Read(files))
             files.Directory.Replace(ReplicaFiles.RuntimeName, record.Encode());
 
-        if (!record.IsFinal)
-            files.Directory.CreateMarker(ReplicaFiles.RuntimeMarkerName);
-        else if (HasMarker(files))
+        if (HasMarker(files))
             files.Directory.Delete(ReplicaFiles.RuntimeMarkerName);
     }
 

@@ -11,7 +11,7 @@ namespace Raft.Storage.Node;
 /// <code>
 /// both formats     checksum, format, store id, Last, Build, the number of skipped entries, and their indexes
 /// then format 1    the whole state, as release 0.14.0 wrote it
-/// or format 2      LogEnd, the length and checksum of the LastStateFile, and the summary; 0.14.0 ignores the file
+/// or format 2      LogEnd, the length and checksum of the LastStateFile, and the summary
 /// </code>
 /// </remarks>
 /// <param name="Last">The last entry in the state.</param>

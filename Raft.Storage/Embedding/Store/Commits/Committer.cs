@@ -16,8 +16,6 @@ internal sealed class Committer
     /// <summary>After so many losses in a row at this node, a single loss suffices. That shortens a burst.</summary>
     private const int MaxLossesInRow = 16;
 
-    private static readonly TimeSpan ProtocolPause = TimeSpan.FromMilliseconds(10);
-
     private readonly RaftNode<long> _node;
     private readonly StoreEngine _engine;
     private readonly CommitSession _session;
@@ -65,9 +63,6 @@ internal sealed class Committer
 
         while (call.HasWrites || !await IsConfirmedAsync(call).ConfigureAwait(false))
         {
-            if (_node.Member.Protocol.Required < NodeCodec.TransactionProtocol)
-                await WaitForProtocolAsync(call).ConfigureAwait(false);
-
             call.Cancellation.ThrowIfCancellationRequested();
             bool waitsForTurn = Turns.IsNeededBy(call);
             Commit? commit = waitsForTurn ? await Turns.WaitAsync(call).ConfigureAwait(false) : _session.Send(call);
@@ -140,22 +135,6 @@ internal sealed class Committer
         // A slow function has no time for several attempts.
         bool isSlow = call.Elapsed > _node.Options.Timeout / 10;
         call.IsStarving |= ++_lossesInRow > MaxLossesInRow || call.Losses >= MaxLosses || isSlow;
-    }
-
-    /// <summary>A node of an older release would stop at the entry of a transaction.</summary>
-    private async Task WaitForProtocolAsync(TransactionCall call)
-    {
-        string need = $"protocol {NodeCodec.TransactionProtocol}, which transactions need";
-        while (_node.Member.Protocol.Required < NodeCodec.TransactionProtocol)
-        {
-            if (_node.Member.FindProtocolObstacle() is { } obstacle)
-                throw new RaftUnavailableException($"The cluster lacks {need}, because {obstacle}: nothing was done.");
-
-            if (call.IsOverdue || _node.Completion.IsCompleted)
-                throw _node.Failures.Unavailable($"the leader did not reach all members to agree on {need}");
-
-            await Platform.Delay(ProtocolPause, call.Cancellation).OnThreadPool().ConfigureAwait(false);
-        }
     }
 
     /// <summary>Called between two attempts, so the call has had no effect.</summary>
