@@ -26,7 +26,8 @@ internal sealed class StoreEngine(object owner)
     private volatile RaftNode<long>? _node;
     private bool _isExpiryLoopStarted;
 
-    public RaftNode<long> Node => _node ?? throw NodeBinding.Unbound(owner);
+    public RaftNode<long> Node =>
+        _node ?? throw NodeBinding.Unbound(owner, owner is RaftStore ? "AddRaftStore" : "AddRaftNode");
 
     /// <summary>The node, or null before one has started.</summary>
     public RaftNode<long>? BoundNode => _node;

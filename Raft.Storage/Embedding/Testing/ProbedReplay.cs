@@ -1,4 +1,4 @@
-using Raft.Storage.Typed;
+using Raft.Storage.Node;
 
 namespace Raft.Storage.Testing;
 

@@ -14,7 +14,7 @@ internal static class NodeBinding
         }
     }
 
-    public static InvalidOperationException Unbound(object stateMachine) => new(
+    public static InvalidOperationException Unbound(object stateMachine, string registration = "AddRaftNode") => new(
         $"This {stateMachine.GetType().Name} has no node. Pass it to RaftNode.StartAsync, or register it with "
-        + $"{(stateMachine is RaftStore ? "AddRaftStore" : "AddRaftNode")} and start the host, before calling it.");
+        + $"{registration} and start the host, before calling it.");
 }

@@ -2,37 +2,6 @@ using Raft.Storage.Node;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Lets the test cluster examine and disturb a typed state machine that no node runs.</summary>
-internal interface IStateProbe<in TResult>
-{
-    /// <summary>Whether the state or a command may hold a hash table.</summary>
-    bool MayDependOnHashOrder { get; }
-
-    /// <summary>Whether the state is declared to be immutable, although its types do not ensure that.</summary>
-    bool MayBreakImmutability { get; }
-
-    /// <inheritdoc cref="HashOrder.HasTriedTable"/>
-    bool HasTriedTable { get; }
-
-    /// <summary>Gives the initial state's tables their order, as a node does.</summary>
-    void Prepare();
-
-    /// <inheritdoc cref="HashOrder.TryOrder"/>
-    void TryOrder(bool reverses, long maxVisits);
-
-    /// <inheritdoc cref="HashOrder.TryLoadedTables"/>
-    void TryLoadedTables(long maxVisits);
-
-    /// <summary>Returns a function that digests the present value of State, even once it is replaced.</summary>
-    Func<long?> PinState();
-
-    /// <summary>A digest of the state and the timers, which ignores only the order of sets and dictionaries.</summary>
-    long? DigestOfState();
-
-    /// <summary>Such a digest of a result.</summary>
-    long? DigestOf(TResult result);
-}
-
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="types">Describes the state.</param>
 /// <param name="order">Gives the hash tables their comparers.</param>

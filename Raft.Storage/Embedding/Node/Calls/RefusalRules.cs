@@ -1,5 +1,3 @@
-using Raft.Storage.Typed;
-
 namespace Raft.Storage.Node;
 
 /// <summary>
@@ -13,6 +11,9 @@ namespace Raft.Storage.Node;
 /// <param name="undoesCommands">Whether the state machine is typed, and its state is immutable.</param>
 internal sealed class RefusalRules(bool undoesCommands)
 {
+    /// <summary>The bit of a typed command's first byte that is set if a refusal undoes the command.</summary>
+    public const byte Undoable = 0x80;
+
     /// <summary>Whether <see cref="Mark"/> may change a proposal.</summary>
     public bool Concern(ReadOnlySpan<byte> proposal) => undoesCommands || TokenEntry.HasToken(proposal);
 
@@ -22,7 +23,8 @@ internal sealed class RefusalRules(bool undoesCommands)
         if (TokenEntry.HasToken(proposal))
             TokenEntry.MarkAsRememberingRefusal(proposal);
 
-        if (undoesCommands)
-            TypedEntry.MarkAsUndoable(proposal[^TokenEntry.PayloadLength(proposal)..]);
+        int length = TokenEntry.PayloadLength(proposal);
+        if (undoesCommands && length > 0)
+            proposal[^length] |= Undoable;
     }
 }

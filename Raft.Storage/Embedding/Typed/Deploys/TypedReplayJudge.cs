@@ -194,7 +194,7 @@ internal sealed class TypedReplayJudge<TState, TCommand>(
         // With a schema, a timer's command keeps the bytes of the build that has set it.
         if (!UsesJson)
             return [];
-        if (command is not [ValueCodec<TCommand>.ImageMarker, ..])
+        if (command is not [ImageFormat.Marker, ..])
             return command;
 
         try

@@ -24,15 +24,13 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
     /// <summary>Whether the declared types allow for a hash table in the state or in a command.</summary>
     public bool MayMatter => _ofState.MayFindTables | _ofCommands.MayFindTables;
 
-    /// <summary>Whether a trial has replaced the comparer of a table.</summary>
+    /// <inheritdoc cref="Node.IStateProbe{TResult}.HasTriedTable"/>
     public bool HasTriedTable =>
         _trialOfState?.Replacements > 0 || _trialOfCommands?.Replacements > 0 || _trialOfLoads?.Replacements > 0;
 
     private bool HasCustomSerializer => serializer is not JsonRaftSerializer;
 
-    /// <summary>From now on, gives a trial comparer to each table whose order may differ between nodes.</summary>
-    /// <param name="reverses">Whether that changes the order. It must be the same in all calls.</param>
-    /// <param name="maxVisits">States are searched until this many of their values have been examined in all.</param>
+    /// <inheritdoc cref="Node.IStateProbe{TResult}.TryOrder"/>
     public void TryOrder(bool reverses, long maxVisits)
     {
         // A custom serializer fills a table before that has its stable comparer. So keys with equal hash codes may
@@ -42,7 +40,7 @@ internal sealed class HashOrder(IRaftSerializer serializer, StateTypes state, St
         _maxVisits = maxVisits;
     }
 
-    /// <summary>Gives the state's tables the comparers that they would have after a snapshot was loaded.</summary>
+    /// <inheritdoc cref="Node.IStateProbe{TResult}.TryLoadedTables"/>
     public T TryLoadedTables<T>(T present, long maxVisits)
     {
         _trialOfLoads ??= CreateStable(state, serializer);
