@@ -21,7 +21,7 @@ forbid "Tests are named Subject_ExpectedResult" \
     "$(search -n '^ +public [^=(]* [A-Z]\w*_[a-z]\w*\(' Raft.Core.Tests Redis.Server.Tests)"
 
 # The code whose behaviour is a stored format is frozen, and so is the code that handles outages.
-frozen='/Typed/(Image|Json)/|/Legacy/|/(ScriptEngine|LuaMachine|OutageTimer|Shared/(ClientRequest|RequestQueue))\.cs:'
+frozen='/Serialization/(Image|Json)/|/Legacy/|/(ScriptEngine|LuaMachine|OutageTimer|Shared/(ClientRequest|RequestQueue))\.cs:'
 forbid "Three or more assignments in one statement" \
     "$(search -n '^ *\([^(),]+(,[^(),]+){2,}\) = \(' Raft.Core Raft.Storage Redis.Server | grep -Ev "$frozen")"
 
