@@ -23,8 +23,8 @@ internal static class Program
         ["planted-list"] => PlantedBugRunner.CheckList(),
         ["planted", .. string[] numbers] => PlantedBugRunner.Run(numbers),
         ["deployed", string build, .. string[] addresses] =>
-            Storage.Typed.DeployTests.RunNodeAsync(build, addresses).GetAwaiter().GetResult(),
-        ["versioned", string build, string offer, .. string[] addresses] => Storage.Typed.VersionedDeployTests
+            Storage.StateMachines.DeployTests.RunNodeAsync(build, addresses).GetAwaiter().GetResult(),
+        ["versioned", string build, string offer, .. string[] addresses] => Storage.StateMachines.VersionedDeployTests
             .RunNodeAsync(Number(build), Number(offer), addresses).GetAwaiter().GetResult(),
         _ => Usage(),
     };

@@ -1,4 +1,4 @@
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Node;
 
 /// <summary>Wakes all tasks that wait for the next change. It costs nothing while none waits. Thread-safe.</summary>
 internal sealed class ChangeSignal

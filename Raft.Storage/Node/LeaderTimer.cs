@@ -1,4 +1,4 @@
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Node;
 
 /// <summary>Lets a leader propose the entries that the passing of time calls for, such as those of timers.</summary>
 internal static class LeaderTimer

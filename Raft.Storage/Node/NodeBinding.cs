@@ -1,4 +1,6 @@
-namespace Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+
+namespace Raft.Storage.Node;
 
 /// <summary>Checks that a typed state machine has exactly one node.</summary>
 internal static class NodeBinding

@@ -1,4 +1,4 @@
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>An in-memory stream that grows without copying, and beyond 2 GiB.</summary>
 /// <param name="limit">A write beyond this length throws <see cref="IOException"/>.</param>

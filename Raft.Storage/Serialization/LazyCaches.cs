@@ -3,7 +3,7 @@ using System.Reflection;
 using System.Reflection.Metadata;
 using System.Runtime.CompilerServices;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Recognizes the fields that reads fill, as in <c>Key => _key ??= $"{Row}{Number}"</c>. A command stays the same when

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Applies an <see cref="IRaftSerializer"/> to bytes in memory.</summary>
 internal static class SerializerExtensions

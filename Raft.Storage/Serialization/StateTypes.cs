@@ -1,7 +1,7 @@
 using System.Collections;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>What a typed state can hold, as far as its declared types show. Not thread-safe.</summary>
 internal sealed class StateTypes(IRaftSerializer serializer, Type state, Type owner, Func<ILogger> logger)

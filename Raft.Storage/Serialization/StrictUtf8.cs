@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// UTF-8 that throws an <see cref="ArgumentException"/> for invalid text, instead of substituting a replacement

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Trimmed)]

@@ -2,7 +2,7 @@ using System.Runtime.Serialization;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Serializes commands, stored results or dictionary values.</summary>
 /// <remarks>

@@ -1,8 +1,9 @@
 using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Node;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>The first byte of an entry of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>.</summary>
 /// <remarks>

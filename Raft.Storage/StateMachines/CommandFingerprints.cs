@@ -1,7 +1,8 @@
 using System.Runtime.InteropServices;
 using Raft.Storage.Node;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>Computes the members of a typed command's <see cref="Fingerprint"/>. Used only by the apply loop.</summary>
 /// <remarks>

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// Compares what a state machine declares in IsStateImmutable with what its types and commands show, and tells the

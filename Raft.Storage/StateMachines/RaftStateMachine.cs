@@ -5,7 +5,8 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
 
 namespace Raft.Storage;
 

@@ -1,6 +1,7 @@
 using System.Text;
+using Raft.Storage.Node;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>The timers of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. Thread-safe.</summary>
 /// <remarks>

@@ -4,8 +4,9 @@ using System.Runtime.Serialization;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Raft.Storage.Node;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// Writes a typed state only if it can be restored, so that the log is never compacted behind a snapshot that loses

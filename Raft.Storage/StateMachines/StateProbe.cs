@@ -1,6 +1,7 @@
 using Raft.Storage.Node;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="types">Describes the state.</param>

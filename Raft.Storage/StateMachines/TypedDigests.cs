@@ -1,7 +1,8 @@
 using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// Captures the digests of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>. A capture is a function that

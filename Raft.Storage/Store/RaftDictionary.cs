@@ -4,8 +4,8 @@ using System.Text.Json;
 using Microsoft.Extensions.Logging.Abstractions;
 using Raft.Core;
 using Raft.Storage.Node;
+using Raft.Storage.Serialization;
 using Raft.Storage.Store;
-using Raft.Storage.Typed;
 
 namespace Raft.Storage;
 

@@ -1,4 +1,4 @@
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Storage;
 

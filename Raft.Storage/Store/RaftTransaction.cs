@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.Serialization;
+using Raft.Storage.Serialization;
 using Raft.Storage.Store;
-using Raft.Storage.Typed;
 
 namespace Raft.Storage;
 

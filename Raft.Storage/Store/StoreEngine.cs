@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using Raft.Core;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
 
 namespace Raft.Storage.Store;
 

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Storage.Testing;
 

@@ -1,5 +1,4 @@
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
 
 namespace Raft.Storage.Testing;
 

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using Raft.Storage;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Core.Tests.Harness;
 

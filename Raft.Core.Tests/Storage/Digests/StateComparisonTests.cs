@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Core.Tests.Storage.Digests;
 

@@ -2,7 +2,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Log;
 
-namespace Raft.Core.Tests.Storage.Tools;
+namespace Raft.Core.Tests.Storage.Node;
 
 [TestFixture]
 internal sealed class LogToolTests

@@ -2,7 +2,7 @@ using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>State machines of bytes that the first two releases have written; see each archive's README.txt.</summary>
 [Category("Threads")]

@@ -4,7 +4,7 @@ using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>
 /// The forms of protocol 9, and dictionaries, as release 0.14.0 has stored them on .NET 10. The archive holds the

@@ -3,12 +3,11 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
-using Raft.Core.Tests.Storage.Typed;
 using Raft.Storage;
 using Raft.Storage.Node;
 using Raft.Storage.Store;
 
-namespace Raft.Core.Tests.Storage.Store;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>
 /// A store as release 0.15.0 has written it. The archive holds the program, and what that release then read. The same
@@ -17,7 +16,6 @@ namespace Raft.Core.Tests.Storage.Store;
 /// </summary>
 /// <param name="isRestored">Whether one node starts from the backup, instead of three from their directories.</param>
 [Category("Threads")]
-[CancelAfter(60_000)]
 [TestFixture(true)]
 [TestFixture(false)]
 public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Released.V0150)
@@ -35,6 +33,7 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
         HeartbeatInterval = TimeSpan.FromMilliseconds(40),
     };
 
+    private CancellationTokenSource _deadline = null!;
     private TemporaryDirectory _copy = null!;
     private RaftStore[] _stores = null!;
     private RaftNode<long>[] _nodes = null!;
@@ -42,6 +41,7 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
     [SetUp]
     public async Task StartNodes()
     {
+        _deadline = new CancellationTokenSource(TimeSpan.FromMinutes(2));
         _copy = new TemporaryDirectory();
         RaftNodeOptions[] options = isRestored
             ? [await RestoreAsync("shop", FirstPort, _copy["restored"])]
@@ -52,7 +52,7 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
 
         // The leases of a few minutes have expired since the data was written. Their removal is the last change.
         foreach (RaftStore store in _stores)
-            await store.WatchAsync(Leases, "log/minutes", afterVersion: 0).FirstAsync(change => change.IsRemoved);
+            await store.WatchAsync(Leases, "log/minutes", 0, _deadline.Token).FirstAsync(change => change.IsRemoved);
     }
 
     [TearDown]
@@ -60,6 +60,7 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
     {
         await Task.WhenAll(_nodes.Select(node => node.DisposeAsync().AsTask()));
         _copy.Dispose();
+        _deadline.Dispose();
     }
 
     [Test]
@@ -113,14 +114,15 @@ public sealed class Release0150StoreTests(bool isRestored) : StoredRelease(Relea
             {
                 (long Version, string Text)[] stored = [.. leases.Where(change => change.Version > seen)];
                 List<RaftItemChange<string>> changes =
-                    await store.WatchAsync(Leases, afterVersion: seen).Take(stored.Length + 2).ToListAsync();
+                    await store.WatchAsync(Leases, "", seen, _deadline.Token).Take(stored.Length + 2).ToListAsync();
 
                 Assert.That(changes[..^2].Select(change => (change.Version, Describe(change))), Is.EqualTo(stored));
                 Assert.That(changes[^2..].Select(Describe),
                     Is.EqualTo(["snap/minutes removed;", "log/minutes removed;"]));
             }
 
-            List<RaftItemChange<long>> counts = await store.WatchAsync(Counters, "hot", 0).Take(60).ToListAsync();
+            List<RaftItemChange<long>> counts =
+                await store.WatchAsync(Counters, "hot", 0, _deadline.Token).Take(60).ToListAsync();
             Assert.That(counts.Select(change => change.Value), Is.EqualTo(Enumerable.Range(1, 60)));
             Assert.That(counts[^1].Version, Is.EqualTo(LastStoredVersion));
         }

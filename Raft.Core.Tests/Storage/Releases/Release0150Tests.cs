@@ -4,7 +4,7 @@ using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>
 /// A typed state with hash tables and tokens, as release 0.15.0 has stored it. The archive holds the program. A lone

@@ -5,7 +5,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>Typed data that release 0.4.0 has written. The archive's README.txt describes it.</summary>
 [SetCulture("")]

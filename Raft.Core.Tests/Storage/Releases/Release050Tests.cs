@@ -5,9 +5,10 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
+using Raft.Core.Tests.Storage.Serialization;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>
 /// Images that release 0.5.0 has written, compared with objects that were never stored. The archive holds the program,

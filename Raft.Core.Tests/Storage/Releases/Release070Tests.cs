@@ -3,7 +3,7 @@ using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>
 /// Application versions as release 0.7.0 has stored them. The archive holds the program. Its payments 1 to 10 were

@@ -3,7 +3,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Testing;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>
 /// A retired application version as releases 0.8.0 to 0.10.0 have stored it. Each archive holds the program. Ten

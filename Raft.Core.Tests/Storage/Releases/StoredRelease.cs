@@ -4,7 +4,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Testing;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Releases;
 
 /// <summary>Opens the clusters in the archive of a release.</summary>
 public abstract class StoredRelease(string commit)

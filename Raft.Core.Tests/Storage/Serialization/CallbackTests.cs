@@ -7,10 +7,11 @@ using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
-using static Raft.Core.Tests.Storage.Typed.Images;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
+using static Raft.Core.Tests.Storage.Serialization.Images;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>The callbacks and constructors that reading and writing an image run, and digests of graphs.</summary>
 public sealed class CallbackTests

@@ -11,9 +11,10 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.FSharp.Collections;
 using NUnit.Framework;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>The ordinary changes between two builds, in snapshots and in commands.</summary>
 [SuppressMessage("Design", "CA1069", Justification = "An alias that is declared first is under test.")]

@@ -1,9 +1,9 @@
 using System.Runtime.Serialization;
 using NUnit.Framework;
 using Raft.Storage.Node;
-using static Raft.Core.Tests.Storage.Typed.Images;
+using static Raft.Core.Tests.Storage.Serialization.Images;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Constructors that run during a restore, to initialize the members that are left out.</summary>
 public sealed class ConstructorTests

@@ -7,10 +7,11 @@ using System.Text.Json.Serialization;
 using FsCheck;
 using Microsoft.FSharp.Collections;
 using NUnit.Framework;
-using Raft.Storage.Typed;
-using static Raft.Core.Tests.Storage.Typed.Images;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
+using static Raft.Core.Tests.Storage.Serialization.Images;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Classes of packages, conversions that fail, callbacks, digests, and readers of release 0.5.0.</summary>
 public sealed class ContentTests

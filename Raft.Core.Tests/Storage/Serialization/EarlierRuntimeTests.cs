@@ -10,9 +10,9 @@ using System.Text.Json;
 using System.Xml.Linq;
 using Microsoft.AspNetCore.Components;
 using NUnit.Framework;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>
 /// The framework's types, as release 0.14.0 has stored them on .NET 10. The archive holds the program. A value that is

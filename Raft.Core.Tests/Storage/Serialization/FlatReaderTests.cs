@@ -2,9 +2,9 @@ using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>The shortcut for flat commands reads exactly what the general reader does, or nothing.</summary>
 public sealed class FlatReaderTests

@@ -5,7 +5,7 @@ using System.Runtime.Serialization;
 using System.Text;
 using NUnit.Framework;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>The numeric types that .NET 11 has added are stored as numbers.</summary>
 public sealed class FractionTests

@@ -6,7 +6,7 @@ using System.Numerics;
 using System.Text;
 using System.Text.Json.Nodes;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Generates object graphs whose types are nested at random, with shared objects and cycles.</summary>
 public sealed class GraphGenerator(int seed)

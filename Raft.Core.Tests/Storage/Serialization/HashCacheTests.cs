@@ -1,8 +1,8 @@
 using System.Runtime.Serialization;
 using NUnit.Framework;
-using static Raft.Core.Tests.Storage.Typed.Images;
+using static Raft.Core.Tests.Storage.Serialization.Images;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Keys with an unmarked cache of their hash code, restored in a process that hashes differently.</summary>
 public sealed class HashCacheTests

@@ -6,9 +6,9 @@ using System.Text.Json.Serialization;
 using FsCheck;
 using FsCheck.Fluent;
 using NUnit.Framework;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Generated graphs and generated changes of a type, judged by <see cref="RawGraph"/>.</summary>
 public sealed class ImageProperties

@@ -19,10 +19,10 @@ using System.Text.RegularExpressions;
 using System.Xml.Linq;
 using NUnit.Framework;
 using NUnit.Framework.Constraints;
-using Raft.Storage.Typed;
-using static Raft.Core.Tests.Storage.Typed.Images;
+using Raft.Storage.Serialization;
+using static Raft.Core.Tests.Storage.Serialization.Images;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>The rules of an image that <see cref="ImageProperties"/> does not generate.</summary>
 public sealed class ImageTests

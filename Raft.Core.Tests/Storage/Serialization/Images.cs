@@ -1,9 +1,9 @@
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Writes and reads images without a state machine. Each call has a new format.</summary>
 internal static class Images

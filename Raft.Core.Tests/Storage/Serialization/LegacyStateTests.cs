@@ -8,7 +8,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>States that were written for releases 0.3.0 and 0.4.0, and their snapshots from other builds.</summary>
 public sealed class LegacyStateTests

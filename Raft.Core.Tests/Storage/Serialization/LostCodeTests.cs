@@ -2,9 +2,9 @@ using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>A snapshot loses no function and no comparer in silence.</summary>
 internal sealed class LostCodeTests

@@ -3,7 +3,7 @@ using System.Reflection;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>
 /// Compares two object graphs field by field and bit by bit, including which objects are shared. It uses nothing of the

@@ -3,10 +3,10 @@ using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
-using static Raft.Core.Tests.Storage.Typed.Shapes;
+using Raft.Storage.Serialization;
+using static Raft.Core.Tests.Storage.Serialization.Shapes;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>Each of the <see cref="Shapes"/> is either restored or refused, with each source of metadata.</summary>
 [TestFixture(false)]

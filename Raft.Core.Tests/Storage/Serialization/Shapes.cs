@@ -4,7 +4,7 @@ using System.Collections.ObjectModel;
 using System.Numerics;
 using System.Text.Json.Serialization;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Serialization;
 
 /// <summary>A state as a C# developer writes it. What it shows must be the same after a restore.</summary>
 public interface IShape

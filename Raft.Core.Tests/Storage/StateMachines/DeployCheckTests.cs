@@ -4,9 +4,9 @@ using System.Text.Json.Serialization;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Testing;
-using static Raft.Core.Tests.Storage.Typed.Deploys;
+using static Raft.Core.Tests.Storage.StateMachines.Deploys;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>After a clean stop, another build starts only if it replays the log to the same state.</summary>
 internal sealed class DeployCheckTests
@@ -307,7 +307,7 @@ internal sealed class DeployCheckTests
     }
 
     private sealed class Account<TBuild>(int fee, bool hasSchema = false) : RaftStateMachine<Books, long, long>(
-        new(), hasSchema ? new Schema() : new Raft.Storage.Typed.JsonRaftSerializer(Json)), IAccount
+        new(), hasSchema ? new Schema() : new Raft.Storage.Serialization.JsonRaftSerializer(Json)), IAccount
     {
         public int Days { get; init; }
 

@@ -3,7 +3,7 @@ using Embedding;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>Two builds of a program in separate processes, which read each other's commands and snapshots.</summary>
 [Category("Long")]

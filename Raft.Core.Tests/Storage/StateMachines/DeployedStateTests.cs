@@ -9,10 +9,10 @@ using System.Text.Json.Serialization;
 using System.Xml.Linq;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Typed;
-using static Raft.Core.Tests.Storage.Typed.Deploys;
+using Raft.Storage.Serialization;
+using static Raft.Core.Tests.Storage.StateMachines.Deploys;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>
 /// Which states the check of a deploy tells apart. In each case, one command makes the old build's state, and the new
@@ -282,7 +282,7 @@ internal sealed class DeployedStateTests
 
     private union Amount(int, decimal);
 
-    [JsonDerivedType(typeof(Transfer), "Raft.Core.Tests.Storage.Typed.DeployedStateTests+Credit")]
+    [JsonDerivedType(typeof(Transfer), "Raft.Core.Tests.Storage.StateMachines.DeployedStateTests+Credit")]
     private abstract record Payment;
 
     private sealed record Transfer(int Amount) : Payment;

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>Gives a simulated node another build.</summary>
 internal static class Deploys

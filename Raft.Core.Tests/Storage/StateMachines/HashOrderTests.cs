@@ -5,12 +5,13 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
+using Raft.Core.Tests.Storage.Serialization;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 using Names = System.Collections.Immutable.ImmutableHashSet<string>;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>
 /// The hash tables of an initial state, a loaded state and a command have one order in all processes. The hash codes of

@@ -4,11 +4,13 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using NUnit.Framework;
+using Raft.Core.Tests.Storage.Serialization;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>IsStateImmutable is believed as far as the types bear it out, and suggested where it would help.</summary>
 internal sealed class ImmutabilityTests

@@ -8,10 +8,11 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
 using Jobs = Raft.Core.Tests.Harness.TypedMachine<System.Collections.Generic.List<string>, string, int>;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>A read hands out nothing that can change the state, and a change outside Apply is reported.</summary>
 internal sealed class LiveStateTests

@@ -4,7 +4,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>What a refused command leaves behind, and what its retry gets.</summary>
 public sealed class RefusalTests

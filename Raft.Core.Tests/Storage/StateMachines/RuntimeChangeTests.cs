@@ -2,9 +2,9 @@ using System.Buffers.Binary;
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
-using static Raft.Core.Tests.Storage.Typed.Deploys;
+using static Raft.Core.Tests.Storage.StateMachines.Deploys;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>
 /// On another major version of .NET, a node replays only the commands that it can check, unless the operator accepts

@@ -5,7 +5,7 @@ using Raft.Storage;
 using Raft.Storage.Node;
 using Raft.Storage.Store;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>Every field of the library's own replicated state is equal after a save and a load, or exempt.</summary>
 internal sealed class SavedStateProperties

@@ -6,9 +6,10 @@ using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+using Raft.Storage.StateMachines;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>A token belongs to the first command that comes with it.</summary>
 public sealed class TokenCommandTests
@@ -266,7 +267,7 @@ public sealed class TokenCommandTests
 
     private sealed record Close : Order;
 
-    [JsonDerivedType(typeof(Credit), "Raft.Core.Tests.Storage.Typed.TokenCommandTests+Withdrawal")]
+    [JsonDerivedType(typeof(Credit), "Raft.Core.Tests.Storage.StateMachines.TokenCommandTests+Withdrawal")]
     private abstract record LaterOrder;
 
     private sealed record Credit(int Amount, int Priority = 3) : LaterOrder;

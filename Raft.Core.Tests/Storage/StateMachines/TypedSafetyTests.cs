@@ -6,13 +6,14 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using NUnit.Framework;
 using NUnit.Framework.Constraints;
+using Raft.Core.Tests.Storage.Serialization;
 using Raft.Storage;
 using Raft.Storage.Node;
 using Raft.Storage.Testing;
-using static Raft.Core.Tests.Storage.Typed.Shapes;
+using static Raft.Core.Tests.Storage.Serialization.Shapes;
 using Counter = Raft.Core.Tests.Harness.TypedMachine<int, int, int>;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>Typed state machines and dictionaries lose nothing at restarts, restores and changes of the code.</summary>
 [Category("Threads")]

@@ -4,7 +4,7 @@ using System.Text.Json.Serialization;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>Typed commands, results and timers.</summary>
 public sealed partial class TypedStateMachineTests

@@ -4,7 +4,7 @@ using Shelf = Raft.Core.Tests.Harness.TypedMachine<
     System.Collections.Generic.List<System.Collections.Generic.List<int>>, System.Collections.Generic.List<int>,
     System.Collections.Generic.List<int>>;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>A typed state machine streams its own commands.</summary>
 [CancelAfter(60_000)]

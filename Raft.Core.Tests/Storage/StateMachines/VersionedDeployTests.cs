@@ -4,7 +4,7 @@ using Embedding;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.StateMachines;
 
 /// <summary>
 /// A job queue whose second build has a new command, a changed line of Apply and an added validation, in separate

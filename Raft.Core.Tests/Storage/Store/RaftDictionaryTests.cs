@@ -4,7 +4,7 @@ using Raft.Storage;
 using Raft.Storage.Store;
 using Item = Raft.Storage.RaftDictionaryItem<int>;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Store;
 
 /// <summary>The replicated dictionary: versions, compare-and-set, watches and snapshots.</summary>
 [Category("Threads")]

@@ -6,8 +6,8 @@ using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Serialization;
 using Raft.Storage.Store;
-using Raft.Storage.Typed;
 
 namespace Raft.Core.Tests.Storage.Store;
 

@@ -4,11 +4,11 @@ using System.Collections.Immutable;
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
-using Raft.Storage.Typed;
-using static Raft.Core.Tests.Storage.Typed.HashOrderTests;
+using Raft.Storage.Serialization;
+using static Raft.Core.Tests.Storage.StateMachines.HashOrderTests;
 using Names = System.Collections.Immutable.ImmutableHashSet<string>;
 
-namespace Raft.Core.Tests.Storage.Typed;
+namespace Raft.Core.Tests.Storage.Testing;
 
 /// <summary>The test cluster finds the faults that its nodes, which share one process, do not show.</summary>
 [Category("Threads")]

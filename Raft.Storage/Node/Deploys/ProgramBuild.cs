@@ -5,7 +5,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.Loader;
 using System.Security.Cryptography;
 using System.Text;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Storage.Node;
 

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Storage.Node;
 

@@ -6,7 +6,7 @@ using System.Runtime.CompilerServices;
 #if REDIS_SERVER
 namespace Redis.Server.Engine.Values;
 #else
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 #endif
 
 /// <summary>

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Gives a hash table the same order in every process. Thread-safe.</summary>
 internal abstract class StableComparer(object original, StableKeyHash? keys) : SubstituteComparer(original)

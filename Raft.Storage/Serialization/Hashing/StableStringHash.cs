@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Hashes strings alike in every process, for each of the comparers that .NET has for them.</summary>
 internal static class StableStringHash

@@ -2,11 +2,11 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
-/// Hashes single values for a <see cref="FieldDigest"/>, alike in every process. The hash of a composite value is the
-/// sum of its labeled parts, so a part's position counts only if its label holds it.
+/// Hashes single values alike in every process. The hash of a composite value is the sum of its labeled parts, so a
+/// part's position counts only if its label holds it. Stored digests and requests depend on these rules.
 /// </summary>
 internal static class ValueHash
 {

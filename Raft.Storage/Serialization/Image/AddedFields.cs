@@ -1,7 +1,7 @@
 using System.Collections;
 using System.Reflection;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Keeps the fields that .NET 11 has added to its types out of the way of release 0.14.0, which runs on .NET 10 and

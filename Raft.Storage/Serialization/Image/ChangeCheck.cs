@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using System.Runtime.Serialization;
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Keeps an image from silently losing data or changing its meaning, when a build with other types reads it. The

@@ -6,7 +6,7 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 // These classes take collections apart for serialization and rebuild them. Copying a hash table's fields would not
 // work, because hash codes are valid only in one process.

@@ -7,7 +7,7 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>What a collection is built from.</summary>
 /// <param name="Items">The elements in the order of iteration. Keys and values alternate.</param>

@@ -6,7 +6,7 @@ using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Refuses a state with a function that a restore would not bring back. Delegates are never stored, so a restored

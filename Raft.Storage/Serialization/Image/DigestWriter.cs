@@ -3,7 +3,7 @@ using System.Collections;
 using System.Runtime.Serialization;
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Writes a typed state's stored values for a digest. The output is JSON, which <see cref="JsonDigest"/> hashes

@@ -4,7 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// A fast path for reading commands, which every node does for every entry. It handles flat objects, whose fields are

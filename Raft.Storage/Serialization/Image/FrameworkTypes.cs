@@ -18,7 +18,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// The closed lists of the framework's classes that can be stored, besides collections. The fields of any other may

@@ -1,4 +1,4 @@
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// A collection that is being deserialized. Its elements (Content) have been read but not added yet, and other objects

@@ -4,7 +4,7 @@ using System.Reflection.Metadata;
 using System.Runtime.CompilerServices;
 using System.Runtime.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Finds the fields in which a class caches GetHashCode, as in <c>_hash ??= Name.GetHashCode()</c>. Hash codes of

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// A set of objects by reference. A snapshot adds every object of the state, so this is a bare table with linear

@@ -1,9 +1,9 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using static Raft.Storage.Typed.StoredGraph;
+using static Raft.Storage.Serialization.StoredGraph;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Rewrites an image that another build wrote, so that it fits this build's types. It runs after the

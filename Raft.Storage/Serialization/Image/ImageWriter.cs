@@ -4,7 +4,7 @@ using System.Runtime.Serialization;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Serializes one object graph as an image, whose JSON <see cref="ImageFormat"/> describes.</summary>
 /// <remarks>

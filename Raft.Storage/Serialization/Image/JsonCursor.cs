@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Reads JSON tokens from memory, or from a stream of which it buffers only a part.</summary>
 internal ref struct JsonCursor

@@ -7,7 +7,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>A field that the serializer stores.</summary>
 internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, FieldInfo info, string storedName)
@@ -105,8 +105,8 @@ internal sealed class ObjectShape : Shape
         bool isCopy = catalog.Purpose == ImagePurpose.Copy;
         FieldInfo[] ignored = [.. all.Where(IsIgnored)];
         FieldInfo[] omitted = isCopy ? [] : DatalessOrIgnored(all, ignored);
-        FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
-        FieldInfo? storedHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
+        FieldInfo[] hashes = isCopy ? [] : Serialization.HashCaches.Find(type, all.Except(ignored));
+        FieldInfo? storedHash = Array.Find(hashes, one => !Serialization.HashCaches.IsHidden(type, one));
 
         // Cached hash codes are omitted only if all are read only for hashing and equality. If other code reads one of
         // them (storedHash), they are all stored, with a warning.

@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Navigates an image without the types that wrote it.</summary>
 /// <remarks>

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Stores a <see cref="Uri"/> as its text, and whether it is absolute. .NET 10 and 11 each accept some malformed texts

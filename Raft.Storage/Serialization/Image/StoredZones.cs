@@ -1,6 +1,6 @@
 using System.Runtime.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>Stores a <see cref="TimeZoneInfo"/> as a text, which begins with its id and a semicolon.</summary>
 /// <remarks>

@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Dynamic;
 using System.Reflection;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Serializes a <see cref="Hashtable"/> or an <see cref="ExpandoObject"/>: Split turns it into an array of storable

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>
 /// Serializes with System.Text.Json, using only the type metadata of the given options, so that source-generated

@@ -4,7 +4,7 @@ using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.Serialization;
 
 /// <summary>What JSON does not record about a set or dictionary: its class and its comparer.</summary>
 internal sealed record CollectionKind(Type Type, object Comparer);

@@ -1,4 +1,6 @@
-namespace Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+
+namespace Raft.Storage.StateMachines;
 
 /// <summary>What a <see cref="FieldDigest"/> leaves out, because the types have changed between two builds.</summary>
 /// <param name="Catalog">Describes the stored fields.</param>

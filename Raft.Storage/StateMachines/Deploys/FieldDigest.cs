@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// The hash of the stored fields of one value, by which the check of a deploy compares states. The value is walked

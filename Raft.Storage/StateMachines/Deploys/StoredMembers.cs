@@ -1,6 +1,7 @@
 using System.Collections;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>The members in one build's state, from which a later build learns what it has changed.</summary>
 internal sealed class StoredMembers

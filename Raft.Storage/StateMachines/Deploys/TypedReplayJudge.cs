@@ -2,8 +2,9 @@ using System.Reflection;
 using System.Runtime.Serialization;
 using System.Text;
 using Raft.Storage.Node;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>Compares the typed state that another build has saved with the one that this build has replayed.</summary>
 /// <remarks>

@@ -7,8 +7,9 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>A field, an element or another part of a value.</summary>
 /// <param name="Label">Tells it from the holder's other parts, by its name or its position.</param>

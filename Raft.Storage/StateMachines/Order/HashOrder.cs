@@ -1,4 +1,6 @@
-namespace Raft.Storage.Typed;
+using Raft.Storage.Serialization;
+
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// Gives the hash tables of a state machine one order on all nodes, as far as the library can reach them: in the

@@ -1,8 +1,9 @@
 using System.Collections;
 using System.Collections.Immutable;
 using System.Reflection;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>Gives other comparers to the hash tables within an object graph. Not thread-safe.</summary>
 /// <remarks>

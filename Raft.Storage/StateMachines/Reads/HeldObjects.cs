@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// Finds out whether a state holds an object. That may take a search of the whole state, which goes only as far as the

@@ -1,8 +1,9 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>
 /// Keeps the result of a read from sharing objects with a mutable state. Copying every result would slow all reads, and

@@ -1,8 +1,9 @@
 using System.Collections;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using Raft.Storage.Serialization;
 
-namespace Raft.Storage.Typed;
+namespace Raft.Storage.StateMachines;
 
 /// <summary>What a read's caller gets for a value. The state and its fields' objects are copied in any case.</summary>
 internal enum Treatment

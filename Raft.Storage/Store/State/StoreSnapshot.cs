@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using Raft.Storage.Typed;
+using Raft.Storage.Serialization;
 
 namespace Raft.Storage.Store;
 

@@ -1,6 +1,6 @@
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Storage.Node.Hosting;
 
 /// <summary>
 /// A test double as an application would write it: each entry is a byte, and the result is twice that.

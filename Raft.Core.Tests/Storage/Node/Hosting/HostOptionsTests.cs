@@ -7,7 +7,7 @@ using Microsoft.Extensions.Options;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Storage.Node.Hosting;
 
 /// <summary>Binding a node's options from the strings of a host's configuration.</summary>
 [Category("Threads")]

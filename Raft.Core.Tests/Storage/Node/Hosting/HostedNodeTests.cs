@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Storage.Node.Hosting;
 
 /// <summary>Nodes that start and stop with an application's host.</summary>
 [Category("Threads")]

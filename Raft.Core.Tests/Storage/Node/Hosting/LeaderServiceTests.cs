@@ -3,7 +3,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Membership;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Storage.Node.Hosting;
 
 /// <summary>Work that only the leader does, on nodes without a state machine.</summary>
 [Category("Threads")]

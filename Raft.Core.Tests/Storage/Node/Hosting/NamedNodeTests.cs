@@ -5,7 +5,7 @@ using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Testing;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Storage.Node.Hosting;
 
 /// <summary>The health checks and the recovery of hosted nodes that have service keys.</summary>
 [Category("Threads")]

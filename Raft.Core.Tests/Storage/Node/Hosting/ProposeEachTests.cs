@@ -1,7 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
 
-namespace Raft.Core.Tests.Storage.Hosting;
+namespace Raft.Core.Tests.Storage.Node.Hosting;
 
 /// <summary>Many small proposals in one call.</summary>
 [Category("Threads")]
