@@ -44,11 +44,21 @@ internal sealed class DependencyTests
             from used in file.Value
             where layers[FolderOf(used)] > layers[FolderOf(file.Key)] && IsVisible(code[file.Key], FolderOf(used))
             select $"{file.Key} uses {used}",
-            Is.SubsetOf(AllowedUses));
+            Is.EquivalentTo(project == "Raft.Storage" ? AllowedUses : []));
 
         // Members of the engine share names with types. Its folders are namespaces, and none is imported globally.
         bool IsVisible(string text, string folder) =>
             row != "the engine" || Regex.IsMatch(text, $@"Engine\.{folder}\b|(?<![\w.]){folder}\.[A-Z]\w+\.");
+    }
+
+    // An extension method is used without the name of its class, but not without its namespace.
+    [Test]
+    public void NeitherTheStoreNorTheFormatOfValues_UsesTheStateMachines([Values("Store", "Serialization")] string part)
+    {
+        Dictionary<string, string> code = SourcesOf("Raft.Storage");
+        string[] files = [.. code.Keys.Where(file => FolderOf(file) == part)];
+        Assert.That(files, Is.Not.Empty);
+        Assert.That(files.Where(file => Regex.IsMatch(code[file], @"\b(Raft)?StateMachines?\b")), Is.Empty);
     }
 
     [Test]
