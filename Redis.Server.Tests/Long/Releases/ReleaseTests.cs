@@ -24,6 +24,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf0120 = "+6ad1fe2f4ed88a6710e9f8d9a1495465ef91de02";
     private const string DigestOf0130 = "+d85592ba1bd2d2b90c4a5266e1411e7afa93ccc3";
     private const string DigestOf0140 = "+2e2ca57e027dd62390d415996acb579b68b681b8";
+    private const string DigestOf0150 = "+c869b4b44702e34d8b4a5fb286342d79c136ce34";
     private const string SeenBy0110 = "$3/49c1e4 64/5c4f16 62/dd0b08 200/5c4f16 600/5c4f16 64/5c4f16 1/148 4098 2";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
@@ -216,6 +217,22 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE kept-v13p:log INCR v13p:visits", ":2"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf0150 =
+    [
+        ("DBSIZE", ":1057"),
+        ("MGET v14:snap:n v14:log:n", "[$1000, $1000]"),
+        ("MGET v14:snap:f v14:log:f", "[$6, $6]"), // what each library has counted while it loaded
+        ("MGET v14:snap:t v14:log:t", "[$1, $1]"),
+        ("SCARD v14:log:u", ":4"),
+        ("HGETALL v14:log:h", "[$a, $1, $b, $2]"),
+        ("LRANGE v14:log:l 0 -1", "[$b, $c]"),
+        ("XLEN v9:changes", ":216"),
+        ("RAFT.ONCE kept-v14:snap INCR v14:visits", ":1"),
+        ("RAFT.ONCE kept-v14:log INCR v14:visits", ":2"),
+        ("AUTH v14:snap other", "+OK"),
+        ("AUTH v14:log other", "+OK"),
+    ];
+
     [TestCase(Released.V010, "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase(Released.V010Later, "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase(Released.V020, "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -352,13 +369,18 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. A node froze under a pipeline of the proxy, so the log has fences.</summary>
     [Test]
-    [Category("Smoke")]
     public async Task TheLogOfRelease0140_ReplaysToTheSameResults()
     {
         await AssertReplayAsync(Released.V0140, DigestOf0140, ReadsOf0140, "v13p:none");
         Assert.That(await Tool.RunAsync(ExitCode.Success, "log", "show", Cluster.Nodes[0].Directory, "--grep", "v13p"),
             Does.Contain("RAFT.VOID 0 v13p:log:n"));
     }
+
+    /// <summary>Upgraded once more. Node 3 replays the raise to group version 14.</summary>
+    [Test]
+    [Category("Smoke")]
+    public Task TheLogOfRelease0150_ReplaysToTheSameResults() =>
+        AssertReplayAsync(Released.V0150, DigestOf0150, ReadsOf0150, "v14:none");
 
     [Test]
     public async Task TheBackupOfRelease0140_IsRestored()

@@ -40,6 +40,8 @@ internal sealed class ReleasedGroupTests
     [TestCase(Released.V0100, "41a73346ee329acdfd26e43c67e5d97b89d743b6", Stable)]
     [TestCase(Released.V0110, "6d0861e187f70c6096d9bcb40e41972689b69b46", Importing)]
     [TestCase(Released.V0120, "fe93c00e8f23bb10c9391fe997117b341832c024", Importing)]
+    [TestCase(Released.V0140, "58a15b15e4340a7c842ef2cd9f9540087ba14a74", Importing)]
+    [TestCase(Released.V0150, "6695ee0d2a616f163da7fdebb16538769b045760", Importing)]
     public async Task TheGroupsOfARelease_OpenWhole_AndMoveSlots(string commit, string firstDigest, string secondDigest)
     {
         await OpenAsync(commit);
