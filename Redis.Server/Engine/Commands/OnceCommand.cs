@@ -46,11 +46,9 @@ internal static class OnceCommand
     public static CommandArgs Unwrap(Command? command, CommandArgs args) =>
         WrapsCommand(command, args) ? args.From(PrefixArgumentCount) : args;
 
-    /// <summary>
-    /// Builds the request for the log, using the original command names regardless of rename-command.
-    /// </summary>
-    public static byte[] Build(ReadOnlySpan<byte> token, Command command, CommandArgs innerArgs) =>
-        FrameRewriting.Build([Row.TopLevelName, token.ToArray(), command.TopLevelName], innerArgs, 1);
+    /// <summary>Builds "RAFT.ONCE token words… args…" for the log, which has no names from rename-command.</summary>
+    public static byte[] Build(ReadOnlySpan<byte> token, ReadOnlySpan<byte[]> words, CommandArgs args) =>
+        FrameRewriting.Build([Row.TopLevelName, token.ToArray(), .. words], args, 0);
 
     /// <summary>
     /// Computes a command's fingerprint. EVALSHA and EVAL of the same script get the same fingerprint, because clients

@@ -31,18 +31,10 @@ internal static class AsOfPayload
     public static Span<byte> Write(Span<byte> to, ReadOnlySpan<byte> point, int request)
     {
         Prefix.CopyTo(to);
-        return PayloadBulk.Reserve(PayloadBulk.Write(to[Prefix.Length..], point), request);
+        return PayloadBulk.WriteField(to[Prefix.Length..], point, request);
     }
 
     /// <summary>Strips the wrapper and returns its point; empty if there is none.</summary>
-    public static ReadOnlySpan<byte> Take(scoped ref ReadOnlySpan<byte> payload)
-    {
-        if (!Is(payload))
-            return default;
-
-        Range pointRange = PayloadBulk.ContentsAt(payload, Prefix.Length);
-        ReadOnlySpan<byte> point = payload[pointRange];
-        payload = payload[PayloadBulk.ContentsAt(payload, pointRange.End.Value + "\r\n".Length)];
-        return point;
-    }
+    public static ReadOnlySpan<byte> Take(scoped ref ReadOnlySpan<byte> payload) =>
+        Is(payload) ? PayloadBulk.TakeField(ref payload, Prefix.Length) : default;
 }

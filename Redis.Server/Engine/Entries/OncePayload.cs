@@ -9,10 +9,8 @@ namespace Redis.Server.Engine.Entries;
 /// therefore needs no wrapper.
 /// </summary>
 /// <remarks>
-/// The wrapper is a RESP request so that it is safe in a cluster whose members run different releases. An older release
-/// reads the wrapper as an unknown command, and applies the entry without changing any data. A newer release likewise
-/// changes no data until all members support RAFT.ONCE (<see cref="Formats.GroupVersion.Once"/>). All members thus
-/// agree, and the proposing node need not check their releases.
+/// The wrapper is a RESP request, which releases before <see cref="GroupVersion.Once"/> read as an unknown command. So
+/// below that version, the entry changes no data.
 /// </remarks>
 internal static class OncePayload
 {
@@ -27,7 +25,7 @@ internal static class OncePayload
     public static Span<byte> Write(Span<byte> to, int version, ReadOnlySpan<byte> token, int payload)
     {
         new ByteWriter(to).Put(Prefix).Put((byte)('0' + version)).Put("\r\n"u8);
-        return PayloadBulk.Reserve(PayloadBulk.Write(to[TokenOffset..], token), payload);
+        return PayloadBulk.WriteField(to[TokenOffset..], token, payload);
     }
 
     public static bool Is(ReadOnlySpan<byte> payload) => payload.StartsWith(Prefix);
@@ -40,9 +38,7 @@ internal static class OncePayload
             return 0;
 
         int version = payload[Prefix.Length] - '0';
-        Range tokenRange = PayloadBulk.ContentsAt(payload, TokenOffset);
-        token = payload[tokenRange];
-        payload = payload[PayloadBulk.ContentsAt(payload, tokenRange.End.Value + "\r\n".Length)];
+        token = PayloadBulk.TakeField(ref payload, TokenOffset);
         return version;
     }
 }

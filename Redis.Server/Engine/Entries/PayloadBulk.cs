@@ -22,11 +22,20 @@ internal static class PayloadBulk
         return rest[..contents];
     }
 
-    /// <summary>Writes a whole bulk string, and returns the place after it.</summary>
-    public static Span<byte> Write(Span<byte> to, ReadOnlySpan<byte> contents)
+    /// <summary>Writes a wrapper's last two arguments, a field and the inner payload, whose place it returns.</summary>
+    public static Span<byte> WriteField(Span<byte> to, ReadOnlySpan<byte> field, int payload)
     {
-        contents.CopyTo(Reserve(to, contents.Length));
-        return to[LengthOf(contents.Length)..];
+        field.CopyTo(Reserve(to, field.Length));
+        return Reserve(to[LengthOf(field.Length)..], payload);
+    }
+
+    /// <summary>Returns the field that starts at <paramref name="at"/>, and leaves only the inner payload.</summary>
+    public static ReadOnlySpan<byte> TakeField(scoped ref ReadOnlySpan<byte> payload, int at)
+    {
+        Range range = ContentsAt(payload, at);
+        ReadOnlySpan<byte> field = payload[range];
+        payload = payload[ContentsAt(payload, range.End.Value + LineEnd.Length)];
+        return field;
     }
 
     /// <summary>The range of the contents of the bulk string that starts at <paramref name="at"/>.</summary>

@@ -31,8 +31,7 @@ internal static class ResumedPayload
 
         headers.ResumedFingerprint = once.Fingerprint;
         headers.ReplyVersion = once.Version;
-        return headers.Wrap(
-            FrameRewriting.Build([OnceCommand.Row.TopLevelName, once.Token], RequestParser.ArgsOf(waiter.Frame), 0));
+        return headers.Wrap(OnceCommand.Build(once.Token, [], RequestParser.ArgsOf(waiter.Frame)));
     }
 
     public static int LengthOf(ulong? fingerprint) => HeaderSize + (fingerprint is null ? 0 : sizeof(long));

@@ -42,15 +42,11 @@ internal static class FenceRules
             return (null, Unfenced);
 
         Command fence = target.IsShared && topology is not null ? FenceCommands.AtCoordinator : FenceCommands.ByKey;
-        List<byte[]> words =
-        [
-            OnceCommand.Row.TopLevelName, args[TokenAt].ToArray(), fence.TopLevelName,
-            FenceCommands.FirstArgument(isRationed: !target.IsPermittedWrite),
-        ];
+        byte[][] words = [fence.TopLevelName, FenceCommands.FirstArgument(isRationed: !target.IsPermittedWrite)];
         if (target.Key is { } key)
-            words.Add(key);
+            words = [.. words, key];
 
-        return (fence, FrameRewriting.Build(words, default, 0));
+        return (fence, OnceCommand.Build(args[TokenAt], words, args: default));
     }
 
     private static bool IsNamed(ShardGroup group, ReadOnlySpan<byte> id) =>

@@ -125,10 +125,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         client.Info.OriginalAclRules = isSetUser ? UserEntries.TypedRulesByHash(args) : [];
         (Command logCommand, ReadOnlyMemory<byte> frame) = node.UserEntries.Rewrite(args, node.Group.Version);
         if (!token.IsEmpty)
-        {
-            CommandArgs rewritten = RequestParser.ArgsOf(frame.Span);
-            frame = FrameRewriting.Build([OnceCommand.Row.TopLevelName, token.ToArray()], rewritten, 0);
-        }
+            frame = OnceCommand.Build(token, [], RequestParser.ArgsOf(frame.Span));
 
         int replyVersion = token.IsEmpty ? 0 : client.Requests.ProtocolVersion;
         if (!TryQueueInMulti(logCommand, args, frame))

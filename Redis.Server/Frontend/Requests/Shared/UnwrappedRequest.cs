@@ -84,7 +84,7 @@ internal readonly ref struct UnwrappedRequest
     public ReadOnlyMemory<byte> ToFrameWithToken(bool hasRenamed)
     {
         if (hasRenamed)
-            return OnceCommand.Build(Token, Command!, Args);
+            return OnceCommand.Build(Token, [Command!.TopLevelName], Args.From(1));
 
         return HasRaftPrefix ? FrameRewriting.Build([Sent[_tokenAt - 1].ToArray(), Token.ToArray()], Args, 0) : Frame;
     }

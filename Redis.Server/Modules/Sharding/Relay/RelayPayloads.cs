@@ -54,7 +54,7 @@ internal sealed class RelayPayloads(CommandContext context)
             if (inner[0] == EntryPayload.Transaction)
                 headers.Token = token;
             else
-                inner = FrameRewriting.Build([OnceCommand.Row.TopLevelName, token], RequestParser.ArgsOf(inner), 0);
+                inner = OnceCommand.Build(token, [], RequestParser.ArgsOf(inner));
         }
 
         request.ReplacePayload(headers.Wrap(inner));
