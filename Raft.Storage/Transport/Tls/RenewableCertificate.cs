@@ -1,7 +1,6 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using System.Text;
 using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.LowLevel;
@@ -9,24 +8,15 @@ namespace Raft.Storage.LowLevel;
 /// <summary>
 /// A certificate and its key (a "pair"), loaded from PEM files and reloaded when those files are renewed. Thread-safe.
 /// </summary>
-/// <remarks>
-/// It compares the files' content, because renewals arrive through swapped links and with old modification times. A
-/// pair that is unusable never replaces the loaded one. It is examined again at each poll, since it may become valid.
-/// </remarks>
+/// <remarks>A pair that is unusable never replaces the loaded one.</remarks>
 internal sealed class RenewableCertificate
 {
     private readonly Lock _lock = new();
     private readonly string _certificateFile;
     private readonly string _keyFile;
     private readonly string _passphrase;
+    private readonly RenewalWatch _watch;
     private volatile SslStreamCertificateContext _current;
-    private volatile string? _refusal;
-
-    private string _loadedDigest;
-    private string _lastPolledDigest;
-
-    // The digest and the fault that the last warning was for, so that it is not repeated.
-    private string _lastWarningKey = "";
 
     /// <summary>Loads a pair, whether it is valid at present or not.</summary>
     /// <param name="certificateFile">The certificate, followed by its intermediate certificates if it has any.</param>
@@ -41,9 +31,8 @@ internal sealed class RenewableCertificate
         _certificateFile = Path.GetFullPath(certificateFile);
         _keyFile = Path.GetFullPath(keyFile);
         _passphrase = passphrase;
-        Content content = Read();
-        _current = Parse(content, authorities);
-        _loadedDigest = _lastPolledDigest = content.Digest;
+        _watch = new RenewalWatch([_certificateFile, _keyFile]);
+        _current = Parse(File.ReadAllText(_certificateFile), authorities);
     }
 
     /// <summary>A copy that is renewed independently, and begins with another context for the same files.</summary>
@@ -52,9 +41,8 @@ internal sealed class RenewableCertificate
         _certificateFile = origin._certificateFile;
         _keyFile = origin._keyFile;
         _passphrase = origin._passphrase;
+        _watch = new RenewalWatch([_certificateFile, _keyFile], origin._watch);
         _current = current;
-        _loadedDigest = origin._loadedDigest;
-        _lastPolledDigest = origin._loadedDigest;
     }
 
     /// <summary>How often to call <see cref="Poll"/>. A renewal takes two polls.</summary>
@@ -63,8 +51,8 @@ internal sealed class RenewableCertificate
     /// <summary>The pair for the next handshake.</summary>
     public SslStreamCertificateContext Current => _current;
 
-    /// <summary>Why the new content of the files is not loaded; null if no new content was refused.</summary>
-    internal string? Refusal => _refusal;
+    /// <inheritdoc cref="RenewalWatch.Refusal"/>
+    internal string? Refusal => _watch.Refusal;
 
     /// <summary>
     /// Loads the files if they have changed, and have then stayed the same since the previous poll, so that their
@@ -85,7 +73,16 @@ internal sealed class RenewableCertificate
 
         try
         {
-            PollLocked(authorities, findFault, logger, isImmediate);
+            if (_watch.Poll(() => LoadUnlessFaulty(authorities, findFault), fault => Warn(logger, fault), isImmediate))
+            {
+                X509Certificate2 loaded = _current.TargetCertificate;
+                logger.LogInformation("Loaded the renewed certificate '{Subject}' from {File}, valid until {End:u}",
+                    loaded.Subject, _certificateFile, loaded.NotAfter.ToUniversalTime());
+            }
+            else if (isImmediate && Refusal is null)
+            {
+                _ = LoadUnlessFaulty(authorities, findFault); // not a renewal, so it is not reported
+            }
         }
         finally
         {
@@ -93,71 +90,32 @@ internal sealed class RenewableCertificate
         }
     }
 
-    private void PollLocked(X509Certificate2Collection authorities,
-        Func<SslStreamCertificateContext, string?> findFault, ILogger logger, bool isImmediate)
-    {
-        Content? content = null;
-        string? readError = null;
-        try
-        {
-            content = Read();
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            readError = exception.Message;
-        }
+    private void Warn(ILogger logger, string fault) => logger.LogWarning(
+        "The certificate in {File} is not loaded, and the present one stays in use: {Reason}", _certificateFile, fault);
 
-        string digest = content?.Digest ?? "unreadable";
-        bool isSettled = digest == _lastPolledDigest;
-        _lastPolledDigest = digest;
-        if (digest == _loadedDigest)
-        {
-            _lastWarningKey = "";
-            _refusal = null;
-            if (isImmediate && content is not null)
-                _ = LoadUnlessFaulty(content, authorities, findFault); // not a renewal, so it is not reported
-        }
-        else if (isSettled || isImmediate)
-        {
-            string? fault = content is null ? readError : LoadUnlessFaulty(content, authorities, findFault);
-            _refusal = fault;
-            LogRenewal(digest, fault, logger);
-        }
-    }
-
-    private void LogRenewal(string digest, string? fault, ILogger logger)
-    {
-        if (fault is null)
-        {
-            X509Certificate2 loaded = _current.TargetCertificate;
-            logger.LogInformation("Loaded the renewed certificate '{Subject}' from {File}, valid until {End:u}",
-                loaded.Subject, _certificateFile, loaded.NotAfter.ToUniversalTime());
-        }
-        else if (_lastWarningKey != digest + fault)
-        {
-            _lastWarningKey = digest + fault;
-            logger.LogWarning("The certificate in {File} is not loaded, and the present one stays in use: {Reason}",
-                _certificateFile, fault);
-        }
-    }
-
-    /// <summary>Returns why the content cannot replace the present pair, or null after loading it.</summary>
+    /// <summary>Returns why the files cannot replace the present pair, or null after loading them.</summary>
     private string? LoadUnlessFaulty(
-        Content content, X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault)
+        X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault)
     {
-        if (content.IsCutShort)
-            return "the file ends in the middle of a certificate";
-
         SslStreamCertificateContext candidate;
         try
         {
-            candidate = Parse(content, authorities);
+            // The PEM reader would silently skip an unfinished block.
+            string certificates = File.ReadAllText(_certificateFile);
+            if (certificates.AsSpan().Count("-----BEGIN ") != certificates.AsSpan().Count("-----END "))
+                return "the file ends in the middle of a certificate";
+
+            candidate = Parse(certificates, authorities);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException
+            or UnsupportedKeyException)
+        {
+            return exception.Message;
         }
         catch (Exception exception) when (exception is CryptographicException or ArgumentException
             or NotSupportedException)
         {
-            return exception is UnsupportedKeyException
-                ? exception.Message : $"it is incomplete, or {_keyFile} is not its key: {exception.Message}";
+            return $"it is incomplete, or {_keyFile} is not its key: {exception.Message}";
         }
 
         if ((FindTimeFault(candidate) ?? findFault(candidate)) is { } fault)
@@ -168,7 +126,6 @@ internal sealed class RenewableCertificate
 
         // Handshakes may still use the previous pair, so it is left to the garbage collector.
         _current = candidate;
-        _loadedDigest = content.Digest;
         return null;
     }
 
@@ -193,34 +150,20 @@ internal sealed class RenewableCertificate
         return null;
     }
 
-    private Content Read() => new(File.ReadAllText(_certificateFile), File.ReadAllText(_keyFile));
-
-    private SslStreamCertificateContext Parse(Content content, X509Certificate2Collection authorities)
+    private SslStreamCertificateContext Parse(string certificates, X509Certificate2Collection authorities)
     {
-        using (X509Certificate2 withoutKey = X509Certificate2.CreateFromPem(content.Certificates))
+        string key = File.ReadAllText(_keyFile);
+        using (X509Certificate2 withoutKey = X509Certificate2.CreateFromPem(certificates))
             UnsupportedKeyException.ThrowIfUnsupported(withoutKey);
 
         X509Certificate2 certificate = _passphrase.Length > 0
-            ? X509Certificate2.CreateFromEncryptedPem(content.Certificates, content.Key, _passphrase)
-            : X509Certificate2.CreateFromPem(content.Certificates, content.Key);
+            ? X509Certificate2.CreateFromEncryptedPem(certificates, key, _passphrase)
+            : X509Certificate2.CreateFromPem(certificates, key);
         X509Certificate2Collection chain = [];
-        chain.ImportFromPem(content.Certificates);
+        chain.ImportFromPem(certificates);
         chain.RemoveAt(0); // the first certificate is the node's own
 
         return TlsHandshake.CreateContext(
             TlsHandshake.PrepareCertificate(certificate), chain, chain.Count > 0 ? [] : authorities);
-    }
-
-    private sealed class Content(string certificates, string key)
-    {
-        public string Certificates => certificates;
-
-        public string Key => key;
-
-        public string Digest => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes($"{certificates}\0{key}")));
-
-        /// <summary>Whether a PEM block is unfinished. The PEM reader would silently skip it.</summary>
-        public bool IsCutShort =>
-            certificates.AsSpan().Count("-----BEGIN ") != certificates.AsSpan().Count("-----END ");
     }
 }

@@ -10,56 +10,38 @@ internal sealed class RenewedTls(TlsArguments arguments, ILogger logger)
     private const long CheckInterval = 1000;
 
     private readonly Lock _lock = new();
-    private byte[] _contents = Read(arguments.Paths);
-    private Func<string, SslClientAuthenticationOptions> _options = arguments.Load()!;
+    private readonly RenewalWatch _watch = new(arguments.Paths.SelectMany(FilesAt));
+    private Func<string, SslClientAuthenticationOptions> _options = arguments.LoadFiles();
     private long _checkedAt = Environment.TickCount64;
 
-    public SslClientAuthenticationOptions OptionsFor(string host) => Current()(host);
-
-    private static byte[] Read(IEnumerable<string> paths)
+    public SslClientAuthenticationOptions OptionsFor(string host)
     {
-        try
+        using Lock.Scope scope = _lock.EnterScope();
+        if (Environment.TickCount64 - _checkedAt >= CheckInterval)
         {
-            return [.. paths.SelectMany(FilesAt).SelectMany(File.ReadAllBytes)];
+            _checkedAt = Environment.TickCount64;
+            if (_watch.Poll(LoadUnlessFaulty, Warn, isImmediate: true))
+                logger.LogInformation("Loaded the renewed TLS files");
         }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            return []; // Load names the cause
-        }
+
+        return _options(host);
     }
 
     private static string[] FilesAt(string path) =>
         Directory.Exists(path) ? [.. Directory.GetFiles(path).Order(StringComparer.Ordinal)] : [path];
 
-    private Func<string, SslClientAuthenticationOptions> Current()
+    private void Warn(string fault) => logger.LogWarning("The changed TLS files are not used: {Reason}", fault);
+
+    private string? LoadUnlessFaulty()
     {
-        lock (_lock)
-        {
-            if (Environment.TickCount64 - _checkedAt >= CheckInterval)
-            {
-                _checkedAt = Environment.TickCount64;
-                ReloadIfChanged();
-            }
-
-            return _options;
-        }
-    }
-
-    private void ReloadIfChanged()
-    {
-        byte[] contents = Read(arguments.Paths);
-        if (contents.AsSpan().SequenceEqual(_contents))
-            return;
-
-        _contents = contents;
         try
         {
-            _options = arguments.Load()!;
-            logger.LogInformation("Loaded the renewed TLS files");
+            _options = arguments.LoadFiles();
+            return null;
         }
         catch (ConfigurationException exception)
         {
-            logger.LogWarning("The changed TLS files are not used: {Reason}", exception.Message);
+            return exception.Message;
         }
     }
 }
