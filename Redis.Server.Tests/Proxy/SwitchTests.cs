@@ -40,7 +40,7 @@ internal sealed class SwitchTests : ProxySimulation
     [Test]
     public void AProxyOfTheFirstRevision_IsToldToUpgrade_AndItsConnectionStaysOrdinary([Values] bool needsLogin)
     {
-        const string Advice = "-ERR this proxy or package is too old for the cluster: upgrade it to release 0.14.0";
+        const string Advice = "-ERR this proxy or package is too old for the cluster: upgrade it to release 0.15.0";
         if (needsLogin)
             Restart("--requirepass secret");
 

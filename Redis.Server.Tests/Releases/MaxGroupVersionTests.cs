@@ -129,15 +129,26 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         }
     }
 
-    [TestCase(GroupVersion.Newest, Previous)]
-    [TestCase(Previous, GroupVersion.Newest + 1)]
-    public void AChangedLimit_NeverLowersTheVersion_OrExceedsTheRelease(int before, int limit)
+    [Test]
+    public void ALowerLimit_NeverLowersTheVersion()
     {
         Form(Previous);
-        Cluster.VersionLimit = before;
-        AssertVersion(before);
+        Cluster.VersionLimit = GroupVersion.Newest;
+        AssertVersion(GroupVersion.Newest);
 
-        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Is.EqualTo("OK"));
+        Cluster.VersionLimit = Previous;
+
+        Assert.That(Cluster[1].Call($"CONFIG GET {Option}"), Does.Contain($"{Previous}"));
+        AssertVersion(GroupVersion.Newest);
+    }
+
+    [Test]
+    public void AHigherLimit_NeverExceedsTheRelease()
+    {
+        Form(Previous);
+        AssertVersion(Previous);
+
+        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {GroupVersion.Newest + 1}"), Is.EqualTo("OK"));
 
         AssertVersion(GroupVersion.Newest);
     }
@@ -145,9 +156,10 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [Test]
     public void ALimitBelowTheOldestPeer_IsRefused([Values(1, GroupVersion.OldestPeer - 1)] int limit)
     {
-        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Does.StartWith("-ERR").And.Contain("0.14.0"));
+        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Does.StartWith("-ERR").And.Contain("0.15.0"));
         Assert.That(() => CommandLine.Parse(ModuleList.All, [$"--{Option}", $"{limit}"], TextReader.Null),
-            Throws.TypeOf<ConfigurationException>().With.Property("Report").Contains("lift the limit"));
+            Throws.TypeOf<ConfigurationException>().With.Property("Report").Contains("remove it").And
+                .Property("Report").Contains("lift the limit"));
     }
 
     /// <summary>Node 2 has proposed no version, so it leads like a node that has opened old data.</summary>
@@ -166,6 +178,34 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
 
         Assert.That(time, Does.Match("^[1-9][0-9]*$"));
         AssertVersion(limit);
+    }
+
+    /// <summary>Node 1 has raised the version already, so it serves on like a leader of an earlier release.</summary>
+    [Test]
+    public void AFollower_StopsAndNamesTheStep_IfItsLeaderServesAtAnOlderVersion()
+    {
+        Cluster.ComparesStatesAtEnd = false;
+        Cluster[2].MayFailOnDisk = true;
+        Cluster[2].Restart();
+        Cluster.Converge();
+        Cluster[2].Server.Context.Version = GroupVersion.OldestPeer - 1;
+
+        Cluster.RunUntil(() => !Cluster[2].IsUp);
+
+        Assert.That(Cluster[2].StorageFailure?.Message, Does.Contain("The group is at version 13")
+            .And.Contain("release 0.15.0, set raft.max-group-version to 0"));
+    }
+
+    [Test]
+    public void ANodeThatHasJustJoined_LeavesAgain_IfItsLeaderServesAtAnOlderVersion()
+    {
+        Cluster.Converge();
+        Cluster[2].Server.Context.Version = GroupVersion.OldestPeer - 1;
+
+        Cluster.RunUntil(() => Cluster[2].IsRemoved);
+
+        Assert.That(Cluster[2].Warnings, Has.Some.Contains("leaves the group that it has joined. The group is at"));
+        Assert.That((Cluster[1].Voters, Cluster[1].Call("INCR n")), Is.EqualTo((2, "1")));
     }
 
     /// <summary>All nodes have opened older data, and the followers have replayed it before their leader.</summary>
@@ -188,9 +228,9 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     [Test]
     public void ConfigRewrite_StoresALimit_AndLeavesNoLineOfALiftedOne()
     {
-        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "13"], TextReader.Null).Table;
+        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "14"], TextReader.Null).Table;
         string file = ConfigRewrite.Rewrite("port 6379\n", table);
-        Assert.That(file, Does.Contain($"{Option} 13"));
+        Assert.That(file, Does.Contain($"{Option} 14"));
 
         table.Set([(Option, "0")]);
 

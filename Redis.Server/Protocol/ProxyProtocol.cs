@@ -8,8 +8,8 @@ namespace Redis.Server.Protocol;
 /// The proxy begins each link with "RAFT.PROXY 2". The reply is "ID LOGIN VERSION GROUPS ORIGINS HEALTH": an id of the
 /// node's process, "locked" if the link needs a login and otherwise "open", the group version, the cluster ids of the
 /// node's own group and then of the other groups, those of the clusters that it was recovered from, and the text of
-/// RAFT.HEALTH. Ids are separated by commas. A ready node adds "paused" during a CLIENT PAUSE, which release 0.14.0
-/// neither sends nor reads. The other requests need a login, but no permission:
+/// RAFT.HEALTH. Ids are separated by commas. A ready node adds "paused" during a CLIENT PAUSE. The other requests
+/// need a login, but no permission:
 /// </para>
 /// <code>
 /// RAFT.FENCE token group (argc arg…)…   1 if the token's request has run; 0 if it has not, and now never will
@@ -23,7 +23,7 @@ namespace Redis.Server.Protocol;
 /// </code>
 /// <para>
 /// Between the first and the last RAFT.RESUME, "RAFT.ASOF token" may deliver the missed messages that precede the
-/// token's entry. Release 0.14.0 does not.
+/// token's entry.
 /// </para>
 /// </remarks>
 internal static class ProxyProtocol

@@ -12,18 +12,18 @@ namespace Redis.Server.Tests.Frontend.Peers;
 [Category("Threads")]
 internal sealed class PeerHandshakeTests
 {
-    [TestCase("+OK 13\r\n")]
+    [TestCase("+OK 14\r\n")]
     [TestCase("+OK")]
     public async Task AFragmentedReply_IsReassembled(string answer)
     {
-        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 13\r\n");
-        Assert.That(await DialAsync(transport), Is.EqualTo(13));
+        ScriptedTransport transport = new(answer, answer.EndsWith('\n') ? "" : " 14\r\n");
+        Assert.That(await DialAsync(transport), Is.EqualTo(14));
         Assert.That(transport.Sent, Does.StartWith("*6\r\n$9\r\nraft.peer\r\n"));
     }
 
     [TestCase("+OK 99\r\n", "upgrade one release at a time")]
     [TestCase("+OK 0\r\n", "upgrade one release at a time")]
-    [TestCase("+OK 12\r\n", "0.14.0 first, or stop all nodes")]
+    [TestCase("+OK 13\r\n", "0.15.0 first, or stop all nodes")]
     [TestCase("+OK\r\n", "upgrade one release at a time", TestName = "A redis-server that says OK is no node")]
     [TestCase("-ERR peer protocol 1 is not spoken here any more, only 2 to 3: upgrade one release at a time\r\n",
         "only 2 to 3")]
@@ -53,14 +53,16 @@ internal sealed class PeerHandshakeTests
     {
         const int version = GroupVersion.OldestPeer;
         PeerIdentity identity = new(new string('c', 32), PeerHandshake.OtherGroup, "127.0.0.1:1", Login: null,
-            TimeSpan.FromSeconds(20), GroupVersion.Newest);
+            TimeSpan.FromSeconds(20), version + 1);
         ScriptedTransport older = new($"+OK {version}\r\n");
         Assert.That(await PeerHandshake.DialAsync(older, identity, 0, PeerPurpose.Relay), Is.EqualTo(version));
 
         using Simulation.SimulatedCluster cluster = Simulation.SimulatedCluster.Start();
+        cluster[1].Server.Context.Version = version + 1;
         string start = $"RAFT.PEER {version} {cluster[1].Server.Host.Self.ClusterId}";
         Assert.That(cluster[1].Call($"{start} 0 0 10.0.1.1:6379 PROXY"), Is.EqualTo($"OK {version}"));
         Assert.That(cluster[1].Call($"{start} 2 1 10.0.0.2:6379"), Does.Contain("not spoken here"));
+        cluster[1].Server.Context.Version = GroupVersion.Newest;
     }
 
     [TestCase("2 1 10.0.0.2:6379")]
@@ -69,8 +71,8 @@ internal sealed class PeerHandshakeTests
     {
         using Simulation.SimulatedCluster cluster = Simulation.SimulatedCluster.Start();
 
-        Assert.That(cluster[1].Call($"RAFT.PEER 12 {cluster[1].Server.Host.Self.ClusterId} {sender}"),
-            Does.StartWith("-ERR peer protocol 12").And.Contain("upgrade to release 0.14.0 first, or stop all nodes"));
+        Assert.That(cluster[1].Call($"RAFT.PEER 13 {cluster[1].Server.Host.Self.ClusterId} {sender}"),
+            Does.StartWith("-ERR peer protocol 13").And.Contain("upgrade to release 0.15.0 first, or stop all nodes"));
     }
 
     private static async Task<IOException?> FailureAsync(string answer)

@@ -192,7 +192,7 @@ internal sealed class FenceTests : LinkSimulation
         ClusterSettings settings = new() { Nodes = 2, Options = "--raft.follower-proxy yes" };
         using SimulatedShards shards = new(settings, "0:4999", "5000:16383");
         shards.LinkAll();
-        SetVersionOfOtherGroup(GroupVersion.Fences - 1); // as if release 0.14.0 held it there
+        SetVersionOfOtherGroup(GroupVersion.Fences - 1);
         SimulatedClient link = Link(shards[0].Leader!, "CLIENT SETNAME me");
         string[] transaction = ["MULTI", "RAFT.ONCE t", "INCR k", local, "EXEC"];
 

@@ -5,7 +5,7 @@ using Redis.Server.Frontend.Configuration;
 
 namespace Redis.Server.Tests.Releases;
 
-/// <summary>Releases 0.13.0 and 0.14.0 can hold a group at a version in which this release does not run.</summary>
+/// <summary>Releases 0.13.0 to 0.15.0 can hold a group at a version in which this release does not run.</summary>
 [Category("Long")]
 internal sealed class HeldGroupTests() : FreshCluster(0)
 {
@@ -14,21 +14,21 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     [Test]
     public async Task AnUpgradedFollower_SaysWhatToDo_AndJoinsOnceThatIsDone()
     {
-        await FormHeldAsync(Released.V0140, nodes: 3, GroupVersion.OldestPeer - 1);
+        await FormHeldAsync(Released.V0150, nodes: 3, GroupVersion.OldestPeer - 1);
         TestNode leader = await Cluster.LeaderAsync();
         TestNode node = await Cluster.FollowerAsync();
         await leader.AskAsync("SET", "count", "0");
         await node.TerminateAsync();
         node.Program = null;
 
-        node.Start(Limit, "12");
+        node.Start(Limit, "13");
         Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.BadOptions));
         Assert.That(node.Output, Does.Contain("lift the limit on all nodes"));
 
         node.Start();
         Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.DataDamaged));
-        Assert.That(node.Output, Does.Contain("The group is at version 12").And.Contain("raft.max-group-version to 0"));
-        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(12));
+        Assert.That(node.Output, Does.Contain("The group is at version 13").And.Contain("raft.max-group-version to 0"));
+        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(13));
 
         await RestartAsync(node, Cluster.Program);
         await leader.AskAsync("CONFIG", "SET", "raft.max-group-version", "0");
@@ -41,7 +41,7 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     [Test]
     public async Task ANewNode_SaysWhatToDo_AndLeavesTheGroupWithItsMajority()
     {
-        await FormHeldAsync(Released.V0140, nodes: 1, GroupVersion.OldestPeer - 1);
+        await FormHeldAsync(Released.V0150, nodes: 1, GroupVersion.OldestPeer - 1);
         TestNode leader = Cluster.Nodes[0];
         TestNode node = Cluster.Place("new", LoopbackPorts.Next());
         await RestartAsync(node, program: null);
@@ -49,15 +49,15 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
         Assert.That(await node.AskAsync("RAFT.CLUSTER", "JOIN", leader.Address), Is.EqualTo("+OK"));
         await node.Process.ExitAsync();
 
-        Assert.That(node.Output, Does.Contain("The group is at version 12").And.Contain("was removed from cluster"));
+        Assert.That(node.Output, Does.Contain("The group is at version 13").And.Contain("was removed from cluster"));
         Assert.That(await leader.AskAsync("INCR", "count"), Is.EqualTo(":1"));
-        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(12));
+        Assert.That(await RollingUpgrade.VersionAsync(leader), Is.EqualTo(13));
     }
 
     [Test]
     public async Task TheProxy_AwaitsTheRaise_AndItsLogSaysWhy()
     {
-        await FormHeldAsync(Released.V0140, nodes: 1, GroupVersion.OldestPeer - 1);
+        await FormHeldAsync(Released.V0140, nodes: 1, GroupVersion.Fences - 1);
         TestNode node = Cluster.Nodes[0];
         int port = LoopbackPorts.Next();
         using ServerProcess proxy = ServerProcess.Start("proxy", node.Address, "--port", $"{port}");
@@ -92,7 +92,7 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     [Test]
     public async Task AnUpgradedFollower_IsRefusedByAnOlderRelease_SaysWhatToDo_AndCanGoBack()
     {
-        await FormHeldAsync(Released.V0130, nodes: 3, GroupVersion.OldestPeer - 1);
+        await FormHeldAsync(Released.V0140, nodes: 3, GroupVersion.OldestPeer - 1);
         TestNode leader = await Cluster.LeaderAsync();
         TestNode node = await Cluster.FollowerAsync();
         await node.TerminateAsync();
@@ -100,7 +100,7 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
 
         node.Start();
         await Eventually.TrueAsync("the step in the log", () => Task.FromResult(
-            node.Output.Contains("upgrade to release 0.14.0 first, or stop all nodes", StringComparison.Ordinal)));
+            node.Output.Contains("upgrade to release 0.15.0 first, or stop all nodes", StringComparison.Ordinal)));
         Assert.That(await leader.AskAsync("INCR", "count"), Is.EqualTo(":1"));
 
         await node.TerminateAsync();
@@ -110,8 +110,10 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     }
 
     [TestCase(Released.V0130, GroupVersion.ScriptMicroseconds - 1)]
-    [TestCase(Released.V0130, GroupVersion.OldestPeer - 1)]
+    [TestCase(Released.V0130, GroupVersion.Fences - 1)]
+    [TestCase(Released.V0140, GroupVersion.Fences - 1)]
     [TestCase(Released.V0140, GroupVersion.OldestPeer - 1)]
+    [TestCase(Released.V0150, GroupVersion.OldestPeer - 1)]
     public async Task AMajorityThatIsUpgradedTogether_ServesAtEveryNode_AndTheRestFollows(string release, int version)
     {
         await FormHeldAsync(release, nodes: 3, version);
@@ -138,7 +140,7 @@ internal sealed class HeldGroupTests() : FreshCluster(0)
     /// <summary>Below version 7, the nodes have not announced that option. Later, none may withdraw it.</summary>
     [Test]
     public async Task TheRaise_KeepsTheNumberOfDatabases(
-        [Values(GroupVersion.StableOptions - 1, GroupVersion.OldestPeer - 1)] int version)
+        [Values(GroupVersion.StableOptions - 1, GroupVersion.Fences - 1)] int version)
     {
         await FormHeldAsync(Released.V0130, nodes: 3, version, "--databases", "32");
         Assert.That(await Cluster.Nodes[0].AskAsync("COPY", "none", "none", "DB", "31"), Is.EqualTo(":0"));

@@ -15,6 +15,7 @@ internal sealed class RenamedCommandUpgradeTests() : FreshCluster(0)
     [Test]
     public async Task NoCallFails_AndEachRunsOnce()
     {
+        string between = await ReleaseBuild.ServerAsync(Released.V0150); // 0.14.0 is no peer of this release
         Cluster = new TestCluster([.. TestCluster.ProductTiming, "--rename-command", "INCR", "secret"])
         {
             Program = await ReleaseBuild.ServerAsync(Released.V0140),
@@ -25,7 +26,7 @@ internal sealed class RenamedCommandUpgradeTests() : FreshCluster(0)
         Task load = Task.Run(() => CallUntilAsync(stop.Token));
         try
         {
-            await UpgradeAsync(load);
+            await UpgradeAsync(load, between);
         }
         finally
         {
@@ -42,19 +43,10 @@ internal sealed class RenamedCommandUpgradeTests() : FreshCluster(0)
 
     private static string ScriptWith(string name) => $"return redis.call('{name}', 'n')";
 
-    private async Task UpgradeAsync(Task load)
+    private async Task UpgradeAsync(Task load, string between)
     {
-        foreach (TestNode node in Cluster.Nodes)
-        {
-            await ProgressAsync(load);
-            await node.TerminateAsync();
-            node.Program = null;
-            node.Start("--script-original-names", "yes");
-            await node.ReadyAsync();
-        }
-
-        await Eventually.TrueAsync("the new version",
-            async () => await RollingUpgrade.VersionAsync(Cluster.Nodes[0]) == GroupVersion.Newest);
+        await ReplaceAllAsync(load, between, GroupVersion.RenamedCommands);
+        await ReplaceAllAsync(load, program: null, GroupVersion.Newest);
         await ProgressAsync(load);
         _name = "secret";
         await ProgressAsync(load);
@@ -63,6 +55,21 @@ internal sealed class RenamedCommandUpgradeTests() : FreshCluster(0)
             Assert.That(await node.AskAsync("CONFIG", "SET", "script-original-names", "no"), Is.EqualTo("+OK"));
             await ProgressAsync(load);
         }
+    }
+
+    private async Task ReplaceAllAsync(Task load, string? program, int version)
+    {
+        foreach (TestNode node in Cluster.Nodes)
+        {
+            await ProgressAsync(load);
+            await node.TerminateAsync();
+            node.Program = program;
+            node.Start("--script-original-names", "yes");
+            await node.ReadyAsync();
+        }
+
+        await Eventually.TrueAsync($"group version {version}",
+            async () => await RollingUpgrade.VersionAsync(Cluster.Nodes[0]) == version);
     }
 
     private Task ProgressAsync(Task load)

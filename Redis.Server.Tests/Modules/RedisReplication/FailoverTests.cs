@@ -123,19 +123,34 @@ internal sealed class FailoverTests : FollowingSimulation
     }
 
     [Test]
-    public void AGroupAtTheFormerVersion_IgnoresTheArgument_AndStoresNothingNew()
+    public void AGroupAtTheFormerVersion_StoresNothingNew()
     {
         Cluster = SimulatedCluster.Start(
             new ClusterSettings { Options = Options, VersionLimit = GroupVersion.Promotions - 1 });
         SimulatedSource source = Follow();
-        Assert.That(FirstReply(Cluster[1], source.Id, source.Offset, "FAILOVER"), Does.StartWith(FullResync));
-        Assert.That(Cluster[1].Call("SET k v"), Does.StartWith("-READONLY"));
+        Cluster[1].Compact();
         Assert.That(ByteText.Decode(Cluster[1].ReadSnapshot()), Does.Not.Contain("raft-source-exact"));
 
         Cluster[1].Call("REPLICAOF NO ONE");
 
         Assert.That(Field(Cluster[1], "raft_promoted_from"), Is.Empty);
         Assert.That(FirstReply(Cluster[1], source.Id, source.Offset), Does.StartWith(FullResync));
+    }
+
+    /// <summary>A leader of an earlier release would append the entry, which its older members do not know.</summary>
+    [Test]
+    public void AFollower_ProposesNoPromotion_BeforeTheVersionIsRaised()
+    {
+        SimulatedSource source = Follow();
+        Cluster.Converge();
+        Cluster[2].Server.Context.Version = GroupVersion.OldestPeer - 1;
+
+        SimulatedClient old = Psync(Cluster[2], source.Id, source.Offset, "FAILOVER");
+        Cluster.RunFor(Cluster.Settings.ElectionTimeout);
+        Assert.That(Cluster[1].Call("SET k v"), Does.StartWith("-READONLY"));
+
+        Cluster[2].Server.Context.Version = GroupVersion.Newest;
+        Assert.That(old.Read(), Does.StartWith(Continue));
     }
 
     [Test]

@@ -34,7 +34,7 @@ internal sealed class AccessRun : IDisposable
         _cluster = new SimulatedCluster(new ClusterSettings { Seed = seed, Options = options, Trace = trace })
         {
             VersionLimit = Pick(GroupVersion.Newest, GroupVersion.Newest, GroupVersion.Newest,
-                GroupVersion.OldestPeer, GroupVersion.OldestPeer),
+                GroupVersion.Newest - 1, GroupVersion.Newest - 1),
             Options = OptionsOf(UserModel.Configured),
         };
         _cluster.Trace($"group version {_cluster.VersionLimit}, {options}");

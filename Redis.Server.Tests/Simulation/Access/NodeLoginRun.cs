@@ -26,7 +26,7 @@ internal sealed class NodeLoginRun : IDisposable
         ClusterSettings settings = new() { Seed = seed, Options = "--user admin on >admin ~* &* +@all", Trace = trace };
         _cluster = new SimulatedCluster(settings)
         {
-            VersionLimit = _random.Next(4) == 0 ? GroupVersion.OldestPeer : GroupVersion.Newest,
+            VersionLimit = _random.Next(4) == 0 ? GroupVersion.Newest - 1 : GroupVersion.Newest,
         };
         _saved = _present = _random.Next(4) == 0 ? "first" : "";
         foreach (SimulatedNode node in _cluster.Nodes)

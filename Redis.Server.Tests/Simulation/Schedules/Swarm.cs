@@ -224,7 +224,7 @@ internal static class Swarm
             cluster.Options = NodeUserOptions($"{NodeUser}-{Password}");
 
         if (history.Features.HasFlag(Features.Upgrade))
-            cluster.VersionLimit = GroupVersion.OldestPeer;
+            cluster.VersionLimit = GroupVersion.Newest - 1;
 
         if (history.Features.HasFlag(Features.Recovery))
         {

@@ -45,8 +45,8 @@ internal sealed class CallerCache(CommandContext context)
     private const int MaxCached = 1000;
     private const string NamePrefix = "user ";
 
-    // The disabled commands follow the rules, in the form of a selector that allows nothing. A shard group with an
-    // earlier version can thus read a relayed request. No user's own selector looks like it, as those contain blanks.
+    // The disabled commands follow the rules, in the form of a selector that allows nothing, which is how earlier group
+    // versions read them. No user's own selector looks like it, as those contain blanks.
     private const string DisabledPrefix = " (~disabled:";
 
     // The renamed commands precede them in the same form, with one of these prefixes.
@@ -72,7 +72,7 @@ internal sealed class CallerCache(CommandContext context)
     /// <summary>The end of a serialized caller; empty if no command is disabled or renamed.</summary>
     public static byte[] Format(CommandNames names)
     {
-        // Even an empty list makes release 0.14.0 leave an unrestricted caller out of a token's fingerprint.
+        // ReadNames finds the renamed commands only before this list, so it follows them even if it is empty.
         string disabled = $"{DisabledPrefix}{string.Join(',', names.Disabled)})";
         if (names.Renamed.Count == 0)
             return names.Disabled.Length == 0 ? [] : AclText.Bytes(disabled);

@@ -14,7 +14,7 @@ internal static class LimitsPayload
 {
     private const int HeaderSize = 18;
     private const int OutOfMemory = 1, SpansGroups = 2, LacksReplicas = 4, ReleasesToken = 8, HasSlotRevision = 16;
-    private const int DefaultChosen = 32; // release 0.14.0 ignores it
+    private const int DefaultChosen = 32;
 
     public static int LengthOf(RequestFlags flags) => HeaderSize + (flags.SlotRevision != 0 ? sizeof(long) : 0);
 

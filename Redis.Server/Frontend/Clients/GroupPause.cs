@@ -16,7 +16,7 @@ namespace Redis.Server.Frontend.Clients;
 /// node may itself have missed a later command. A repetition therefore counts only if its stamp is the highest so far.
 /// <para>
 /// A member could serve before the repetition arrives, so it also asks when it returns (<see cref="PauseDoubt"/>). The
-/// question is a repetition with the stamp 0. The reply has the three numbers of the verb; release 0.14.0 replies OK.
+/// question is a repetition with the stamp 0. The reply has the three numbers of the verb.
 /// </para>
 /// </remarks>
 internal sealed class GroupPause(

@@ -32,6 +32,9 @@ internal sealed class NodeIdentity(ServerOptions options, Func<ReplicaFiles?> fi
 
     public int GroupVersion => version();
 
+    /// <summary>Whether the group has a version at which this node proposes entries.</summary>
+    public bool IsVersionRaised => GroupVersion >= options.Raft.MinGroupVersion;
+
     /// <summary>The identity and credentials for a peer handshake.</summary>
     public PeerIdentity ForPeers() => new(
         ClusterId, NodeId, options.AdvertisedAddress, options.PeerCredentials, options.Raft.ResponseTimeout,

@@ -24,8 +24,8 @@ internal sealed class ProxyCommands(
     private const CommandFlags HiddenFlags = Flags | CommandFlags.SkipMonitor | CommandFlags.SkipSlowlog;
 
     // At "unknown command" or NOAUTH, the proxy of release 0.13.0 would go on without its guarantees.
-    private static readonly byte[] ProxyIsTooOld =
-        "-ERR this proxy or package is too old for the cluster: upgrade it to release 0.14.0 or later\r\n"u8.ToArray();
+    private static readonly byte[] ProxyIsTooOld = Encoding.ASCII.GetBytes("-ERR this proxy or package is too old for "
+        + $"the cluster: upgrade it to release {GroupVersion.OldestPeerRelease} or later\r\n");
 
     private readonly string _processId = Convert.ToHexStringLower(Platform.RandomBytes(8));
 

@@ -117,13 +117,19 @@ internal sealed class RaftSection(OptionTable table)
             + $"Set it on all nodes, to {GroupVersion.OldestPeer} or more. 0: no limit.")
     {
         Check = static limit => limit is 0 or >= GroupVersion.OldestPeer ? null
-            : $"must be 0, or at least {GroupVersion.OldestPeer}. If the group is held at a lower version, lift the "
-                + $"limit on all nodes while they run release {GroupVersion.OldestPeerRelease}, or stop all nodes and "
-                + "remove the option",
+            : $"must be 0, or at least {GroupVersion.OldestPeer}, so remove it. If INFO raft shows a lower "
+                + "raft_group_version, first lift the limit on all nodes while they run release "
+                + $"{GroupVersion.OldestPeerRelease}, or stop all nodes",
     });
 
     /// <summary>The highest group version that this node proposes; null if there is no limit.</summary>
     public int? MaxGroupVersion => _maxGroupVersion.Value == 0 ? null : (int)_maxGroupVersion.Value;
+
+    /// <summary>
+    /// The lowest group version at which this node takes writes. Only the simulator lowers it, so that it has a version
+    /// to hold and to raise even if this release adds none.
+    /// </summary>
+    public int MinGroupVersion { get; set; } = GroupVersion.OldestPeer;
 
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
         "raft.response-timeout", 1000, "How long another node may take to answer before the connection is replaced."));

@@ -94,7 +94,7 @@ internal sealed class ReplicaCommands(CommandContext context, IGroupView group, 
 
     private void PSync(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        bool promotes = args.Count > 3 && args.Is(3, "failover"u8) && promoter.IsSupported;
+        bool promotes = args.Count > 3 && args.Is(3, "failover"u8);
 
         // PSYNC names the next byte that the replica needs, which is one more than the offset that it has reached.
         if (Numbers.TryParseInteger(args[2], out long next))

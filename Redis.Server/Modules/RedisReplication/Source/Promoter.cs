@@ -26,9 +26,6 @@ internal sealed class Promoter(ModuleContext node, Replicas replicas)
     private readonly PromotionState _promotion = PromotionState.Of(node.Engine);
     private readonly ILogger _logger = node.Loggers.CreateLogger<Promoter>();
 
-    /// <summary>Below this group version, PSYNC ignores the argument.</summary>
-    public bool IsSupported => node.Group.AppliedVersion >= GroupVersion.Promotions;
-
     /// <summary>
     /// Promotes the cluster if it stands at this position of the source's stream. Returns null once the cluster is
     /// promoted, or the error for the source.
@@ -89,7 +86,7 @@ internal sealed class Promoter(ModuleContext node, Replicas replicas)
         byte[] replicationId = Encoding.ASCII.GetBytes(source.ReplicationId);
         byte[] payload = SourcePayload.Build(SourceStep.Promoted, source.SourceId, source.Offset, replicationId);
         Completion decided = new();
-        if (node.Proposer.ProposeViaLeader(payload, _ => decided.SetResult()))
+        if (node.Group.Self.IsVersionRaised && node.Proposer.ProposeViaLeader(payload, _ => decided.SetResult()))
             await Task.WhenAny(decided.Task, Platform.Delay(ProposalTimeout, cancellation)).ConfigureAwait(false);
     }
 }

@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tests.Releases;
 
 namespace Redis.Server.Tests.Modules.RedisReplication.Migration;
 
@@ -151,8 +152,12 @@ internal sealed class MigrateTests() : FreshCluster(1)
     [Test]
     public async Task AClusterThatIsHeldOrTooSmall_IsRefused()
     {
-        Cluster = await TestCluster.FormAsync(
-            1, "--raft.max-group-version", "13", "--maxmemory", "2mb", "--databases", "2");
+        Cluster = new TestCluster("--raft.max-group-version", "13", "--maxmemory", "2mb", "--databases", "2")
+        {
+            Program = await ReleaseBuild.ServerAsync(Released.V0150), // this release does not run at that version
+        };
+        await Cluster.AddAsync();
+        await Cluster.FormAsync();
         using RealRedis old = await StartOldAsync();
         await old.RunAsync(["SELECT 2", "SETRANGE large 8000000 x"]);
 
