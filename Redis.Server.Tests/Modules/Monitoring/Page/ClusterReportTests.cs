@@ -121,7 +121,7 @@ internal sealed class ClusterReportTests
     [Test]
     public void TheLastBackup_IsTheLatestThatAnyMemberKnowsOf()
     {
-        MemberReport waiting = Member(1, Healthy with { BackupAge = 5, BackupEvery = 60 });
+        MemberReport waiting = Member(1, Healthy with { Uptime = 5, BackupEvery = 60 });
         Assert.That(Report(waiting).LastBackupAge, Is.Null, "the time since the start is no backup");
         Assert.That(
             Report(waiting, Member(2, Healthy with { LastBackupAge = 90 }),
