@@ -42,7 +42,10 @@ public sealed class LeadershipTests
         await cluster[old].HandOverToAsync(next.NodeId);
         await cluster[old].ProposeAsync(new byte[] { 2 }); // the new leader commits, but does not apply
         if (isDeposedFirst)
+        {
             await cluster[old].HandOverToAsync(cluster[old].NodeId);
+            await TestCluster.UntilAsync(() => !next.Member.Leadership.Leadership.IsCompleted); // it has noticed
+        }
 
         Assert.That(leading.IsCompleted, Is.False);
         mayApply.Set();

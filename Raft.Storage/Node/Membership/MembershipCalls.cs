@@ -200,8 +200,8 @@ internal sealed class MembershipCalls<TResult>(
             CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, cancellationToken);
         try
         {
-            return await requests.ReadAsync(static _ => true, argument: 0, isLocal: false, ended.Token)
-                .ConfigureAwait(false);
+            await requests.ReadAsync(static _ => true, argument: 0, isLocal: false, ended.Token).ConfigureAwait(false);
+            return !leadership.Ended.IsCancellationRequested; // the linked token follows only on the thread pool
         }
         catch (Exception exception) when (exception is OperationCanceledException or RaftUnavailableException)
         {
