@@ -1,3 +1,4 @@
+using System.Net;
 using NUnit.Framework;
 using Raft.Storage;
 using Raft.Storage.Node;
@@ -47,7 +48,7 @@ public sealed class ClusterProtocolTests
     }
 
     [Test]
-    public async Task ANodeBelowTheRequiredProtocol_GetsNoEntry_WhicheverSideDials()
+    public async Task ANodeBelowTheRequiredProtocol_GetsNoEntry_WhicheverSideDials([Values] bool canBeDialed)
     {
         using LogLines log = new();
         await using TestCluster cluster = TestCluster.WithShortTimeout(3);
@@ -60,11 +61,12 @@ public sealed class ClusterProtocolTests
         using (ReplicaFiles files = OpenFiles(cluster, 2))
             files.RequireProtocol(NodeCodec.OldestProtocol);
 
-        cluster.Options = cluster.Options with { AllowDowngrade = true };
+        IPEndPoint? elsewhere = canBeDialed ? null : IPEndPoint.Parse(TestCluster.FreeAddresses(1)[0]);
+        cluster.Options = cluster.Options with { AllowDowngrade = true, Listen = elsewhere };
         await cluster.StartAsync(2);
-        string reason = $"it speaks protocol {NodeCodec.OldestProtocol}";
-        await log.SeenAsync($"at {cluster.Addresses[2]}: {reason}");
-        await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: {reason}");
+        string refusal =
+            canBeDialed ? $"at {cluster.Addresses[2]}" : $"Refused a connection from node {cluster[2].NodeId}";
+        await log.SeenAsync($"{refusal}: it speaks protocol {NodeCodec.OldestProtocol}");
         Assert.That(await cluster[0].ProposeAsync(TestCounters.Add(1, 1), Guid.NewGuid(), default), Is.EqualTo(2));
         Assert.That(cluster[2].Status!.Cursors.Committed, Is.Zero);
     }

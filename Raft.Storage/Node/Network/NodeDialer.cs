@@ -14,6 +14,9 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
     /// <summary>The application version that each peer has named on the latest main connection to it.</summary>
     public ConcurrentDictionary<int, int> Offers { get; } = new();
 
+    /// <summary>The peers whose protocol was too old in their latest reply, and the tick count of that.</summary>
+    public ConcurrentDictionary<int, (int Protocol, long RepliedAt)> OutdatedPeers { get; } = new();
+
     public TimeSpan ReconnectInterval { get; } = TimeSpan.FromMilliseconds(100);
 
     public IReadOnlyList<string> SeedAddresses => options.Members;
@@ -22,12 +25,21 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
 
     public void OnRemoved() => host.OnRemoved();
 
+    /// <summary>
+    /// The protocol that a peer has just named, if it is too old. An older reply does not count, because this node may
+    /// be unable to dial the upgraded peer.
+    /// </summary>
+    public int? OutdatedProtocolOf(int nodeId) =>
+        OutdatedPeers.TryGetValue(nodeId, out (int Protocol, long RepliedAt) peer)
+        && Platform.TickCount - peer.RepliedAt < NodeConnection.HandshakeTimeout(options).TotalMilliseconds
+            ? peer.Protocol : null;
+
     public async Task<PeerConnection> ConnectAsync(
         int nodeId, string address, PeerLane lane, CancellationToken cancellation)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Platform.CancelAfter(limit, NodeConnection.HandshakeTimeout(options));
-        NodeConnection connection = new(await transport.ConnectAsync(address, limit.Token).ConfigureAwait(false));
+        NodeConnection connection = await OpenAsync(nodeId, address, limit.Token).ConfigureAwait(false);
         try
         {
             (string clusterId, int self) = host.Identity;
@@ -43,8 +55,12 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
             // In the reply to a greeting, Number is the peer's protocol version, and Text its application version.
             ProtocolRange protocol = host.Protocol;
             if (protocol.GetRefusalReason(answer.Number) is { } refusal)
+            {
+                OutdatedPeers[nodeId] = (answer.Number, Platform.TickCount);
                 throw new IOException(refusal);
+            }
 
+            OutdatedPeers.TryRemove(nodeId, out _);
             int negotiated = Math.Min(protocol.Announced, answer.Number);
 
             // The connection for large frames is one-way, and needs no further handshake.
@@ -100,6 +116,19 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
         catch (Exception exception) when (!cancellation.IsCancellationRequested && LinkFailures.IsExpected(exception))
         {
             throw new IOException(LinkFailures.ReasonOf(exception), exception);
+        }
+    }
+
+    private async Task<NodeConnection> OpenAsync(int nodeId, string address, CancellationToken limit)
+    {
+        try
+        {
+            return new NodeConnection(await transport.ConnectAsync(address, limit).ConfigureAwait(false));
+        }
+        catch
+        {
+            OutdatedPeers.TryRemove(nodeId, out _); // it may be restarting with another release
+            throw;
         }
     }
 }

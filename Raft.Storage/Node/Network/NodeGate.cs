@@ -35,13 +35,20 @@ internal static class NodeGate
         if (nodeId != greeting.To || nodeId == from)
             return new NodeAnswer(NodeReply.Refused, WrongNodeError(nodeId));
 
-        // A peer whose removal is committed is told so. Any other peer is accepted, and gets this node's protocol
-        // version and application version.
-        string offer = member.ApplicationVersion.ToString("#", CultureInfo.InvariantCulture); // empty for 0
         bool isRemoved = member.Inspect(
             server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), otherwise: false);
-        return isRemoved
-            ? new NodeAnswer(NodeReply.Removed)
-            : new NodeAnswer(NodeReply.Done, offer, member.Protocol.Announced);
+        if (isRemoved)
+            return new NodeAnswer(NodeReply.Removed);
+
+        // A peer names its protocol only after this reply, and a refusal can then only close the connection.
+        if (member.Network.Dialer.OutdatedProtocolOf(from) is { } protocol)
+        {
+            return new NodeAnswer(NodeReply.Refused,
+                $"it requires protocol {member.Protocol.Required}, and this node speaks {protocol}. Restart this node "
+                + $"with a newer release of Raft.Storage, and without {nameof(RaftNodeOptions.AllowDowngrade)}");
+        }
+
+        string offer = member.ApplicationVersion.ToString("#", CultureInfo.InvariantCulture); // empty for 0
+        return new NodeAnswer(NodeReply.Done, offer, member.Protocol.Announced);
     }
 }

@@ -79,6 +79,9 @@ internal sealed class NodeNetwork : IPeerLinks, IDisposable
         _acceptor.DisconnectRemoved(committed);
         foreach (int removed in Dialer.Offers.Keys.Where(committed.HasRemoved))
             Dialer.Offers.TryRemove(removed, out _);
+
+        foreach (int removed in Dialer.OutdatedPeers.Keys.Where(committed.HasRemoved))
+            Dialer.OutdatedPeers.TryRemove(removed, out _);
     }
 
     public void Dispose()
