@@ -195,10 +195,13 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     public void Dispose() => Crash();
 
     /// <summary>Sets the cluster's limit at once, also while the node is paused.</summary>
-    public void ApplyVersionLimit()
+    public void ApplyVersionLimit() => ApplyVersionLimit(_options!);
+
+    /// <summary>Sets the cluster's limit in the options of this node, or of a tool on its machine.</summary>
+    public void ApplyVersionLimit(ServerOptions options)
     {
-        IntegerOption limit = (IntegerOption)_options!.Table.Find("raft.max-group-version")!;
-        _options.Raft.MinGroupVersion = Cluster.MinVersion;
+        IntegerOption limit = (IntegerOption)options.Table.Find("raft.max-group-version")!;
+        options.Raft.MinGroupVersion = Cluster.MinVersion;
 
         // The option refuses a limit below OldestPeer. As its default, such a limit also stays out of CONFIG REWRITE.
         bool isTooLow = VersionLimit is > 0 and < GroupVersion.OldestPeer;
